@@ -1,7 +1,7 @@
 """secp256k1 for signing protocols: points, scalars, secrets, tagged hashes, BIP 340, tweaks, BIP 32.
 
-All curve arithmetic and all arithmetic on secrets happens in libsecp256k1. This package knows nothing of
-thresholds, transactions or people, and never draws randomness: entropy is always an argument.
+libsecp256k1 does all curve arithmetic and all arithmetic on secrets. This package has no notion of thresholds
+or transactions, and never generates randomness: the caller always passes entropy in.
 """
 
 from curve.bip32 import bip32_tweak, lone_child

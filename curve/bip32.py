@@ -1,4 +1,4 @@
-"""BIP 32 public derivation, seen as a plain tweak of the parent key."""
+"""BIP 32 public derivation, expressed as a plain tweak of the parent key."""
 
 import hmac
 
@@ -14,30 +14,33 @@ def bip32_tweak(point: Point, chain_code: bytes, index: int) -> tuple[Tweak, Poi
     """Derive the unhardened child `index` of a public key.
 
     Returns:
-        The plain tweak that leads from parent to child, the child's point, and its 32-byte chain code.
+        The plain tweak from parent to child, the child's point, and its 32-byte chain code.
 
     Raises:
-        ValueError: a hardened or negative index, a chain code that is not 32 bytes, or the one child in 2^127
-            that BIP 32 declares invalid.
+        ValueError: the index is hardened or negative, the chain code is not 32 bytes, or the child is invalid
+        under BIP 32 (probability 2^-127).
     """
     if len(chain_code) != 32:
-        raise ValueError("a chain code has 32 bytes")
+        raise ValueError("a chain code must be 32 bytes")
     if not 0 <= index < _HARDENED:
-        raise ValueError("only unhardened children follow from a public key")
+        raise ValueError("only unhardened children can be derived from a public key")
     digest = hmac.digest(chain_code, point.to_bytes() + index.to_bytes(4), "sha512")
     tweak = Tweak(tweak=digest[:32], is_xonly=False)
     child = point.add_generator_times(Scalar.from_bytes(tweak.tweak))
     if child.is_infinity:
-        raise ValueError("BIP 32 has no such child")
+        raise ValueError("the child key is invalid under BIP 32")
     return tweak, child, digest[32:]
 
 
 def lone_child(point: Point, index: int) -> tuple[Scalar, Point]:
-    """The unhardened child `index` of a key that has no chain code: it follows from the key itself.
+    """Derive the unhardened child `index` of a bare public key, using a hash of the key as its chain code.
 
     Returns:
-        What is added to the parent's secret, and the child's point. ValueError as for `bip32_tweak`.
+        The scalar to add to the parent's secret key, and the child's point.
+
+    Raises:
+        ValueError: the index is hardened or negative, or the child is invalid under BIP 32.
     """
-    code = tagged_hash("assent/lone-chain-code", point.to_bytes())
-    tweak, child, _ = bip32_tweak(point, code, index)
+    chain_code = tagged_hash("assent/lone-chain-code", point.to_bytes())
+    tweak, child, _ = bip32_tweak(point, chain_code, index)
     return Scalar.from_bytes(tweak.tweak), child

@@ -32,9 +32,9 @@ def schnorr_sign(secret: SecretScalar, msg: bytes, aux_rand: bytes) -> bytes:
 
 
 def schnorr_verify(xonly: bytes, msg: bytes, sig: bytes) -> bool:
-    """Whether `sig` (64 bytes) signs `msg` (any length) under the x-only public key (32 bytes).
+    """Return True if `sig` (64 bytes) is a valid signature of `msg` (any length) by the x-only key (32 bytes).
 
-    Total: anything malformed is simply not a signature.
+    Malformed input returns False instead of raising.
     """
     if len(xonly) != 32 or len(sig) != 64:
         return False

@@ -1,16 +1,16 @@
-"""Our own libsecp256k1 context, whose complaints become Python exceptions instead of ending the process.
+"""A libsecp256k1 context that reports errors as Python exceptions instead of aborting the process.
 
-The library's default context calls `abort()` on an illegal argument, for example a zeroed secret nonce. A
-signer that a wrong byte can kill is a signer that an attacker can switch off, so ours records the complaint
-in a callback and raises it once the C call has returned. (A Python exception cannot travel through C frames.)
+The default context calls `abort()` on an illegal argument, such as a zeroed secret nonce, which could let an
+attacker crash a signer with one bad byte. A Python exception cannot propagate through C frames, so our
+callbacks record the error and it is raised after the C call returns.
 
-Only the modules of `curve` import this one. Everything else uses the types they offer.
+Only modules in `curve` import this one.
 """
 
 from contextvars import ContextVar
 from typing import Any
 
-# The extension ships no stubs: this is the one border at which its objects are untyped.
+# The extension has no type stubs. Its objects are untyped only at this boundary.
 from coincurve import _libsecp256k1
 
 ffi: Any = _libsecp256k1.ffi
@@ -29,15 +29,15 @@ COMPRESSED = 258
 
 
 class IllegalCall(ValueError):
-    """libsecp256k1 was given an argument that it never accepts; the call had no effect."""
+    """libsecp256k1 rejected an illegal argument. The call had no effect."""
 
 
 class InternalFault(RuntimeError):
-    """libsecp256k1 found itself broken (memory or hardware); nothing it computed may be used."""
+    """libsecp256k1 failed an internal check (a memory or hardware fault). None of its results may be used."""
 
 
-# A ContextVar is a thread's own, and the library calls back in the thread that called it: two threads never
-# see each other's illegal arguments. A broken library is broken for all of them.
+# Callbacks run in the calling thread, so a ContextVar keeps each thread's illegal-argument errors separate. An
+# internal fault affects all threads.
 _illegal: ContextVar[tuple[str, ...]] = ContextVar("_illegal", default=())
 _broken: list[str] = []
 
@@ -54,7 +54,7 @@ def _read(text: Any) -> str:
     return str(ffi.string(text).decode("ascii", "replace"))
 
 
-# Both callbacks must live as long as the context that points at them.
+# Both callbacks must live as long as the context that refers to them.
 _on_illegal = ffi.callback("void(char *, void *)", _record_illegal)
 _on_broken = ffi.callback("void(char *, void *)", _record_broken)
 
@@ -73,16 +73,16 @@ def _raise_fault() -> None:
     illegal = "; ".join(_illegal.get())
     _illegal.set(())
     if _broken:
-        # After this callback the library promises nothing, so the fault stays and every later call fails too.
+        # The library's behaviour is undefined after an internal fault, so every later call must fail too.
         raise InternalFault(_broken[0])
     raise IllegalCall(illegal)
 
 
 def succeeded(returned: int) -> bool:
-    """Whether a C call that is allowed to fail returned 1.
+    """Return True if a C call that may legitimately fail returned 1.
 
     Raises:
-        IllegalCall, InternalFault: the library complained while it ran.
+        IllegalCall, InternalFault: the library invoked an error callback.
     """
     if _broken or _illegal.get():
         _raise_fault()
@@ -90,10 +90,10 @@ def succeeded(returned: int) -> bool:
 
 
 def require(returned: int) -> None:
-    """Demand that a C call which cannot fail on checked values returned 1.
+    """Check the result of a C call that cannot fail on validated arguments.
 
     Raises:
-        IllegalCall, InternalFault: it did not.
+        IllegalCall, InternalFault: the call did not return 1, or the library invoked an error callback.
     """
     if _broken or _illegal.get():
         _raise_fault()
@@ -102,9 +102,9 @@ def require(returned: int) -> None:
 
 
 def blind(entropy: bytes) -> None:
-    """Mix 32 fresh random bytes into the context, which blinds secret multiplications against side channels.
+    """Randomise the context with 32 fresh bytes, to blind secret multiplications against side channels.
 
-    Signers call it at start-up, and again whenever no other thread computes; results never depend on it.
+    Signers call this at start-up, and again while no other thread is using the context. Results are unaffected.
 
     Raises:
         ValueError: `entropy` is not 32 bytes.

@@ -1,11 +1,11 @@
-"""ECDSA signatures by a single key: for servers that know an account by its key, never for a transaction."""
+"""Single-key ECDSA signatures, used to authenticate to servers and never for transactions."""
 
 from curve.context import BYTES64, context, ffi, lib, require
 from curve.secret import SecretScalar
 
 
 def ecdsa_sign(secret: SecretScalar, digest: bytes) -> bytes:
-    """Sign a 32-byte hash with the nonce of RFC 6979; the compact form (64 bytes) with a low S.
+    """Sign a 32-byte hash with an RFC 6979 nonce. Return the compact signature (64 bytes) with low S.
 
     Raises:
         ValueError: the secret has been wiped, or `digest` is not 32 bytes.

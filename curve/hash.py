@@ -20,9 +20,9 @@ def _midstate(tag: str) -> _State:
 
 
 def tagged_hash(tag: str, *parts: bytes) -> bytes:
-    """SHA256(SHA256(tag) || SHA256(tag) || parts…), the domain-separated hash of BIP 340 (32 bytes).
+    """Return the BIP 340 tagged hash SHA256(SHA256(tag) || SHA256(tag) || parts…), 32 bytes.
 
-    For public data: what passes here stays in Python's memory. Secrets go through `SecretScalar.derive`.
+    Use it for public data only, since Python's memory cannot be wiped. For secrets use `SecretScalar.derive`.
     """
     state = _midstate(tag).copy()
     state.update(b"".join(parts))
@@ -30,5 +30,5 @@ def tagged_hash(tag: str, *parts: bytes) -> bytes:
 
 
 def hash_to_scalar(tag: str, *parts: bytes) -> Scalar:
-    """A tagged hash read as a public scalar modulo the group order (`scalar_from_bytes_wrapping`)."""
+    """Return a tagged hash as a public scalar modulo the group order (`scalar_from_bytes_wrapping`)."""
     return Scalar.from_bytes_reduced(tagged_hash(tag, *parts))

@@ -1,7 +1,7 @@
-"""libsecp256k1's MuSig2 module (BIP 327), piece by piece: every opaque C object lives behind one type here.
+"""Thin wrappers for libsecp256k1's MuSig2 module (BIP 327), one Python type per opaque C object.
 
-What the pieces mean together, and who is blamed when one does not fit, is the business of the package `musig2`.
-Messages have 32 bytes: the C module signs nothing else.
+The `musig2` package builds sessions from them and assigns blame. Messages must be 32 bytes, as the C module
+requires.
 """
 
 from collections.abc import Sequence
@@ -29,22 +29,22 @@ _BYTES66 = ffi.typeof("unsigned char[66]")
 
 
 def pubkey_sort(points: Sequence[Point]) -> tuple[Point, ...]:
-    """The keys in the order of BIP 327's *KeySort*: by their compressed encodings."""
+    """Return the keys sorted by compressed encoding (BIP 327 *KeySort*)."""
     return tuple(sorted(points, key=Point.to_bytes))
 
 
 class KeyAggregate:
-    """A *KeyAgg Context*: an aggregate key after some tweaks. Immutable: tweaking gives another one."""
+    """A BIP 327 *KeyAgg Context*: an aggregate key with its tweaks. Immutable, so tweaking returns a copy."""
 
     __slots__ = ("_cache",)
 
     def __init__(self, cache: Any) -> None:
-        """For this module: wrap a cache that nobody changes again."""
+        """Wrap a C key aggregation cache, which must not be modified afterwards. Internal to this module."""
         self._cache = cache
 
     @classmethod
     def of(cls, points: Sequence[Point]) -> "KeyAggregate":
-        """*KeyAgg* of the keys in this order. Raises ValueError for none, or when the sum is infinity."""
+        """Aggregate the keys in order (*KeyAgg*). Raise ValueError if there are none or the result is infinity."""
         if not points or any(point.is_infinity for point in points):
             raise ValueError("an aggregate key needs keys")
         cache = ffi.new(_CACHE)
@@ -54,11 +54,11 @@ class KeyAggregate:
         return cls(cache)
 
     def tweaked(self, tweaks: Sequence[Tweak]) -> "KeyAggregate":
-        """*ApplyTweak*, one after another. Raises ValueError for a tweak out of range, or a result of infinity."""
+        """Return the key with `tweaks` applied (*ApplyTweak*). Raise ValueError on an invalid tweak or infinity."""
         cache = ffi.new(_CACHE, self._cache[0])
         for tweak in tweaks:
             if len(tweak.tweak) != 32:
-                raise ValueError("a tweak has 32 bytes")
+                raise ValueError("a tweak must be 32 bytes")
             add = (
                 lib.secp256k1_musig_pubkey_xonly_tweak_add
                 if tweak.is_xonly
@@ -70,38 +70,38 @@ class KeyAggregate:
 
     @property
     def point(self) -> Point:
-        """The key as it stands."""
+        """The aggregate public key, including the tweaks applied so far."""
         key = ffi.new(PUBKEY)
         require(lib.secp256k1_musig_pubkey_get(context, key, self._cache))
         return Point(key)
 
 
 class PubNonce:
-    """A public nonce that has been read: two points."""
+    """A parsed public nonce: two curve points."""
 
     __slots__ = ("_nonce", "encoded")
 
     def __init__(self, data: bytes) -> None:
-        """Read 66 bytes. Raises ValueError unless they are two compressed points."""
+        """Parse 66 bytes. Raise ValueError unless they are two compressed points."""
         if len(data) != PUBNONCE_SIZE:
-            raise ValueError("a public nonce has 66 bytes")
+            raise ValueError("a public nonce must be 66 bytes")
         self._nonce = ffi.new(_PUBNONCE)
         self.encoded = bytes(data)
         if not succeeded(lib.secp256k1_musig_pubnonce_parse(context, self._nonce, self.encoded)):
-            raise ValueError("a public nonce is two points")
+            raise ValueError("a public nonce must be two points")
 
 
 class SecretNonce:
-    """A secret nonce in one buffer of the C module; it signs once, and is zero from then on.
+    """A single-use secret nonce in a C buffer, which is zeroed after signing.
 
-    It has no bytes, no comparison, no pickled form, and prints as dots.
+    It cannot be serialised, compared or pickled, and its repr hides the value.
     """
 
     __slots__ = ("_buffers", "pubnonce")
 
     def __init__(self, buffer: Any, pubnonce: bytes) -> None:
-        """For this module: take over a fresh nonce."""
-        # list.pop is atomic: of two threads that race for one nonce, one gets an error.
+        """Take ownership of a fresh nonce buffer. Internal to this module."""
+        # list.pop is atomic, so only one of two racing threads gets the nonce.
         self._buffers = [buffer]
         self.pubnonce = pubnonce
 
@@ -116,48 +116,48 @@ class SecretNonce:
         msg: bytes | None = None,
         extra_in: bytes | None = None,
     ) -> "SecretNonce":
-        """*NonceGen*: 32 fresh random bytes, mixed with whatever else is known.
+        """Generate a nonce from 32 fresh random bytes, mixing in any optional inputs (*NonceGen*).
 
         Raises:
             ValueError: `rand`, `msg` or `extra_in` is not 32 bytes, or `rand` is all zero.
         """
         if len(rand) != 32 or any(part is not None and len(part) != 32 for part in (msg, extra_in)):
-            raise ValueError("rand, msg and extra_in have 32 bytes")
+            raise ValueError("rand, msg and extra_in must be 32 bytes")
         secnonce, pubnonce = ffi.new(_SECNONCE), ffi.new(_PUBNONCE)
-        session = ffi.new(BYTES32, rand)  # the C module overwrites it
+        session_secrand = ffi.new(BYTES32, rand)  # the C module overwrites it
         try:
-            made = lib.secp256k1_musig_nonce_gen(
+            status = lib.secp256k1_musig_nonce_gen(
                 context,
                 secnonce,
                 pubnonce,
-                session,
+                session_secrand,
                 ffi.NULL if secret is None else secret._live(),
                 pubkey._key,
                 ffi.NULL if msg is None else msg,
                 ffi.NULL if key is None else key._cache,
                 ffi.NULL if extra_in is None else extra_in,
             )
-            if not succeeded(made):
-                raise ValueError("rand is all zero, or the secret key is none")
+            if not succeeded(status):
+                raise ValueError("rand is all zero, or the secret key is invalid")
         finally:
-            ffi.memmove(session, bytes(32), 32)
+            ffi.memmove(session_secrand, bytes(32), 32)
         encoded = ffi.new(_BYTES66)
         require(lib.secp256k1_musig_pubnonce_serialize(context, encoded, pubnonce))
         return cls(secnonce, bytes(ffi.buffer(encoded)))
 
     @property
     def is_spent(self) -> bool:
-        """Whether it has been used or wiped."""
+        """True once the nonce has been used or wiped."""
         return not self._buffers
 
     def _take(self) -> Any:
         try:
             return self._buffers.pop()
         except IndexError:
-            raise ValueError("this nonce has been used or wiped; a nonce never serves twice") from None
+            raise ValueError("this nonce has been used or wiped, and must never be used twice") from None
 
     def wipe(self) -> None:
-        """Destroy the nonce unused. Safe to repeat."""
+        """Destroy the nonce without using it. Safe to call repeatedly."""
         while self._buffers:
             _wipe(self._buffers.pop())
 
@@ -177,27 +177,27 @@ def _wipe(buffer: Any, _move: Any = ffi.memmove, _zeros: bytes = bytes(_SECNONCE
 
 
 class MusigSession:
-    """A *Session Context*: one aggregate key, one message, everybody's nonces."""
+    """A BIP 327 *Session Context*: an aggregate key, an aggregate nonce and a message."""
 
     __slots__ = ("_key", "_session", "aggnonce")
 
     def __init__(self, key: KeyAggregate, aggnonce: bytes, msg: bytes) -> None:
-        """Raises ValueError for an aggregate nonce that is none, or a message that is not 32 bytes."""
+        """Create the session. Raise ValueError if `aggnonce` is invalid or `msg` is not 32 bytes."""
         if len(aggnonce) != PUBNONCE_SIZE or len(msg) != 32:
-            raise ValueError("an aggregate nonce has 66 bytes, a message 32")
+            raise ValueError("an aggregate nonce must be 66 bytes, and a message 32 bytes")
         parsed = ffi.new(_AGGNONCE)
         if not succeeded(lib.secp256k1_musig_aggnonce_parse(context, parsed, aggnonce)):
-            raise ValueError("an aggregate nonce is two points, or infinity")
+            raise ValueError("an aggregate nonce must be two points, each on the curve or infinity")
         self._key = key
         self.aggnonce = aggnonce
         self._session = ffi.new(_SESSION)
         require(lib.secp256k1_musig_nonce_process(context, self._session, parsed, msg, key._cache))
 
     def sign(self, secnonce: SecretNonce, secret: SecretScalar) -> bytes:
-        """*Sign*: the partial signature (32 bytes). The nonce is gone whatever comes of it.
+        """Return a partial signature (32 bytes, *Sign*). The nonce is consumed even if signing fails.
 
         Raises:
-            ValueError: the nonce is spent or was made for another key, or the secret has been wiped.
+            ValueError: the nonce is spent or was generated for another key, or the secret has been wiped.
         """
         buffer = secnonce._take()
         keypair, psig = ffi.new(_KEYPAIR), ffi.new(_PSIG)
@@ -215,8 +215,8 @@ class MusigSession:
         return bytes(ffi.buffer(out))
 
     def verify(self, psig: bytes, pubnonce: PubNonce, pubkey: Point) -> bool:
-        """*PartialSigVerify*: whether this is the signer's part (False too for what is not a number below N)."""
-        parsed = _psig(psig)
+        """Return True if `psig` is this signer's valid partial signature (*PartialSigVerify*). Malformed is False."""
+        parsed = _parse_psig(psig)
         return parsed is not None and succeeded(
             lib.secp256k1_musig_partial_sig_verify(
                 context, parsed, pubnonce._nonce, pubkey._key, self._key._cache, self._session
@@ -224,10 +224,10 @@ class MusigSession:
         )
 
     def aggregate(self, psigs: Sequence[bytes]) -> bytes:
-        """*PartialSigAgg*: 64 bytes, not verified. Raises ValueError for a part that is not a number below N."""
-        parsed = [_psig(psig) for psig in psigs]
+        """Return the unverified signature (64 bytes, *PartialSigAgg*). Raise ValueError if a psig is malformed."""
+        parsed = [_parse_psig(psig) for psig in psigs]
         if not parsed or None in parsed:
-            raise ValueError("a partial signature is a number below the group order")
+            raise ValueError("a partial signature must be a number below the group order")
         out = ffi.new(BYTES64)
         require(
             lib.secp256k1_musig_partial_sig_agg(
@@ -238,7 +238,7 @@ class MusigSession:
 
 
 def musig_nonce_agg(pubnonces: Sequence[PubNonce]) -> bytes:
-    """*NonceAgg*: the sum of the public nonces (66 bytes), either half of which may be infinity (33 zeros)."""
+    """Return the aggregate nonce (66 bytes, *NonceAgg*). Either half may be infinity, encoded as 33 zero bytes."""
     if not pubnonces:
         raise ValueError("there is nothing to aggregate")
     total, out = ffi.new(_AGGNONCE), ffi.new(_BYTES66)
@@ -249,11 +249,11 @@ def musig_nonce_agg(pubnonces: Sequence[PubNonce]) -> bytes:
 
 
 def is_partial_signature(psig: bytes) -> bool:
-    """Whether these are 32 bytes below the group order."""
-    return _psig(psig) is not None
+    """Return True if `psig` is 32 bytes encoding a number below the group order."""
+    return _parse_psig(psig) is not None
 
 
-def _psig(data: bytes) -> Any:
+def _parse_psig(data: bytes) -> Any:
     if len(data) != 32:
         return None
     parsed = ffi.new(_PSIG)

@@ -22,10 +22,10 @@ _ONE = (1).to_bytes(32)
 
 
 class Point:
-    """A curve point or infinity. Immutable; keeps libsecp256k1's parsed form, so use costs no second parse.
+    """An immutable curve point or infinity, held in libsecp256k1's parsed form.
 
-    Make one with `from_bytes`, `from_bytes_with_infinity`, `from_xonly`, `SecretScalar.point` or arithmetic.
-    Multiplication is variable-time: public scalars only.
+    Create one with `from_bytes`, `from_bytes_with_infinity`, `from_xonly`, `SecretScalar.point` or arithmetic.
+    Multiplication is variable-time, so use it with public scalars only.
     """
 
     __slots__ = ("_bytes", "_key")
@@ -34,15 +34,15 @@ class Point:
     GENERATOR: ClassVar["Point"]
 
     def __init__(self, key: Any, encoded: bytes | None = None) -> None:
-        """For `curve` itself: wrap a `secp256k1_pubkey *` that nobody changes again (None = infinity)."""
+        """Wrap a `secp256k1_pubkey *` that is never modified again (None for infinity). Internal to `curve`."""
         self._key = key
         self._bytes = encoded
 
     @classmethod
     def from_bytes(cls, data: bytes) -> "Point":
-        """Read a compressed point (`cpoint`). Raises ValueError unless it is 33 bytes and on the curve."""
+        """Parse a compressed point (`cpoint`). Raise ValueError unless it is 33 bytes and on the curve."""
         if len(data) != 33:  # the library would also accept 65-byte and hybrid encodings
-            raise ValueError("a compressed point has 33 bytes")
+            raise ValueError("a compressed point must be 33 bytes")
         encoded = bytes(data)
         key = ffi.new(PUBKEY)
         if not succeeded(lib.secp256k1_ec_pubkey_parse(context, key, encoded, 33)):
@@ -51,23 +51,23 @@ class Point:
 
     @classmethod
     def from_bytes_with_infinity(cls, data: bytes) -> "Point":
-        """Read a compressed point, where 33 zero bytes mean infinity (`cpoint_ext`). Raises ValueError."""
+        """Parse a compressed point, or 33 zero bytes as infinity (`cpoint_ext`). Raise ValueError if invalid."""
         return cls.INFINITY if data == _INFINITY_BYTES else cls.from_bytes(data)
 
     @classmethod
     def from_xonly(cls, data: bytes) -> "Point":
-        """The point with this 32-byte x-coordinate and an even y (`lift_x`). Raises ValueError."""
+        """Return the point with this 32-byte x-coordinate and even y (`lift_x`). Raise ValueError if none exists."""
         if len(data) != 32:
-            raise ValueError("an x-only public key has 32 bytes")
+            raise ValueError("an x-only public key must be 32 bytes")
         return cls.from_bytes(b"\x02" + data)
 
     @property
     def is_infinity(self) -> bool:
-        """Whether this is the point at infinity."""
+        """True for the point at infinity."""
         return self._key is None
 
     def to_bytes(self) -> bytes:
-        """33 bytes, compressed. Raises ValueError for infinity, which has no such encoding."""
+        """Return the compressed encoding (33 bytes). Raise ValueError for infinity."""
         if self._bytes is None:
             if self._key is None:
                 raise ValueError("infinity has no compressed encoding")
@@ -77,20 +77,20 @@ class Point:
         return self._bytes
 
     def to_bytes_with_infinity(self) -> bytes:
-        """33 bytes, compressed; infinity is 33 zero bytes (`cbytes_ext`)."""
+        """Return the compressed encoding, or 33 zero bytes for infinity (`cbytes_ext`)."""
         return _INFINITY_BYTES if self._key is None else self._bytes or self.to_bytes()
 
     def xonly(self) -> bytes:
-        """The 32-byte x-coordinate. Raises ValueError for infinity."""
+        """Return the 32-byte x-coordinate. Raise ValueError for infinity."""
         return (self._bytes or self.to_bytes())[1:]
 
     def has_even_y(self) -> bool:
-        """Whether the y-coordinate is even. Raises ValueError for infinity."""
+        """Return True if the y-coordinate is even. Raise ValueError for infinity."""
         return (self._bytes or self.to_bytes())[0] == 2
 
     @staticmethod
     def sum(points: Iterable["Point"]) -> "Point":
-        """The sum of any number of points; of none, infinity."""
+        """Return the sum of `points`, or infinity if there are none."""
         terms = tuple(points)
         keys = [point._key for point in terms if point._key is not None]
         if len(keys) > 1:
@@ -98,14 +98,14 @@ class Point:
         return next((point for point in terms if point._key is not None), Point.INFINITY)
 
     def add_generator_times(self, scalar: Scalar) -> "Point":
-        """self + scalar · G, in one pass of the library."""
+        """Return self + scalar · G, using a single library call."""
         if not scalar:
             return self
         if self._key is None:
             return scalar * Point.GENERATOR
         key = ffi.new(PUBKEY, self._key[0])
         if not succeeded(lib.secp256k1_ec_pubkey_tweak_add(context, key, scalar.to_bytes())):
-            return Point.INFINITY  # a checked scalar leaves no other reason
+            return Point.INFINITY  # the only possible failure with a valid scalar
         return Point(key)
 
     def __add__(self, other: "Point") -> "Point":
@@ -129,7 +129,7 @@ class Point:
         return Point(key, None if encoded is None else bytes((encoded[0] ^ 1,)) + encoded[1:])
 
     def __rmul__(self, scalar: Scalar) -> "Point":
-        """scalar · self, variable-time: never with a secret."""
+        """Return scalar · self. Variable-time, so never use it with a secret."""
         if not isinstance(scalar, Scalar):
             return NotImplemented
         if self._key is None or not scalar:

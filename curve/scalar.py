@@ -16,14 +16,14 @@ class Scalar:
     __slots__ = ("_value",)
 
     def __init__(self, value: int) -> None:
-        """The residue of `value`, which may be negative or exceed N."""
+        """Reduce `value`, which may be negative or exceed N, modulo N."""
         self._value = value % N
 
     @classmethod
     def from_bytes(cls, data: bytes) -> "Scalar":
-        """Read 32 big-endian bytes. Raises ValueError unless the value is below N."""
+        """Parse 32 big-endian bytes. Raise ValueError unless the value is below N."""
         if len(data) != 32:
-            raise ValueError("a scalar has 32 bytes")
+            raise ValueError("a scalar must be 32 bytes")
         value = int.from_bytes(data)
         if value >= N:
             raise ValueError("scalar is not below the group order")
@@ -31,17 +31,17 @@ class Scalar:
 
     @classmethod
     def from_bytes_reduced(cls, data: bytes) -> "Scalar":
-        """Read 32 big-endian bytes, reducing modulo N. Raises ValueError on another length."""
+        """Parse 32 big-endian bytes, reducing modulo N. Raise ValueError for any other length."""
         if len(data) != 32:
-            raise ValueError("a scalar has 32 bytes")
+            raise ValueError("a scalar must be 32 bytes")
         return cls(int.from_bytes(data))
 
     def to_bytes(self) -> bytes:
-        """32 big-endian bytes."""
+        """Return the value as 32 big-endian bytes."""
         return self._value.to_bytes(32)
 
     def inverse(self) -> "Scalar":
-        """The multiplicative inverse. Raises ValueError for zero."""
+        """Return the multiplicative inverse. Raise ValueError for zero."""
         if not self._value:
             raise ValueError("zero has no inverse")
         return Scalar(pow(self._value, -1, N))

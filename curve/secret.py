@@ -1,7 +1,7 @@
-"""Secrets: numbers and bytes that live in one wiped buffer each and are only ever worked on in C.
+"""Secret scalars and bytes, each held in one wipeable buffer and operated on only in C.
 
-Python cannot promise that no copy stays behind (`expose` makes one, and only the end of the process clears an
-interpreter's memory). What can be wiped is wiped: on `wipe()`, and at the latest when the object goes.
+Python cannot guarantee that no copy remains: `expose` makes one, and interpreter memory is cleared only when
+the process exits. Buffers are zeroed by `wipe()`, or at the latest when the object is garbage collected.
 """
 
 from collections.abc import Sequence
@@ -18,15 +18,15 @@ _wipe = ffi.memmove
 
 
 class SecretBytes:
-    """Secret bytes of any length in one buffer that is wiped. Input for `SecretScalar.derive`.
+    """Secret bytes of any length in a wipeable buffer, used as input to `SecretScalar.derive`.
 
-    Once wiped, they refuse to be that: zeros in their place would make what is derived public.
+    Use after wiping raises ValueError, because deriving from zeros would give a publicly known result.
     """
 
     __slots__ = ("_buffer", "_size")
 
     def __init__(self, data: bytes | bytearray | memoryview) -> None:
-        """Copy `data`; wiping the caller's copy stays the caller's task."""
+        """Copy `data`. The caller must wipe its own copy."""
         self._size = len(data)
         self._buffer: Any = ffi.new(BYTES, max(self._size, 1))
         ffi.memmove(self._buffer, data, self._size)
@@ -40,7 +40,7 @@ class SecretBytes:
         return self._buffer
 
     def wipe(self) -> None:
-        """Overwrite the buffer with zeros; every later use raises ValueError. Safe to repeat."""
+        """Zero the buffer, so that any later use raises ValueError. Safe to call repeatedly."""
         buffer, self._buffer = self._buffer, None
         if buffer is not None:
             ffi.memmove(buffer, bytes(self._size), self._size)
@@ -58,22 +58,22 @@ class SecretBytes:
 
 
 class SecretScalar:
-    """A secret number from 1 to N-1. Every operation returns a new one and happens in C, in constant time.
+    """A secret scalar from 1 to N-1. Operations run in C, in constant time, and return a new instance.
 
-    It is never an integer, has no value to compare or hash by, cannot be pickled, and prints as dots. Once
-    wiped, every use raises ValueError.
+    It is never converted to an int, cannot be compared, hashed or pickled, and its repr hides the value. Use
+    after wiping raises ValueError.
     """
 
     __slots__ = ("_buffer", "_point")
 
     def __init__(self, buffer: Any) -> None:
-        """For `curve` itself: take over a buffer of 32 bytes that holds a number from 1 to N-1."""
+        """Take ownership of a 32-byte buffer that holds a number from 1 to N-1. Internal to `curve`."""
         self._buffer = buffer
         self._point: Point | None = None
 
     @classmethod
     def from_bytes(cls, data: bytes | bytearray | memoryview) -> "SecretScalar":
-        """Read 32 big-endian bytes. Raises ValueError on another length, on zero, and from N upwards."""
+        """Parse 32 big-endian bytes. Raise ValueError for another length, or a value outside 1 to N-1."""
         secret = cls(_copy32(data))
         if not succeeded(lib.secp256k1_ec_seckey_verify(context, secret._buffer)):
             secret.wipe()
@@ -82,7 +82,7 @@ class SecretScalar:
 
     @classmethod
     def from_bytes_reduced(cls, data: bytes | bytearray | memoryview) -> "SecretScalar":
-        """Read 32 big-endian bytes modulo N (`scalar_from_bytes_wrapping`). Raises ValueError on zero."""
+        """Parse 32 big-endian bytes modulo N (`scalar_from_bytes_wrapping`). Raise ValueError if that is zero."""
         secret = cls(_copy32(data))
         if not _reduce(secret._buffer):
             raise ValueError("secret scalar is zero")
@@ -90,10 +90,10 @@ class SecretScalar:
 
     @classmethod
     def derive(cls, tag: str, *parts: "bytes | SecretBytes | SecretScalar") -> "SecretScalar":
-        """The tagged hash of the parts as a secret number modulo N, computed in C without leaving the buffer.
+        """Return the tagged hash of `parts` as a secret scalar modulo N, computed entirely in C buffers.
 
         Raises:
-            ValueError: the hash is zero modulo N (never seen).
+            ValueError: the hash is zero modulo N (negligible probability).
         """
         preimage, size = _join(parts)
         secret = cls._hashed(tag.encode(), preimage, size)
@@ -104,7 +104,7 @@ class SecretScalar:
     def derive_pair(
         cls, tag: str, *parts: "bytes | SecretBytes | SecretScalar"
     ) -> tuple["SecretScalar", "SecretScalar"]:
-        """`derive` for parts || 0 and for parts || 1: the two halves of a nonce (BIP 327, BIP 445)."""
+        """Return `derive` of parts || 0 and of parts || 1, the two halves of a nonce (BIP 327, BIP 445)."""
         label = tag.encode()
         preimage, size = _join((*parts, b"\x00"))
         first = cls._hashed(label, preimage, size)
@@ -123,7 +123,7 @@ class SecretScalar:
 
     @classmethod
     def weighted_sum(cls, *terms: "tuple[Scalar, SecretScalar]") -> "SecretScalar":
-        """The sum of weight · secret over all terms. Raises ValueError if it, or any weight, is zero."""
+        """Return the sum of weight · secret over `terms`. Raise ValueError if the sum or any weight is zero."""
         total, term = None, ffi.new(BYTES32)
         try:
             for weight, secret in terms:
@@ -145,7 +145,7 @@ class SecretScalar:
         return cls(total)
 
     def point(self) -> Point:
-        """The public point, self · G. Computed once and kept, as it is public."""
+        """Return the public point self · G. The result is cached."""
         if self._point is None:
             key = ffi.new(PUBKEY)
             require(lib.secp256k1_ec_pubkey_create(context, key, self._live()))
@@ -153,36 +153,38 @@ class SecretScalar:
         return self._point
 
     def negate(self) -> "SecretScalar":
-        """-self."""
+        """Return -self."""
         result = self._copy()
         require(lib.secp256k1_ec_seckey_negate(context, result._buffer))
         return result
 
     def add(self, other: "SecretScalar | Scalar") -> "SecretScalar":
-        """self + other. Raises ValueError if that is zero."""
+        """Return self + other. Raise ValueError if the sum is zero."""
         result = self._copy()
         if not succeeded(lib.secp256k1_ec_seckey_tweak_add(context, result._buffer, _operand(other))):
             raise ValueError("sum of secrets is zero")
         return result
 
     def mul(self, other: "SecretScalar | Scalar") -> "SecretScalar":
-        """self · other. Raises ValueError if `other` is zero."""
+        """Return self · other. Raise ValueError if `other` is zero."""
         result = self._copy()
         if not succeeded(lib.secp256k1_ec_seckey_tweak_mul(context, result._buffer, _operand(other))):
             raise ValueError("product with zero")
         return result
 
     def masked(self, mask: bytes) -> SecretBytes:
-        """The 32 bytes of this number xor a 32-byte mask, still secret (BIP 327 and BIP 445 nonces)."""
+        """Return this scalar's bytes XOR a 32-byte mask, as secret bytes (BIP 327 and BIP 445 nonce generation)."""
         if len(mask) != 32:
-            raise ValueError("a mask has 32 bytes")
-        mixed = bytearray(map(xor, memoryview(ffi.buffer(self._live())), mask))  # byte by byte: no integer
+            raise ValueError("a mask must be 32 bytes")
+        # XOR byte by byte, so that the secret never becomes an int
+        mixed = bytearray(map(xor, memoryview(ffi.buffer(self._live())), mask))
         result = SecretBytes(mixed)
         mixed[:] = _ZERO
         return result
 
     def ecdh(self, point: Point) -> SecretBytes:
-        """SHA256 of the compressed shared point, as in libsecp256k1's ECDH (32 bytes); the caller wipes it.
+        """Return the ECDH secret: the SHA256 of the compressed shared point (32 bytes). The caller must wipe
+        it.
 
         Raises:
             ValueError: `point` is infinity.
@@ -196,18 +198,18 @@ class SecretScalar:
         return shared
 
     def expose(self) -> bytes:
-        """The 32 bytes as an ordinary object that nobody can wipe: for sealing, the wire, and vectors."""
+        """Return the secret as 32 ordinary bytes, which cannot be wiped. For sealing, messages and test vectors."""
         return bytes(ffi.buffer(self._live()))
 
     def wipe(self) -> None:
-        """Overwrite the buffer with zeros; every later use raises ValueError. Safe to repeat."""
+        """Zero the buffer, so that any later use raises ValueError. Safe to call repeatedly."""
         buffer, self._buffer, self._point = self._buffer, None, None
         if buffer is not None:
             ffi.memmove(buffer, _ZERO, 32)
 
     @property
     def is_wiped(self) -> bool:
-        """Whether the secret is gone."""
+        """True once the secret has been wiped."""
         return self._buffer is None
 
     def _live(self) -> Any:
@@ -227,7 +229,7 @@ class SecretScalar:
         return True
 
     def __del__(self, _wipe: Any = _wipe, _zero: bytes = _ZERO) -> None:
-        # Bound as defaults: at the interpreter's end the module's globals are already None.
+        # Bound as default arguments, because module globals may be None during interpreter shutdown.
         buffer = getattr(self, "_buffer", None)
         if buffer is not None:
             _wipe(buffer, _zero, 32)
@@ -246,14 +248,14 @@ class SecretScalar:
 
 def _copy32(data: bytes | bytearray | memoryview) -> Any:
     if len(data) != 32:
-        raise ValueError("a secret scalar has 32 bytes")
+        raise ValueError("a secret scalar must be 32 bytes")
     buffer = ffi.new(BYTES32)
     ffi.memmove(buffer, data, 32)
     return buffer
 
 
 def _join(parts: "Sequence[bytes | SecretBytes | SecretScalar]") -> tuple[Any, int]:
-    """Copy the parts into one buffer, which the caller wipes."""
+    """Concatenate `parts` into one C buffer and return it with its size. The caller must wipe it."""
     size = sum([len(part) for part in parts])
     joined = ffi.new(BYTES, max(size, 1))
     end = 0
@@ -262,7 +264,7 @@ def _join(parts: "Sequence[bytes | SecretBytes | SecretScalar]") -> tuple[Any, i
             start, end = end, end + len(part)
             ffi.memmove(joined + start, part if isinstance(part, bytes) else part._live(), len(part))
     except ValueError:
-        ffi.memmove(joined, bytes(size), size)  # tracebacks hold this frame
+        ffi.memmove(joined, bytes(size), size)  # a traceback keeps this frame, and so the buffer, alive
         raise
     return joined, size
 
@@ -272,9 +274,10 @@ def _operand(value: SecretScalar | Scalar) -> Any:
 
 
 def _reduce(buffer: Any) -> bool:
-    """Reduce 32 bytes modulo N in place; whether the result is not zero.
+    """Reduce 32 bytes modulo N in place. Return True if the result is non-zero.
 
-    Byte by byte and not in constant time, but only for N and above (or zero), which no hash has ever given.
+    The subtraction is not constant-time, but it runs only for zero or values from N up, which a hash produces
+    with negligible probability.
     """
     if succeeded(lib.secp256k1_ec_seckey_verify(context, buffer)):
         return True

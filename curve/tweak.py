@@ -1,6 +1,6 @@
-"""Tweaking a public key, one after another, while remembering what that does to the secret key.
+"""Applies a sequence of tweaks to a public key while tracking their effect on the secret key.
 
-The Tweak Context of BIP 445, which is the KeyAgg Context of BIP 327: both signing schemes share it.
+This is the Tweak Context of BIP 445, which matches the KeyAgg Context of BIP 327, so both schemes share it.
 """
 
 from collections.abc import Iterable
@@ -14,11 +14,11 @@ from curve.secret import SecretScalar
 
 _ONE = Scalar(1)
 _ZERO = Scalar(0)
-_MOST_KEPT = 2048
+_CACHE_SIZE = 2048
 
 
 class Tweak(Struct, frozen=True):
-    """32 bytes to add to a key: in x-only mode (Taproot, BIP 341) or plain mode (BIP 32)."""
+    """A 32-byte tweak to add to a key, in x-only mode (Taproot, BIP 341) or plain mode (BIP 32)."""
 
     tweak: bytes
     is_xonly: bool
@@ -33,7 +33,7 @@ class TweakContext(Struct, frozen=True):
 
     @classmethod
     def start(cls, point: Point) -> "TweakContext":
-        """The untweaked key (`TweakCtxInit`). Raises ValueError for infinity."""
+        """Return the context of an untweaked key (`TweakCtxInit`). Raise ValueError for infinity."""
         if point.is_infinity:
             raise ValueError("infinity is not a public key")
         return cls(Q=point, gacc=_ONE, tacc=_ZERO)
@@ -47,7 +47,7 @@ class TweakContext(Struct, frozen=True):
         return self.apply_all((tweak,))
 
     def apply_all(self, tweaks: Iterable[Tweak]) -> "TweakContext":
-        """Apply tweaks in order. Raises ValueError as `apply` does."""
+        """Apply `tweaks` in order. Raise ValueError if one is invalid or gives infinity."""
         Q, gacc, tacc = self.Q, self.gacc, self.tacc
         for tweak in tweaks:
             t = Scalar.from_bytes(tweak.tweak)
@@ -59,30 +59,31 @@ class TweakContext(Struct, frozen=True):
         return TweakContext(Q, gacc, tacc)
 
     def negates_secret(self) -> bool:
-        """Whether secret keys and shares count negatively under the x-only result (g · gacc = -1)."""
+        """Return True if secret keys and shares must be negated to sign for the x-only key (g · gacc = -1)."""
         return self.Q.has_even_y() == (self.gacc != _ONE)
 
     def secret_offset(self) -> Scalar:
-        """What the tweaks add to the secret key of the x-only result (g · tacc)."""
+        """Return the amount that the tweaks add to the secret key of the x-only key (g · tacc)."""
         return self.tacc if self.Q.has_even_y() else -self.tacc
 
     def xonly(self) -> bytes:
-        """The x-only public key of the result (`GetXonlyPubkey`, 32 bytes)."""
+        """Return the tweaked x-only public key (`GetXonlyPubkey`, 32 bytes)."""
         return self.Q.xonly()
 
     def plain(self) -> bytes:
-        """The plain public key of the result (`GetPlainPubkey`, 33 bytes)."""
+        """Return the tweaked compressed public key (`GetPlainPubkey`, 33 bytes)."""
         return self.Q.to_bytes()
 
 
-@lru_cache(maxsize=_MOST_KEPT)
+@lru_cache(maxsize=_CACHE_SIZE)
 def tweaked_key(point: Point, tweaks: tuple[Tweak, ...]) -> TweakContext:
-    """A public key under some tweaks, remembered: the check of an address, its nonce and its session ask for the same.
+    """Return the context of `point` with `tweaks` applied.
 
-    The first tweak is that of a branch, which all its addresses share.
+    Cached, because address validation, nonce generation and signing all need the same result. The first tweak
+    is cached separately, since all addresses of a branch share it.
 
     Raises:
-        ValueError: as `TweakContext.start` and `apply` do.
+        ValueError: `point` is infinity, or a tweak is invalid or gives infinity.
     """
     if len(tweaks) < 2:
         return TweakContext.start(point).apply_all(tweaks)
@@ -90,10 +91,10 @@ def tweaked_key(point: Point, tweaks: tuple[Tweak, ...]) -> TweakContext:
 
 
 def tweaked_secret(secret: SecretScalar, tweaks: Iterable[Tweak]) -> SecretScalar:
-    """The secret key of a tweaked public key (g-accumulated and added in C); the caller wipes it.
+    """Return the secret key for the tweaked public key, computed in C. The caller must wipe it.
 
     Raises:
-        ValueError: as `TweakContext.apply`, or the secret has been wiped.
+        ValueError: a tweak is invalid or gives infinity, or the secret has been wiped.
     """
     tweaked = TweakContext.start(secret.point()).apply_all(tweaks)
     signed = secret.negate() if tweaked.gacc != _ONE else secret

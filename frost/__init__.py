@@ -1,7 +1,7 @@
 """FROST for BIP 340 signatures: BIP 445 signing and ChillDKG key generation.
 
-Bytes in, bytes out, as in the specs' reference programs; randomness is always an argument. Nothing here
-stores, sends, or knows what a transaction is.
+Functions take and return bytes, like the reference implementations, and the caller supplies all randomness.
+This package does no I/O and has no notion of transactions.
 """
 
 from frost.chilldkg import (

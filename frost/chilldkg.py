@@ -1,15 +1,15 @@
-"""ChillDKG 0.3.0: n participants make a t-of-n threshold key, with a coordinator whom nobody trusts.
+"""ChillDKG 0.3.0: n participants generate a t-of-n threshold key through an untrusted coordinator.
 
-EncPedPop, then CertEq: all participants sign the same transcript, and the n signatures are a certificate
-that convinces everybody, at any later time, that the key generation succeeded. Transcript and certificate
-are the *recovery data*: with it, a host secret key alone restores a participant's share
-(`frost.dkg_recovery`).
+The protocol runs EncPedPop and then CertEq, in which all participants sign the same transcript. The n
+signatures form a certificate that proves to anyone, at any later time, that key generation succeeded. The
+transcript and certificate are the *recovery data*, from which a host secret key restores that participant's
+share (`frost.dkg_recovery`).
 
-Two warnings of the specification govern the order of the steps:
+The specification has two warnings that callers must observe:
 
-* After sending message 2 a participant **must not** erase the host secret key, whatever happens next:
-  another participant may hold the certificate and use the threshold public key.
-* An exception in `participant_finalize` does **not** mean that the session failed for everybody.
+- After sending message 2, a participant **must not** erase its host secret key, whatever happens next. Another
+  participant may hold the certificate and use the threshold public key.
+- An exception in `participant_finalize` does **not** mean that the session failed for everyone.
 """
 
 from __future__ import annotations
@@ -59,19 +59,18 @@ from frost.vss import sum_scalars
 def participant_step1(
     hostseckey: HostSeckey, params: SessionParams, random: bytes
 ) -> tuple[ParticipantState1, bytes]:
-    """A participant's first step.
+    """Run a participant's first step.
 
     Args:
-        random: 32 bytes, FRESH for each session. They are used up here; nothing derived from them needs to
-            be stored.
+        random: 32 bytes that must be FRESH for each session. Nothing derived from them needs to be stored.
 
     Returns:
         The state for `participant_step2`, and the first message for the coordinator (33·t + 32·n + 97 bytes).
 
     Raises:
-        HostSeckeyError: the host key is invalid, or nobody's in `params`.
+        HostSeckeyError: the host key is invalid or is not in `params`.
         RandomnessError: `random` is all zeroes.
-        ValueError: a wrong length.
+        ValueError: an argument has the wrong length.
     """
     deckey = host_secret(hostseckey)
     participant_id = params.participant_id(deckey.point().to_bytes())
@@ -87,10 +86,10 @@ def participant_step1(
 def participant_step2(
     hostseckey: HostSeckey, state1: ParticipantState1, cmsg1: bytes, aux_rand: bytes
 ) -> tuple[ParticipantState2, bytes]:
-    """A participant's second step, and the point of no return.
+    """Run a participant's second step, which cannot be undone once its message is sent.
 
-    After sending the returned message, the host key **must not** be erased, even if no reply ever comes.
-    Write down that it is about to leave, with `state2.transcript`, *before* it leaves.
+    After sending the returned message, the host key **must not** be erased, even if no reply ever arrives.
+    Store `state2.transcript` durably *before* sending.
 
     Args:
         cmsg1: the coordinator's first message (162·n + 33·(t-1) bytes).
@@ -100,13 +99,12 @@ def participant_step2(
         The state for `participant_finalize`, and the second message for the coordinator (64 bytes).
 
     Raises:
-        HostSeckeyError: not the host key of `participant_step1`.
-        FaultyCoordinatorError: also as CoordinatorMsgError, where the length is wrong.
-        FaultyParticipantOrCoordinatorError: names a suspect.
-        UnknownFaultyParticipantOrCoordinatorError: `participant_investigate` may name one.
-        SessionStateError: the state was used before. Whatever else is raised about `cmsg1` uses it up as
-            well.
-        ValueError: a wrong length of the key or `aux_rand`.
+        HostSeckeyError: the host key differs from the one in `participant_step1`.
+        FaultyCoordinatorError: `cmsg1` is invalid (CoordinatorMsgError if its length is wrong).
+        FaultyParticipantOrCoordinatorError: a contribution is invalid. Names the suspected participant.
+        UnknownFaultyParticipantOrCoordinatorError: the share is invalid. Try `participant_investigate`.
+        SessionStateError: `state1` was already used. Any error about `cmsg1` also consumes it.
+        ValueError: the key or `aux_rand` has the wrong length.
     """
     deckey = host_secret(hostseckey)
     if len(aux_rand) != 32:
@@ -115,7 +113,8 @@ def participant_step2(
     params, participant_id = state1.params, state1.participant_id
     if deckey.point().to_bytes() != params.hostpubkeys[participant_id]:
         raise HostSeckeyError("host secret key does not match the one used in participant_step1")
-    # Used up even if this message is bad: how we react to a second one would tell about our share.
+    # Consume the state even if the message is invalid: our reaction to a second one would leak share
+    # information.
     enc_state = state1.take()
 
     cmsg = CoordinatorMsg1.from_bytes(cmsg1, t=params.t, n=params.n)
@@ -128,7 +127,7 @@ def participant_step2(
     output = DKGOutput(secshare.add(tweak), public.thresh_pk, public.pubshares)
     secshare.wipe()
 
-    # All encrypted shares are in it, not just our own, so that all participants agree on the recovery data.
+    # The transcript has every encrypted share, so that all participants agree on the recovery data.
     transcript = Transcript(
         params.t, sum_coms, params.hostpubkeys, cmsg.pubnonces, cmsg.enc_secshares
     ).to_bytes()
@@ -137,19 +136,19 @@ def participant_step2(
 
 
 def participant_finalize(state2: ParticipantState2, cmsg2: bytes) -> tuple[DKGOutput, RecoveryData]:
-    """A participant's final step: check the certificate, after which the session has succeeded.
+    """Run a participant's final step: verify the certificate, and return the output and recovery data.
 
-    An exception does not mean that it failed: another participant may have a valid certificate, with which
-    `participant_recover` finishes this one. So **never** erase the host key on an exception. And before the
-    threshold key is used, see that all participants have the recovery data
+    An exception does not mean that the session failed. Another participant may hold a valid certificate, with
+    which `participant_recover` completes this one, so **never** erase the host key on an exception. Before
+    using the threshold key, check that all participants have the recovery data
     (`participant_recovery_acks_verify`).
 
     Args:
         cmsg2: the coordinator's second message (64·n bytes).
 
     Raises:
-        FaultyCoordinatorError: an invalid certificate; as CoordinatorMsgError, where its length is wrong.
-        SessionStateError: the state was used before.
+        FaultyCoordinatorError: the certificate is invalid (CoordinatorMsgError if its length is wrong).
+        SessionStateError: `state2` was already used.
     """
     output = state2.peek()
     if len(cmsg2) != 64 * state2.params.n:
@@ -162,19 +161,21 @@ def participant_finalize(state2: ParticipantState2, cmsg2: bytes) -> tuple[DKGOu
 
 
 def participant_investigate(error: UnknownFaultyParticipantOrCoordinatorError, cinv: bytes) -> NoReturn:
-    """Find out who is to blame for an `UnknownFaultyParticipantOrCoordinatorError` of `participant_step2`.
+    """Identify the party responsible for an `UnknownFaultyParticipantOrCoordinatorError` from
+    `participant_step2`.
 
-    Never returns. An investigation message that is itself wrong convicts the coordinator, so the error is
-    used up.
+    Always raises. An invalid investigation message proves the coordinator faulty, so each error can be
+    investigated only once.
 
     Args:
         cinv: the coordinator's investigation message for this participant (65·n bytes).
 
     Raises:
-        FaultyParticipantOrCoordinatorError: names a participant, unless the coordinator framed it.
-        FaultyCoordinatorError: the coordinator contradicts itself; as CoordinatorMsgError, where the length
-            is wrong.
-        ValueError: the error leaves nothing to investigate, or was investigated before.
+        FaultyParticipantOrCoordinatorError: names a participant, who is faulty unless the coordinator framed
+        it.
+        FaultyCoordinatorError: the coordinator's messages are inconsistent (CoordinatorMsgError if the length
+        is wrong).
+        ValueError: the error has no investigation data, or was already investigated.
     """
     data = error.inv_data
     if data is None:
@@ -190,19 +191,19 @@ def participant_investigate(error: UnknownFaultyParticipantOrCoordinatorError, c
 
 
 def coordinator_step1(pmsgs1: Sequence[bytes], params: SessionParams) -> tuple[CoordinatorState, bytes]:
-    """The coordinator's first step. Deterministic and public, so it may be repeated from stored messages.
+    """Run the coordinator's first step. It is deterministic, so it can be repeated from stored messages.
 
     Args:
-        pmsgs1: the participants' first messages, in the order of their ids.
+        pmsgs1: the participants' first messages, ordered by id.
 
     Returns:
         The state for `coordinator_finalize`, and the first message for all participants (162·n + 33·(t-1)
         bytes).
 
     Raises:
-        FaultyParticipantError: names the participant; as ParticipantMsgError, where the length is wrong.
+        FaultyParticipantError: a message is invalid (ParticipantMsgError if its length is wrong).
         UnknownFaultyParticipantError: participants colluded to make a key or share infinity.
-        ValueError: not n messages.
+        ValueError: there are not exactly n messages.
     """
     pmsgs = _read_pmsgs1(pmsgs1, params)
     cmsg = CoordinatorMsg1(
@@ -219,13 +220,13 @@ def coordinator_step1(pmsgs1: Sequence[bytes], params: SessionParams) -> tuple[C
 
 
 def coordinator_check_msg1(pmsg1: bytes, params: SessionParams, participant_id: int) -> None:
-    """Check one participant's first message as far as the coordinator can (not in the reference).
+    """Validate one participant's first message as far as the coordinator can (not in the reference).
 
-    The participants check the same and more, but could blame only "participant or coordinator". The shares
-    are encrypted, so a bad share still takes an investigation.
+    Participants repeat these checks, but can only blame "participant or coordinator". Shares are encrypted, so
+    tracing an invalid share still needs an investigation.
 
     Raises:
-        FaultyParticipantError: names the participant.
+        FaultyParticipantError: the message is invalid.
     """
     pmsg = ParticipantMsg1.from_bytes(pmsg1, participant_id=participant_id, t=params.t, n=params.n)
     try:
@@ -240,10 +241,10 @@ def coordinator_check_msg1(pmsg1: bytes, params: SessionParams, participant_id: 
 
 
 def coordinator_check_msg2(state: CoordinatorState, pmsg2: bytes, participant_id: int) -> None:
-    """Check one participant's second message, its signature on the transcript (64 bytes).
+    """Verify one participant's second message, its signature on the transcript (64 bytes).
 
     Raises:
-        FaultyParticipantError: names the participant; as ParticipantMsgError, where the length is wrong.
+        FaultyParticipantError: the signature is invalid (ParticipantMsgError if its length is wrong).
     """
     if len(pmsg2) != 64:
         raise ParticipantMsgError(participant_id, "second message has the wrong length")
@@ -255,23 +256,23 @@ def coordinator_check_msg2(state: CoordinatorState, pmsg2: bytes, participant_id
 def coordinator_finalize(
     state: CoordinatorState, pmsgs2: Sequence[bytes]
 ) -> tuple[bytes, PublicDKGOutput, RecoveryData]:
-    """The coordinator's final step: check all signatures and make the certificate of them.
+    """Run the coordinator's final step: verify all signatures and combine them into the certificate.
 
-    An exception means that the session did not succeed *for the coordinator*; a participant may still have
-    a certificate.
+    An exception means only that the session failed *for the coordinator*. A participant may still have a
+    certificate.
 
     Args:
-        pmsgs2: the participants' second messages, in the order of their ids (64 bytes each).
+        pmsgs2: the participants' second messages (64 bytes each), ordered by id.
 
     Returns:
         The second message for all participants (64·n bytes), the public output, and the recovery data.
 
     Raises:
-        FaultyParticipantError: names the participant; as ParticipantMsgError, where the length is wrong.
-        ValueError: not n messages.
+        FaultyParticipantError: a signature is invalid (ParticipantMsgError if its length is wrong).
+        ValueError: there are not exactly n messages.
     """
     if len(pmsgs2) != state.params.n:
-        raise ValueError("one second message of each participant")
+        raise ValueError("there must be one second message from each participant")
     for i, pmsg2 in enumerate(pmsgs2):
         coordinator_check_msg2(state, pmsg2, i)
     cert = b"".join(pmsgs2)
@@ -279,21 +280,20 @@ def coordinator_finalize(
 
 
 def coordinator_investigate(pmsgs1: Sequence[bytes], params: SessionParams) -> tuple[bytes, ...]:
-    """Help participants who received an invalid share to find out from whom.
+    """Return one investigation message per participant (65·n bytes each), to trace an invalid share.
 
-    Returns:
-        One investigation message per participant (65·n bytes each). They hold nothing confidential.
+    The messages contain nothing confidential.
 
     Raises:
-        FaultyParticipantError: names the participant; as ParticipantMsgError, where the length is wrong.
-        ValueError: not n messages.
+        FaultyParticipantError: a first message is invalid (ParticipantMsgError if its length is wrong).
+        ValueError: there are not exactly n messages.
     """
     pmsgs = _read_pmsgs1(pmsgs1, params)
     return tuple(_investigation(pmsgs, i) for i in range(params.n))
 
 
 def coordinator_investigate_for(pmsgs1: Sequence[bytes], params: SessionParams, participant_id: int) -> bytes:
-    """One participant's message of `coordinator_investigate`, without the work for all the others (65·n bytes)."""
+    """Return the `coordinator_investigate` message for a single participant (65·n bytes)."""
     return _investigation(_read_pmsgs1(pmsgs1, params), participant_id)
 
 
@@ -306,7 +306,7 @@ def _investigation(pmsgs: Sequence[ParticipantMsg1], participant_id: int) -> byt
 
 def _read_pmsgs1(pmsgs1: Sequence[bytes], params: SessionParams) -> list[ParticipantMsg1]:
     if len(pmsgs1) != params.n:
-        raise ValueError("one first message of each participant")
+        raise ValueError("there must be one first message from each participant")
     return [
         ParticipantMsg1.from_bytes(pmsg1, participant_id=i, t=params.t, n=params.n)
         for i, pmsg1 in enumerate(pmsgs1)

@@ -1,7 +1,7 @@
-"""What goes wrong in a key generation, named as in ChillDKG's reference, each naming whom it blames.
+"""Key generation errors, named as in the ChillDKG reference implementation. Each identifies the party to blame.
 
-A message of the wrong length is a `ValueError` in the specification. Here it is that *and* a
-`ProtocolError`, because it is a peer who sent it.
+The specification raises `ValueError` for a message of the wrong length. Here that error is also a
+`ProtocolError`, because a peer sent the message.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ class RandomnessError(ValueError):
 
 
 class SessionParamsError(ValueError):
-    """The participants and threshold given for a session make no session."""
+    """The session's participants or threshold are invalid."""
 
 
 class ThresholdOrCountError(SessionParamsError):
@@ -29,10 +29,10 @@ class ThresholdOrCountError(SessionParamsError):
 
 
 class InvalidHostPubkeyError(SessionParamsError):
-    """A host public key is not a compressed public key.
+    """A host public key is not a valid compressed public key.
 
     Attributes:
-        participant_id: whose key it is.
+        participant_id: the participant with the invalid key.
     """
 
     def __init__(self, participant_id: int) -> None:
@@ -57,7 +57,7 @@ class DuplicateHostPubkeyError(SessionParamsError):
 
 
 class FaultyParticipantError(ProtocolError):
-    """A participant is faulty: raised by the coordinator, of a message it knows to be that participant's.
+    """The coordinator received an invalid message that it knows came from this participant.
 
     Attributes:
         participant_id: the faulty participant.
@@ -73,19 +73,19 @@ class UnknownFaultyParticipantError(ProtocolError):
 
     @property
     def unsure(self) -> bool:
-        """Always: nobody is named."""
+        """Always True, because no participant is identified."""
         return True
 
 
 class FaultyCoordinatorError(ProtocolError):
-    """The coordinator is faulty: raised by a participant."""
+    """A participant detected that the coordinator is faulty."""
 
     def __init__(self, text: str) -> None:
         super().__init__(f"coordinator: {text}", coordinator=True)
 
 
 class FaultyParticipantOrCoordinatorError(ProtocolError):
-    """A participant looks faulty to another one, unless the coordinator has framed it. Proves neither.
+    """A participant appears faulty, but the coordinator may have framed it. Neither is proven.
 
     Attributes:
         participant_id: the suspected participant.
@@ -101,11 +101,10 @@ class FaultyParticipantOrCoordinatorError(ProtocolError):
 
 
 class UnknownFaultyParticipantOrCoordinatorError(ProtocolError):
-    """Some participant or the coordinator is faulty; `participant_investigate` may narrow it down.
+    """An unidentified participant or the coordinator is faulty. `participant_investigate` may identify which.
 
     Attributes:
-        inv_data: what the investigation needs. It is secret and single-use; None where there is nothing to
-            investigate.
+        inv_data: the secret, single-use input to the investigation, or None if none is possible.
     """
 
     def __init__(self, inv_data: InvestigationData | None, text: str) -> None:
@@ -114,7 +113,7 @@ class UnknownFaultyParticipantOrCoordinatorError(ProtocolError):
 
     @property
     def unsure(self) -> bool:
-        """Always: no participant is named, and the coordinator is only a suspect."""
+        """Always True, because no participant is identified and the coordinator is only a suspect."""
         return True
 
 
@@ -127,11 +126,11 @@ class CoordinatorMsgError(FaultyCoordinatorError, ValueError):
 
 
 class RecoveryDataError(ProtocolError, ValueError):
-    """The recovery data is invalid. Nobody is blamed: the party that gave it may have had it from somebody else."""
+    """The recovery data is invalid. No one is blamed, since its sender may only have relayed it."""
 
     @property
     def unsure(self) -> bool:
-        """Always: nobody is named."""
+        """Always True, because no party is identified."""
         return True
 
 
@@ -147,7 +146,7 @@ class RecoveryAckMsgError(InvalidRecoveryAckError, ValueError):
 
 
 class InvestigationData:
-    """What an investigation needs of a failed step 2: our public share, and the pads, which are secret."""
+    """The data kept from a failed step 2 for an investigation: our public share and the secret pads."""
 
     __slots__ = ("enc_secshare", "pads", "participant_id", "pubshare")
 
@@ -160,7 +159,7 @@ class InvestigationData:
         self.pads = pads
 
     def wipe(self) -> None:
-        """Forget the pads."""
+        """Wipe the secret pads."""
         for pad in self.pads:
             pad.wipe()
 

@@ -1,8 +1,7 @@
-"""The messages of a ChillDKG session: exact lengths, checked points and scalars, nothing else.
+"""Serialisation of ChillDKG messages, with checks of lengths, points and scalars.
 
-The sizes follow from t and n alone, so a reader knows how many bytes to expect before it reads one. Whom a
-bad message is blamed on is decided by who reads it: a participant blames the coordinator, the coordinator a
-participant.
+Message sizes depend only on t and n, so they are known before parsing. A participant blames an invalid message
+on the coordinator, and the coordinator blames the participant who sent it.
 """
 
 from __future__ import annotations
@@ -30,12 +29,12 @@ class ParticipantMsg1(Struct, frozen=True):
 
     @staticmethod
     def len_bytes(*, t: int, n: int) -> int:
-        """33·t + 32·n + 97."""
+        """Return the message size in bytes: 33·t + 32·n + 97."""
         return 33 * t + 64 + 33 + 32 * n
 
     @classmethod
     def from_bytes(cls, data: bytes, *, participant_id: int, t: int, n: int) -> ParticipantMsg1:
-        """Read it, for the coordinator. Raises FaultyParticipantError."""
+        """Parse a participant's first message. Raise FaultyParticipantError if it is invalid."""
         if len(data) != cls.len_bytes(t=t, n=n):
             raise ParticipantMsgError(participant_id, "first message has the wrong length")
         com_end, pop_end, nonce_end = 33 * t, 33 * t + 64, 33 * t + 97
@@ -47,12 +46,12 @@ class ParticipantMsg1(Struct, frozen=True):
         return cls(com, data[com_end:pop_end], data[pop_end:nonce_end], enc_shares)
 
     def to_bytes(self) -> bytes:
-        """The message as it goes to the coordinator."""
+        """Serialise the message for the coordinator."""
         return self.com.to_bytes() + self.pop + self.pubnonce + write_scalars(self.enc_shares)
 
 
 class CoordinatorMsg1(Struct, frozen=True):
-    """What the coordinator makes of the first messages; the same for all participants."""
+    """The coordinator's aggregate of all first messages, identical for every participant."""
 
     coms_to_secrets: tuple[Point, ...]
     sum_coms_to_nonconst_terms: tuple[Point, ...]
@@ -62,12 +61,12 @@ class CoordinatorMsg1(Struct, frozen=True):
 
     @staticmethod
     def len_bytes(*, t: int, n: int) -> int:
-        """162·n + 33·(t-1)."""
+        """Return the message size in bytes: 162·n + 33·(t-1)."""
         return 33 * (t - 1) + (33 + 64 + 33 + 32) * n
 
     @classmethod
     def from_bytes(cls, data: bytes, *, t: int, n: int) -> CoordinatorMsg1:
-        """Read it, for a participant. Raises FaultyCoordinatorError."""
+        """Parse the coordinator's first message. Raise FaultyCoordinatorError if it is invalid."""
         if len(data) != cls.len_bytes(t=t, n=n):
             raise CoordinatorMsgError("first message has the wrong length")
         coms_end = 33 * n
@@ -86,7 +85,7 @@ class CoordinatorMsg1(Struct, frozen=True):
             raise FaultyCoordinatorError("invalid commitment or encrypted secret share") from e
 
     def to_bytes(self) -> bytes:
-        """The message as it goes to every participant."""
+        """Serialise the message for the participants."""
         return (
             write_points(self.coms_to_secrets)
             + write_points(self.sum_coms_to_nonconst_terms)
@@ -97,19 +96,19 @@ class CoordinatorMsg1(Struct, frozen=True):
 
 
 class CoordinatorInvestigationMsg(Struct, frozen=True):
-    """What one participant needs to find out who sent it a bad share. Holds nothing confidential."""
+    """The data that one participant needs to identify the sender of an invalid share. Not confidential."""
 
     enc_partial_secshares: tuple[Scalar, ...]
     partial_pubshares: tuple[Point, ...]
 
     @staticmethod
     def len_bytes(*, n: int) -> int:
-        """65·n."""
+        """Return the message size in bytes: 65·n."""
         return (32 + 33) * n
 
     @classmethod
     def from_bytes(cls, data: bytes, *, n: int) -> CoordinatorInvestigationMsg:
-        """Read it, for a participant. Raises FaultyCoordinatorError."""
+        """Parse an investigation message. Raise FaultyCoordinatorError if it is invalid."""
         if len(data) != cls.len_bytes(n=n):
             raise CoordinatorMsgError("investigation message has the wrong length")
         try:
@@ -118,12 +117,12 @@ class CoordinatorInvestigationMsg(Struct, frozen=True):
             raise FaultyCoordinatorError("invalid encrypted partial secshare or partial pubshare") from e
 
     def to_bytes(self) -> bytes:
-        """The message as it goes to its participant."""
+        """Serialise the message for its participant."""
         return write_scalars(self.enc_partial_secshares) + write_points(self.partial_pubshares)
 
 
 class Transcript(Struct, frozen=True):
-    """What all participants must agree on, and sign: the recovery data without the signatures."""
+    """The session data that all participants must agree on and sign: the recovery data without signatures."""
 
     t: int
     sum_coms: VSSCommitment
@@ -133,12 +132,12 @@ class Transcript(Struct, frozen=True):
 
     @staticmethod
     def len_bytes(*, t: int, n: int) -> int:
-        """4 + 33·t + 98·n."""
+        """Return the transcript size in bytes: 4 + 33·t + 98·n."""
         return 4 + 33 * t + 98 * n
 
     @classmethod
     def from_bytes(cls, data: bytes) -> Transcript:
-        """Read it. Raises ValueError; says nothing about whether the parameters in it make sense together."""
+        """Parse a transcript, or raise ValueError. The session parameters in it are not validated."""
         t = int.from_bytes(data[:4])
         if not 1 <= t <= MAX_PARTICIPANTS:  # before any size is computed from it
             raise ValueError("threshold out of bounds")
@@ -156,7 +155,7 @@ class Transcript(Struct, frozen=True):
         )
 
     def to_bytes(self) -> bytes:
-        """The bytes that are signed (the reference's `eq_input`)."""
+        """Return the bytes to sign (`eq_input` in the reference)."""
         return (
             self.t.to_bytes(4)
             + self.sum_coms.to_bytes()
@@ -167,7 +166,7 @@ class Transcript(Struct, frozen=True):
 
 
 def split_recovery_data(data: bytes) -> tuple[bytes, tuple[bytes, ...]]:
-    """Cut recovery data into the bytes of its transcript and its n signatures. Raises ValueError."""
+    """Split recovery data into the transcript bytes and the n signatures. Raise ValueError if it is malformed."""
     t = int.from_bytes(data[:4])
     if not 1 <= t <= MAX_PARTICIPANTS:
         raise ValueError("threshold out of bounds")

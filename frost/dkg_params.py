@@ -1,4 +1,4 @@
-"""Who takes part in a key generation: host keys, session parameters, and their hash for people to compare."""
+"""ChillDKG host keys and session parameters, and the parameter hash that users compare."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ HostSeckey = bytes | bytearray | SecretScalar
 
 
 def host_secret(hostseckey: HostSeckey) -> SecretScalar:
-    """A host secret key as a secret scalar.
+    """Return a host secret key as a `SecretScalar`.
 
     Raises:
-        ValueError: it does not have 32 bytes, or has been wiped.
-        HostSeckeyError: it is zero or not below the group order.
+        ValueError: the key is not 32 bytes, or has been wiped.
+        HostSeckeyError: the key is zero or not below the group order.
     """
     if isinstance(hostseckey, SecretScalar):
         if hostseckey.is_wiped:
             raise ValueError("this host secret key has been wiped")
         return hostseckey
     if len(hostseckey) != 32:
-        raise ValueError("a host secret key has 32 bytes")
+        raise ValueError("a host secret key must be 32 bytes")
     try:
         return SecretScalar.from_bytes(hostseckey)
     except ValueError:
@@ -39,25 +39,25 @@ def host_secret(hostseckey: HostSeckey) -> SecretScalar:
 
 
 def hostpubkey_gen(hostseckey: HostSeckey) -> bytes:
-    """The host public key (33 bytes) of a host secret key: the participant's identity in key generations.
+    """Return the host public key (33 bytes), which identifies a participant in key generation.
 
     Raises:
-        ValueError: the key does not have 32 bytes.
-        HostSeckeyError: it is zero or not below the group order.
+        ValueError: the secret key is not 32 bytes.
+        HostSeckeyError: the secret key is zero or not below the group order.
     """
     return host_secret(hostseckey).point().to_bytes()
 
 
 @dataclass(frozen=True, slots=True, init=False)
 class SessionParams:
-    """The common parameters of a session, valid by construction.
+    """The validated parameters that all participants of a session share.
 
-    Every participant must have *authentic* host public keys of all the others before the session: the
-    roster sees to it.
+    Every participant must have *authentic* host public keys for all the others before the session starts. In a
+    cluster, the roster provides them.
 
     Attributes:
-        hostpubkeys: the participants' host public keys (33 bytes each); the place is the participant's id.
-        t: how many participants it takes to sign.
+        hostpubkeys: the host public keys (33 bytes each), indexed by participant id.
+        t: the number of participants needed to sign.
     """
 
     hostpubkeys: tuple[bytes, ...]
@@ -93,7 +93,7 @@ class SessionParams:
         return len(self.hostpubkeys)
 
     def participant_id(self, hostpubkey: bytes) -> int:
-        """Whose key this is. Raises HostSeckeyError if it is nobody's."""
+        """Return the id of the participant with `hostpubkey`. Raise HostSeckeyError if there is none."""
         try:
             return self.hostpubkeys.index(hostpubkey)
         except ValueError:
@@ -101,5 +101,5 @@ class SessionParams:
 
 
 def params_hash(params: SessionParams) -> bytes:
-    """A hash of the session parameters (32 bytes), for comparison out of band."""
+    """Return a hash of the session parameters (32 bytes), for comparison out of band."""
     return tagged_hash(BIP_TAG + "params_hash", params.t.to_bytes(4), *params.hostpubkeys)

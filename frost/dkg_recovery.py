@@ -1,6 +1,6 @@
-"""ChillDKG recovery: outputs again from recovery data, and acknowledgments that everybody has a copy.
+"""ChillDKG recovery: restoring outputs from recovery data, and acknowledging that each participant has a copy.
 
-Recovery data convinces by itself: it holds every participant's signature on the whole transcript.
+Recovery data is self-authenticating, because it contains every participant's signature on the transcript.
 """
 
 from __future__ import annotations
@@ -29,16 +29,14 @@ from frost.simplpedpop import PublicDKGOutput, public_output
 def participant_recover(hostseckey: HostSeckey, recovery_data: bytes) -> tuple[DKGOutput, SessionParams]:
     """Restore a participant's output, after an interrupted `participant_finalize` or on a new device.
 
-    The parameters that come back are those the recovery data holds: the caller compares them with the ones
-    it expects.
+    The returned parameters come from the recovery data, so the caller must compare them with those it expects.
 
     Raises:
-        RecoveryDataError: the data is malformed, or not signed by all of its participants, or the share
-            does not fit.
-        HostSeckeyError: the key is invalid, or nobody's in this recovery data.
-        ValueError: the key does not have 32 bytes.
+        RecoveryDataError: the data is malformed or not signed by all its participants, or the share is invalid.
+        HostSeckeyError: the key is invalid or is not in the recovery data.
+        ValueError: the key is not 32 bytes.
     """
-    transcript, params, public, tweak = _open(recovery_data)
+    transcript, params, public, tweak = _parse_and_verify(recovery_data)
     deckey = host_secret(hostseckey)
     participant_id = params.participant_id(deckey.point().to_bytes())
     context = serialize_enc_context(params.t, params.hostpubkeys)
@@ -53,8 +51,7 @@ def participant_recover(hostseckey: HostSeckey, recovery_data: bytes) -> tuple[D
         raise RecoveryDataError("the share in the recovery data is zero")
     secshare = untweaked.add(tweak)
     untweaked.wipe()
-    # Our signature is valid, so we checked this during the session. Unless somebody else has used our host
-    # key.
+    # We checked this before signing the transcript, so it fails only if someone else has used our host key.
     if secshare.point().to_bytes() != public.pubshares[participant_id]:
         secshare.wipe()
         raise RecoveryDataError("the share in the recovery data does not fit its public share")
@@ -67,26 +64,25 @@ def coordinator_recover(recovery_data: bytes) -> tuple[PublicDKGOutput, SessionP
     Raises:
         RecoveryDataError: the data is malformed, or not signed by all of its participants.
     """
-    _, params, public, _ = _open(recovery_data)
+    _, params, public, _ = _parse_and_verify(recovery_data)
     return public, params
 
 
 def verify_taproot_safe(recovery_data: bytes, thresh_pk: bytes) -> None:
-    """Prove that a threshold public key hides no Taproot script path, from recovery data alone.
+    """Verify from the recovery data that a threshold public key has no hidden Taproot script path.
 
-    Recomputes that the key is P + H_TapTweak(P)·G for the P that all participants committed to and signed:
-    it commits to an empty message, which no script path spend can open. Any node does this before it shows
-    the first address.
+    The key must be P + H_TapTweak(P)·G, for the P that all participants committed to and signed. That commits
+    to an empty message, which no script path spend can open. Every node checks this before showing an address.
 
     Raises:
-        RecoveryDataError: invalid recovery data, or another key.
+        RecoveryDataError: the recovery data is invalid or yields a different key.
     """
     public, _ = coordinator_recover(recovery_data)
     if public.thresh_pk != thresh_pk:
         raise RecoveryDataError("this threshold public key does not follow from the recovery data")
 
 
-def _open(recovery_data: bytes) -> tuple[Transcript, SessionParams, PublicDKGOutput, Scalar]:
+def _parse_and_verify(recovery_data: bytes) -> tuple[Transcript, SessionParams, PublicDKGOutput, Scalar]:
     transcript, params, sigs, signed = _parse(recovery_data)
     for i, (hostpubkey, sig) in enumerate(zip(params.hostpubkeys, sigs, strict=True)):
         if not certeq_verify(hostpubkey, signed, i, sig):
@@ -116,20 +112,18 @@ def _parse(recovery_data: bytes) -> tuple[Transcript, SessionParams, tuple[bytes
 def participant_recovery_ack_sign(
     hostseckey: HostSeckey, recovery_data: bytes, params: SessionParams, aux_rand: bytes
 ) -> bytes:
-    """Acknowledge that this participant has the recovery data. To be sent only after it is stored durably.
+    """Return a signature (64 bytes) acknowledging the recovery data. Send it only once the data is stored
+    durably.
 
-    Unlike the reference, checks the certificate too: nobody should vouch for a copy of something useless.
+    Unlike the reference, this also verifies the certificate, so that unusable data is never acknowledged.
 
     Args:
         aux_rand: 32 bytes, fresh where possible.
 
-    Returns:
-        The acknowledgment, a signature (64 bytes).
-
     Raises:
-        HostSeckeyError: the key is invalid, or nobody's in `params`.
-        RecoveryDataError: the recovery data is invalid or of other parameters.
-        ValueError: a wrong length of the key or `aux_rand`.
+        HostSeckeyError: the key is invalid or is not in `params`.
+        RecoveryDataError: the recovery data is invalid or does not match `params`.
+        ValueError: the key or `aux_rand` has the wrong length.
     """
     deckey = host_secret(hostseckey)
     participant_id = params.participant_id(deckey.point().to_bytes())
@@ -140,9 +134,9 @@ def participant_recovery_ack_sign(
 
 
 def recovery_ack_verify(params: SessionParams, recovery_data: bytes, participant_id: int, ack: bytes) -> bool:
-    """Whether `ack` is this participant's acknowledgment of this recovery data, itself checked already.
+    """Return True if `ack` is this participant's acknowledgment of the recovery data.
 
-    Total: anything malformed is simply not an acknowledgment.
+    The recovery data must already be verified. A malformed `ack` returns False.
     """
     return ack_verify(params.hostpubkeys[participant_id], recovery_data, participant_id, ack)
 
@@ -150,19 +144,19 @@ def recovery_ack_verify(params: SessionParams, recovery_data: bytes, participant
 def participant_recovery_acks_verify(
     recovery_data: bytes, params: SessionParams, ack_sigs: Sequence[bytes]
 ) -> None:
-    """Verify that all participants have the recovery data; before that, the key **must not** be used.
+    """Verify that all participants acknowledged the recovery data. The key **must not** be used before this.
 
     Args:
-        ack_sigs: the acknowledgments of all participants, in the order of their ids.
+        ack_sigs: every participant's acknowledgment, ordered by id.
 
     Raises:
-        RecoveryDataError: the recovery data is invalid or of other parameters.
-        InvalidRecoveryAckError: names the first participant whose acknowledgment is invalid. The key
-            generation itself succeeded all the same.
-        ValueError: not n acknowledgments.
+        RecoveryDataError: the recovery data is invalid or does not match `params`.
+        InvalidRecoveryAckError: names the first participant whose acknowledgment is invalid. Key generation
+        itself has still succeeded.
+        ValueError: there are not exactly n acknowledgments.
     """
     if len(ack_sigs) != params.n:
-        raise ValueError("one acknowledgment of each participant")
+        raise ValueError("there must be one acknowledgment from each participant")
     _require_params(recovery_data, params)
     for i, ack in enumerate(ack_sigs):
         if len(ack) != 64:
@@ -172,6 +166,6 @@ def participant_recovery_acks_verify(
 
 
 def _require_params(recovery_data: bytes, params: SessionParams) -> None:
-    _, found = coordinator_recover(recovery_data)
-    if found != params:
+    _, recovered_params = coordinator_recover(recovery_data)
+    if recovered_params != params:
         raise RecoveryDataError("recovery data does not match the provided session parameters")

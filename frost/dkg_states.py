@@ -1,4 +1,4 @@
-"""What a key generation leaves behind after each step, and at its end."""
+"""The intermediate states and the final output of a ChillDKG session."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ RecoveryData = NewType("RecoveryData", bytes)
 
 @dataclass(frozen=True, slots=True)
 class DKGOutput:
-    """What a participant has of a finished session.
+    """A participant's output from a successful session.
 
     Attributes:
-        secshare: this participant's secret share, Taproot tweak included. Prints as dots.
+        secshare: this participant's secret share, including the Taproot tweak. Its repr hides the value.
         thresh_pk: the threshold public key (33 bytes).
         pubshares: all participants' public shares (33 bytes each).
     """
@@ -31,7 +31,7 @@ class DKGOutput:
 
     @property
     def public(self) -> PublicDKGOutput:
-        """The part without the share."""
+        """The output without the secret share."""
         return PublicDKGOutput(self.thresh_pk, self.pubshares)
 
     def __reduce__(self) -> NoReturn:
@@ -39,7 +39,7 @@ class DKGOutput:
 
 
 class ParticipantState1:
-    """A participant between its two steps. Single-use: `participant_step2` takes its contents."""
+    """A participant's state between steps 1 and 2. Single-use: `participant_step2` consumes it."""
 
     __slots__ = ("_once", "params", "participant_id")
 
@@ -49,12 +49,12 @@ class ParticipantState1:
         self._once = [enc_state]
 
     def require_unused(self) -> None:
-        """Raises SessionStateError once the state is used."""
+        """Raise SessionStateError if the state has been consumed."""
         if not self._once:
             raise SessionStateError("participant_step2 has used this state already")
 
     def take(self) -> ParticipantState:
-        """The contents, which are gone afterwards, also for another thread. Raises SessionStateError."""
+        """Atomically remove and return the inner state. Raise SessionStateError if it was already taken."""
         try:
             return self._once.pop()
         except IndexError:
@@ -68,13 +68,12 @@ class ParticipantState1:
 
 
 class ParticipantState2:
-    """A participant that has signed, and waits for the certificate. Holds the share; `wipe()` forgets it.
+    """A participant's state after signing, while it awaits the certificate. Holds the share until `wipe()`.
 
-    A wrong certificate does not use it up, because a right one may still come. A right one does.
+    Only a valid certificate consumes the state, since one may still arrive after an invalid one.
 
     Attributes:
-        transcript: what was signed. With the parameters it suffices to finish from a certificate after a
-            restart.
+        transcript: the signed bytes. With the parameters, they are enough to finish after a restart.
     """
 
     __slots__ = ("_output", "params", "transcript")
@@ -85,17 +84,17 @@ class ParticipantState2:
         self._output: DKGOutput | None = output
 
     def peek(self) -> DKGOutput:
-        """The output inside. Raises SessionStateError once it is used."""
+        """Return the output without consuming the state. Raise SessionStateError if it was consumed or wiped."""
         if self._output is None:
             raise SessionStateError("participant_finalize has used this state already, or it was wiped")
         return self._output
 
     def take(self) -> None:
-        """Mark the state as used; the output is now its caller's."""
+        """Mark the state as consumed, passing ownership of the output to the caller."""
         self._output = None
 
     def wipe(self) -> None:
-        """Forget the share."""
+        """Wipe the secret share."""
         if self._output is not None:
             self._output.secshare.wipe()
             self._output = None
@@ -109,7 +108,7 @@ class ParticipantState2:
 
 @dataclass(frozen=True, slots=True)
 class CoordinatorState:
-    """The coordinator between its two steps. All of it is public."""
+    """The coordinator's state between its two steps. Contains no secrets."""
 
     params: SessionParams
     transcript: bytes

@@ -29,7 +29,7 @@ from frost.vss import BIP_TAG, VSSCommitment, sum_scalars
 
 # Encryption
 def serialize_enc_context(t: int, enckeys: Sequence[bytes]) -> bytes:
-    """What every pad is bound to: the threshold and all participants' keys."""
+    """Return the context that every pad is bound to: the threshold and all participants' encryption keys."""
     return t.to_bytes(4) + b"".join(enckeys)
 
 
@@ -43,7 +43,7 @@ def _ecdh_pad(
 
 
 def _self_pad(symkey: SecretScalar, nonce: bytes, context: bytes) -> SecretScalar:
-    # A pad for ourselves saves the ECDH. It is also the one addend that nobody else can know or choose.
+    # Our own pad needs no ECDH. It is also the only term that no one else can know or choose.
     return SecretScalar.derive(BIP_TAG + "encaps_multi self_pad", symkey, nonce, context)
 
 
@@ -63,18 +63,18 @@ def _encaps_multi(
         if i == participant_id:
             pads.append(_self_pad(deckey, pubnonce, indexed))
         else:
-            their = Point.from_bytes(enckey)
-            pads.append(_ecdh_pad(secnonce, their, sender=pubnonce, receiver=enckey, context=indexed))
+            their_pubkey = Point.from_bytes(enckey)
+            pads.append(_ecdh_pad(secnonce, their_pubkey, sender=pubnonce, receiver=enckey, context=indexed))
     return tuple(pads)
 
 
 def decaps_multi(
     deckey: SecretScalar, pubnonces: Sequence[bytes], context: bytes, participant_id: int
 ) -> tuple[SecretScalar, ...]:
-    """Derive the pads of what the senders encrypted to us.
+    """Derive the pad that each sender used to encrypt our share.
 
     Raises:
-        FaultyParticipantOrCoordinatorError: a sender's encryption nonce is not a point.
+        FaultyParticipantOrCoordinatorError: a sender's encryption nonce is not a valid point.
     """
     enckey = deckey.point().to_bytes()
     indexed = participant_id.to_bytes(4) + context
@@ -84,20 +84,20 @@ def decaps_multi(
             pads.append(_self_pad(deckey, pubnonce, indexed))
             continue
         try:
-            their = Point.from_bytes(pubnonce)
+            their_pubkey = Point.from_bytes(pubnonce)
         except ValueError as e:
             _wipe(pads)
             raise FaultyParticipantOrCoordinatorError(sender_id, "invalid public nonce") from e
-        pads.append(_ecdh_pad(deckey, their, sender=pubnonce, receiver=enckey, context=indexed))
+        pads.append(_ecdh_pad(deckey, their_pubkey, sender=pubnonce, receiver=enckey, context=indexed))
     return tuple(pads)
 
 
 def decrypt_sum(
     sum_ciphertexts: Scalar, pads: Sequence[SecretScalar], participant_id: int
 ) -> SecretScalar | None:
-    """Subtract all pads from a sum of ciphertexts; None if the result is zero.
+    """Return a sum of ciphertexts minus all pads, or None if the result is zero.
 
-    Starts from our own pad, which nobody else knows, so that no group of senders can choose theirs to make an
+    The sum starts from our own pad, which no one else knows, so that senders cannot choose theirs to make an
     intermediate sum zero.
     """
     total = pads[participant_id].negate()
@@ -113,7 +113,7 @@ def decrypt_sum(
 
 
 def _add_public(secret: SecretScalar, public: Scalar) -> SecretScalar | None:
-    """secret + public; None if that is zero, which a sender who knows the pad can bring about."""
+    """Return secret + public, or None if that is zero, which a sender who knows the pad can arrange."""
     try:
         return secret.add(public)
     except ValueError:
@@ -128,7 +128,7 @@ def _wipe(secrets: Sequence[SecretScalar]) -> None:
 # Participant
 @dataclass(frozen=True, slots=True)
 class ParticipantState:
-    """What a participant keeps between the two steps. No secret: the host key derives what step 2 needs."""
+    """A participant's state between the two steps. It has no secrets: step 2 derives them from the host key."""
 
     t: int
     enckeys: tuple[bytes, ...]
@@ -142,8 +142,8 @@ def encpedpop_step1(
 ) -> tuple[ParticipantState, ParticipantMsg1]:
     """Deal shares and encrypt them to the other participants' keys (`encpedpop.participant_step1`).
 
-    The encryption nonce is derived from the seed of the shares, so that the same pads never meet different
-    shares.
+    The encryption nonce is derived from the same seed as the shares, so that a pad is never reused for a
+    different share.
     """
     context = serialize_enc_context(t, enckeys)
     simpl_seed = SecretScalar.derive(BIP_TAG + "encpedpop seed", deckey, random, context)
@@ -166,11 +166,11 @@ def encpedpop_step1(
 def encpedpop_step2(
     state: ParticipantState, deckey: SecretScalar, cmsg: CoordinatorMsg1
 ) -> tuple[SecretScalar, VSSCommitment]:
-    """Check the coordinator's message; returns our share (without Taproot tweak) and the summed commitment.
+    """Verify the coordinator's message. Return our share (without Taproot tweak) and the summed commitment.
 
     Raises:
         FaultyCoordinatorError, FaultyParticipantOrCoordinatorError: see `chilldkg.participant_step2`.
-        UnknownFaultyParticipantOrCoordinatorError: the share does not fit; with the data to investigate.
+        UnknownFaultyParticipantOrCoordinatorError: the share is invalid. Carries the investigation data.
     """
     i = state.participant_id
     if cmsg.pubnonces[i] != state.pubnonce:
@@ -196,18 +196,17 @@ def encpedpop_step2(
             "received invalid secshare; participant_investigate may determine a faulty party",
         )
     _wipe(pads)
-    if secshare is None:  # it fits, so our public share is infinity
+    if secshare is None:  # a zero share verified, so our public share is infinity
         raise UnknownFaultyParticipantOrCoordinatorError(None, "our share is zero")
     return secshare, sum_coms
 
 
 def encpedpop_investigate(data: InvestigationData, cinv: CoordinatorInvestigationMsg) -> NoReturn:
-    """Find who is to blame for an invalid share (`encpedpop.participant_investigate`).
+    """Identify who is to blame for an invalid share (`encpedpop.participant_investigate`).
 
     Raises:
-        FaultyCoordinatorError: the investigation message contradicts the coordinator's first message, or
-            our own.
-        FaultyParticipantOrCoordinatorError: a participant's share does not fit its commitment.
+        FaultyCoordinatorError: the investigation message contradicts the coordinator's first message or ours.
+        FaultyParticipantOrCoordinatorError: a participant's share does not match its commitment.
     """
     if Point.sum(cinv.partial_pubshares) != data.pubshare:
         raise FaultyCoordinatorError("sum of partial pubshares not equal to pubshare")
@@ -219,15 +218,14 @@ def encpedpop_investigate(data: InvestigationData, cinv: CoordinatorInvestigatio
     ):
         minus = pad.negate()
         share = _add_public(minus, enc_share)
-        fits = verify_secshare(share, pubshare)
+        is_valid = verify_secshare(share, pubshare)
         for used in (minus, share):
             if used is not None:
                 used.wipe()
-        if not fits:
+        if not is_valid:
             if i != data.participant_id:
                 raise FaultyParticipantOrCoordinatorError(i, "invalid partial secshare")
             # We are not faulty, so the coordinator must be.
             raise FaultyCoordinatorError("fiddled with the share from me to myself")
-    # Each partial share fits its public share and both sums are right, so the whole share fits: it did not,
-    # before.
+    # Unreachable: if every partial share and both sums are valid, the share would have verified in step 2.
     raise AssertionError("the share that was found invalid is valid")

@@ -1,29 +1,29 @@
-"""What goes wrong in a session because a peer misbehaved, or because a step came out of turn."""
+"""Errors for a misbehaving peer, or for a session step called out of order."""
 
 
 class ProtocolError(Exception):
-    """A peer's contribution broke the protocol; nothing secret has left.
+    """A peer's contribution violated the protocol. No secret has been revealed.
 
     Attributes:
-        culprits: the participant or signer ids that are blamed, in ascending order.
-        coordinator: whether the coordinator is (also) a suspect.
-        unsure: it was *either* the named participants *or* the coordinator, and this side cannot tell which.
+        culprits: the ids of the blamed participants or signers, in ascending order.
+        coordinator: True if the coordinator is a suspect.
+        unsure: True if *either* the culprits *or* the coordinator are at fault, and we cannot tell which.
     """
 
     def __init__(self, text: str, *, culprits: tuple[int, ...] = (), coordinator: bool = False) -> None:
-        """Name the suspects; the text never holds a share, nonce or seed."""
+        """Record the suspects. `text` must never contain a share, nonce or seed."""
         super().__init__(text)
         self.culprits = tuple(sorted(culprits))
         self.coordinator = coordinator
 
     @property
     def unsure(self) -> bool:
-        """Whether the blame falls on the participants or on the coordinator, but not certainly on either."""
+        """True if the fault could lie with either the named participants or the coordinator."""
         return self.coordinator and bool(self.culprits)
 
 
 class InvalidContributionError(ProtocolError):
-    """One kind of contribution is invalid, and it is known who made it.
+    """A known party sent an invalid contribution.
 
     Attributes:
         contrib: "pubnonce", "psig", "aggnonce" or "aggothernonce", as in BIP 445.
@@ -37,4 +37,4 @@ class InvalidContributionError(ProtocolError):
 
 
 class SessionStateError(ValueError):
-    """A step of a session was called out of turn, or a single-use nonce a second time."""
+    """A session step was called out of order, or a single-use nonce was used again."""

@@ -1,6 +1,7 @@
-"""The coordinator of a key generation as a small machine; `frost.keygen_session` is the participants' side.
+"""The coordinator's state machine for key generation. `frost.keygen_session` has the participant's.
 
-It collects one message of each participant per round, names who sent a bad one, and gets no say in the key.
+The coordinator collects one message per participant per round and identifies senders of invalid messages. It
+has no influence on the key.
 """
 
 from __future__ import annotations
@@ -25,14 +26,14 @@ from frost.simplpedpop import PublicDKGOutput
 
 @dataclass(frozen=True, slots=True)
 class Collecting1:
-    """First messages are coming in."""
+    """The state in which first messages are collected."""
 
     pmsgs1: dict[int, bytes] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
 class Collecting2:
-    """`cmsg1` is out (162·n + 33·(t-1) bytes), second messages are coming in."""
+    """The state in which second messages are collected, after `cmsg1` (162·n + 33·(t-1) bytes) was created."""
 
     cmsg1: bytes = field(repr=False)
     inside: CoordinatorState = field(repr=False)
@@ -42,7 +43,7 @@ class Collecting2:
 
 @dataclass(frozen=True, slots=True)
 class Certified:
-    """The key exists. `cmsg2` (64·n bytes) goes to everybody; acknowledgments are coming in."""
+    """The state in which the key exists and acknowledgments are collected. `cmsg2` (64·n bytes) is the certificate."""
 
     cmsg2: bytes = field(repr=False)
     output: PublicDKGOutput
@@ -54,10 +55,9 @@ CoordinatorStage = Collecting1 | Collecting2 | Certified
 
 
 class KeygenCoordinator:
-    """The coordinator's side of one key generation. It holds no secret and draws no randomness.
+    """The coordinator's side of one key generation. It holds no secrets and uses no randomness.
 
-    So after a restart it is made again from the stored messages, in any order within each round, and says
-    the same bytes as before.
+    After a restart, replaying the stored messages (in any order within a round) gives identical output.
     """
 
     __slots__ = ("_params", "_stage")
@@ -68,23 +68,23 @@ class KeygenCoordinator:
 
     @property
     def state(self) -> CoordinatorStage:
-        """Where the session stands."""
+        """The current state of the session."""
         return self._stage
 
     @property
     def missing(self) -> tuple[int, ...]:
-        """The ids of the participants whose message or acknowledgment this round still lacks."""
+        """The ids of the participants whose message or acknowledgment for this round has not arrived."""
         match self._stage:
             case Collecting1(pmsgs1=here) | Collecting2(pmsgs2=here) | Certified(acks=here):
                 return tuple(i for i in range(self._params.n) if i not in here)
 
     def receive_pmsg1(self, participant_id: int, pmsg1: bytes) -> None:
-        """Take one first message (33·t + 32·n + 97 bytes); the same one may come again.
+        """Accept a first message (33·t + 32·n + 97 bytes). An identical repeat is ignored.
 
         Raises:
-            FaultyParticipantError: an invalid message, or another one than before. Nothing is taken.
-            SessionStateError: first messages are no longer collected.
-            ValueError: no such participant.
+            FaultyParticipantError: the message is invalid or differs from an earlier one. It is not stored.
+            SessionStateError: the first round is over.
+            ValueError: there is no such participant.
         """
         stage = expect_stage(self._stage, Collecting1)
         self._require_id(participant_id)
@@ -93,39 +93,40 @@ class KeygenCoordinator:
             raise FaultyParticipantError(participant_id, "two different first messages")
 
     def step1(self) -> Collecting2:
-        """Make the first message for all participants.
+        """Aggregate the first messages into `cmsg1` and start the second round.
 
         Raises:
-            UnknownFaultyParticipantError: participants colluded; the session is over.
-            SessionStateError: a first message is missing, or this was done before.
+            UnknownFaultyParticipantError: participants colluded, and the session has failed.
+            SessionStateError: a first message is missing, or this step has already run.
         """
         stage = expect_stage(self._stage, Collecting1)
         pmsgs1 = self._in_order(stage.pmsgs1)
-        inside, cmsg1 = coordinator_step1(pmsgs1, self._params)
-        self._stage = collecting = Collecting2(cmsg1, inside, pmsgs1)
+        state, cmsg1 = coordinator_step1(pmsgs1, self._params)
+        self._stage = collecting = Collecting2(cmsg1, state, pmsgs1)
         return collecting
 
     def investigation(self, participant_id: int) -> bytes:
-        """The message (65·n bytes) for a participant who reports an invalid share; nothing confidential.
+        """Return the investigation message (65·n bytes, not confidential) for a participant with an invalid
+        share.
 
-        Answering does not end the session: the report may be false, and then all second messages may still
-        come.
+        The session continues, because the participant's report may be false and all second messages may still
+        arrive.
 
         Raises:
-            SessionStateError: before `step1` or after `finalize`.
-            ValueError: no such participant.
+            SessionStateError: called before `step1` or after `finalize`.
+            ValueError: there is no such participant.
         """
         stage = expect_stage(self._stage, Collecting2)
         self._require_id(participant_id)
         return coordinator_investigate_for(stage.pmsgs1, self._params, participant_id)
 
     def receive_pmsg2(self, participant_id: int, pmsg2: bytes) -> None:
-        """Take one second message (64 bytes); the first valid one counts.
+        """Accept a second message (64 bytes). The first valid one from each participant is kept.
 
         Raises:
-            FaultyParticipantError: an invalid signature. Nothing is taken, and a valid one may still come.
-            SessionStateError: second messages are not collected now.
-            ValueError: no such participant.
+            FaultyParticipantError: the signature is invalid. It is not stored, and a valid one may follow.
+            SessionStateError: the session is not in the second round.
+            ValueError: there is no such participant.
         """
         stage = expect_stage(self._stage, Collecting2)
         self._require_id(participant_id)
@@ -133,22 +134,22 @@ class KeygenCoordinator:
         stage.pmsgs2.setdefault(participant_id, pmsg2)
 
     def finalize(self) -> Certified:
-        """Make the certificate. Its recovery data is to be durable before the certificate leaves.
+        """Create the certificate. Store the recovery data durably before sending the certificate.
 
         Raises:
-            SessionStateError: a second message is missing, or this was done before.
+            SessionStateError: a second message is missing, or this step has already run.
         """
         stage = expect_stage(self._stage, Collecting2)
         self._stage = certified = Certified(*coordinator_finalize(stage.inside, self._in_order(stage.pmsgs2)))
         return certified
 
     def receive_ack(self, participant_id: int, ack: bytes) -> None:
-        """Take one acknowledgment of the recovery data (64 bytes); the first valid one counts.
+        """Accept an acknowledgment of the recovery data (64 bytes). The first valid one is kept.
 
         Raises:
-            InvalidRecoveryAckError: names the participant. Nothing is taken.
-            SessionStateError: there is no key yet.
-            ValueError: no such participant.
+            InvalidRecoveryAckError: the acknowledgment is invalid. It is not stored.
+            SessionStateError: the key does not exist yet.
+            ValueError: there is no such participant.
         """
         stage = expect_stage(self._stage, Certified)
         self._require_id(participant_id)
@@ -157,7 +158,7 @@ class KeygenCoordinator:
         stage.acks.setdefault(participant_id, ack)
 
     def acks(self) -> tuple[bytes, ...]:
-        """Everybody's acknowledgments, for everybody. Raises SessionStateError while one is missing."""
+        """Return all acknowledgments, ordered by id. Raise SessionStateError if any is missing."""
         return self._in_order(expect_stage(self._stage, Certified).acks)
 
     def _in_order(self, messages: dict[int, bytes]) -> tuple[bytes, ...]:

@@ -1,4 +1,4 @@
-"""A participant of a key generation as a small machine, for letters that come late or twice, and restarts.
+"""A participant's state machine for key generation, which tolerates late or repeated messages and restarts.
 
     KeygenParticipant.start ── pmsg1 ──▶ KeygenCoordinator.receive_pmsg1 … step1
           .receive_cmsg1    ◀── cmsg1 ──
@@ -8,10 +8,9 @@
           .receive_acks     ◀── acks ──
           (Acknowledged)
 
-The state is a value with a type, and a step out of turn raises `SessionStateError`. Host keys
-are passed to the steps that need them and never kept. What a participant has signed is never signed again
-or taken back: from `Undecided` the only way leads to `Finished`, by a certificate or by recovery data, in
-this process or a later one.
+Each state is a type, and a step called out of order raises `SessionStateError`. Host keys are passed to the
+steps that need them and never kept. A participant never signs twice or retracts its signature: `Undecided`
+leads only to `Finished`, through a certificate or recovery data, possibly after a restart.
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ from frost.errors import ProtocolError, SessionStateError
 
 
 class Started:
-    """Message 1 is out. A restart loses this, which is harmless: the session is given up."""
+    """The state after creating message 1. A restart loses it, which safely abandons the session."""
 
     __slots__ = ("pmsg1", "state1")
 
@@ -59,29 +58,30 @@ class Started:
 
 @dataclass(frozen=True, slots=True)
 class Failed:
-    """Step 2 found a fault and message 2 was never made, so this session cannot succeed for anybody.
+    """The state after step 2 found a fault. Message 2 was never created, so no participant can complete the
+    session.
 
     Attributes:
         error: the fault.
-        can_investigate: the coordinator may be asked for an investigation message, to learn whose fault it
-            is.
     """
 
     error: ProtocolError
 
     @property
     def can_investigate(self) -> bool:
-        """Whether an investigation message of the coordinator could tell more."""
+        """True if an investigation message from the coordinator could identify the faulty party."""
         error = self.error
         return isinstance(error, UnknownFaultyParticipantOrCoordinatorError) and error.inv_data is not None
 
 
 @dataclass(frozen=True, slots=True)
 class Undecided:
-    """Message 2 may be out, so others may hold a certificate. Durable *before* `pmsg2` leaves; all public.
+    """The state after signing, in which others may already hold a certificate. Contains no secrets.
+
+    Store it durably *before* sending `pmsg2`.
 
     Attributes:
-        transcript: what was signed; with a certificate it becomes the recovery data.
+        transcript: the signed bytes. Appending a certificate gives the recovery data.
     """
 
     params: SessionParams
@@ -91,7 +91,7 @@ class Undecided:
 
 @dataclass(frozen=True, slots=True)
 class Finished:
-    """The key exists. `recovery_data` is to be durable *before* it is acknowledged."""
+    """The state in which the key exists. Store `recovery_data` durably *before* acknowledging it."""
 
     params: SessionParams
     output: DKGOutput
@@ -100,7 +100,7 @@ class Finished:
 
 @dataclass(frozen=True, slots=True)
 class Acknowledged:
-    """Everybody has the recovery data: the key may be used."""
+    """The final state: all participants have the recovery data, so the key may be used."""
 
     finished: Finished
     acks: tuple[bytes, ...] = field(repr=False)
@@ -112,7 +112,7 @@ _Stage = TypeVar("_Stage")
 
 
 def expect_stage(stage: object, kind: type[_Stage]) -> _Stage:
-    """The stage, if it is of this kind; raises SessionStateError otherwise."""
+    """Return `stage` if it is an instance of `kind`, or raise SessionStateError."""
     if not isinstance(stage, kind):
         raise SessionStateError(f"this step needs the state {kind.__name__}, not {type(stage).__name__}")
     return stage
@@ -124,13 +124,13 @@ class KeygenParticipant:
     __slots__ = ("_params", "_stage")
 
     def __init__(self, params: SessionParams, stage: ParticipantStage) -> None:
-        """For `start` and `resume`."""
+        """Use `start` or `resume` instead of calling this directly."""
         self._params = params
         self._stage: ParticipantStage = stage
 
     @classmethod
     def start(cls, hostseckey: HostSeckey, params: SessionParams, random: bytes) -> KeygenParticipant:
-        """Begin; the first message is in the state (`participant_step1`, with its errors).
+        """Start a session, with the first message in `state.pmsg1`. Raises the errors of `participant_step1`.
 
         Args:
             random: 32 bytes, fresh for this session and never stored.
@@ -140,31 +140,30 @@ class KeygenParticipant:
 
     @classmethod
     def resume(cls, undecided: Undecided) -> KeygenParticipant:
-        """Go on after a restart, with what was written down before message 2 left."""
+        """Resume after a restart, from the state that was stored before message 2 was sent."""
         return cls(undecided.params, undecided)
 
     @property
     def state(self) -> ParticipantStage:
-        """Where this participant stands."""
+        """The participant's current state."""
         return self._stage
 
     def receive_cmsg1(self, hostseckey: HostSeckey, cmsg1: bytes, aux_rand: bytes) -> Undecided:
-        """Check the coordinator's first message and sign: **the point of no return**.
+        """Verify the coordinator's first message and sign the transcript. **This cannot be undone.**
 
-        Write down what is returned, then send its `pmsg2`; on a repeated request send the same bytes again.
-        From here on the host key must never be erased. The share is not kept: it comes back with the
-        certificate.
+        Store the returned state, then send its `pmsg2`, and resend the same bytes if asked again. The host key
+        must never be erased after this. The share is not kept, but is recovered once the certificate arrives.
 
         Raises:
-            ProtocolError: as `participant_step2`; the session is now `Failed`, and perhaps `can_investigate`.
-            SessionStateError: not `Started`.
-            HostSeckeyError, ValueError: a slip of the caller, which changes nothing.
+            ProtocolError: see `participant_step2`. The state becomes `Failed`, and may allow an investigation.
+            SessionStateError: the state is not `Started`.
+            HostSeckeyError, ValueError: an argument is invalid. The state is unchanged.
         """
         started = expect_stage(self._stage, Started)
         try:
             state2, pmsg2 = participant_step2(hostseckey, started.state1, cmsg1, aux_rand)
         except ProtocolError as error:
-            # The error stays, and with it the frames it went through: none of them may keep the host key.
+            # The stored error keeps its traceback frames alive, and none of them may retain the host key.
             del hostseckey
             clear_frames(error.__traceback__)
             self._stage = Failed(error)
@@ -174,7 +173,8 @@ class KeygenParticipant:
         return undecided
 
     def receive_cinv(self, cinv: bytes) -> ProtocolError:
-        """Learn from the coordinator's investigation message whose fault it was; returns that error.
+        """Process the coordinator's investigation message and return the error that identifies the faulty
+        party.
 
         Raises:
             SessionStateError: there is nothing to investigate.
@@ -191,13 +191,13 @@ class KeygenParticipant:
             return found
 
     def receive_cmsg2(self, hostseckey: HostSeckey, cmsg2: bytes) -> Finished:
-        """Finish from the certificate (64·n bytes). Works the same before and after a restart.
+        """Finish the session with the certificate (64·n bytes). Also works after a restart.
 
         Raises:
-            FaultyCoordinatorError: an invalid certificate. **Not** the end: this participant stays
-                undecided, because a valid one may exist.
-            SessionStateError: not `Undecided`.
-            HostSeckeyError, ValueError: not the host key of this session.
+            FaultyCoordinatorError: the certificate is invalid. The state stays `Undecided`, because a valid
+            certificate may still exist.
+            SessionStateError: the state is not `Undecided`.
+            HostSeckeyError, ValueError: the host key is not this session's.
         """
         undecided = expect_stage(self._stage, Undecided)
         if len(cmsg2) != 64 * self._params.n:
@@ -211,18 +211,18 @@ class KeygenParticipant:
         return finished
 
     def receive_recovery_data(self, hostseckey: HostSeckey, recovery_data: bytes) -> Finished:
-        """Finish from somebody else's recovery data, which need not be trusted.
+        """Finish the session with recovery data from an untrusted source.
 
         Raises:
-            RecoveryDataError: not of this session, or without a valid certificate. This participant stays
-                undecided.
-            SessionStateError: not `Undecided`.
-            HostSeckeyError, ValueError: not the host key of this session.
+            RecoveryDataError: the data is from another session or lacks a valid certificate. The state stays
+            `Undecided`.
+            SessionStateError: the state is not `Undecided`.
+            HostSeckeyError, ValueError: the host key is not this session's.
         """
         undecided = expect_stage(self._stage, Undecided)
         end = len(undecided.transcript)
         if recovery_data[:end] != undecided.transcript:
-            # It may be genuine, of another session with the same keys; but then it is another key.
+            # It may be valid data from another session with the same host keys, but that has a different key.
             raise RecoveryDataError("this recovery data is not of this session")
         try:
             return self.receive_cmsg2(hostseckey, recovery_data[end:])
@@ -230,22 +230,23 @@ class KeygenParticipant:
             raise RecoveryDataError("invalid certificate in recovery data") from e
 
     def recovery_ack(self, hostseckey: HostSeckey, aux_rand: bytes) -> bytes:
-        """Acknowledge the recovery data (64 bytes); only once it is durable. May be repeated.
+        """Return an acknowledgment (64 bytes). Call it only once the recovery data is stored durably.
+        Repeatable.
 
         Raises:
-            SessionStateError: not `Finished`.
-            HostSeckeyError, ValueError: not the host key of this session, or `aux_rand` is not 32 bytes.
+            SessionStateError: the state is not `Finished`.
+            HostSeckeyError, ValueError: the host key is not this session's, or `aux_rand` is not 32 bytes.
         """
         finished = expect_stage(self._stage, Finished)
         return participant_recovery_ack_sign(hostseckey, finished.recovery_data, self._params, aux_rand)
 
     def receive_acks(self, acks: Sequence[bytes]) -> Acknowledged:
-        """Check everybody's acknowledgment, in the order of the ids: before that, no address is shown.
+        """Verify all acknowledgments, ordered by id. No address may be shown until this succeeds.
 
         Raises:
-            InvalidRecoveryAckError: names the participant. The key exists all the same.
-            SessionStateError: not `Finished`.
-            ValueError: not n acknowledgments.
+            InvalidRecoveryAckError: an acknowledgment is invalid. The key still exists.
+            SessionStateError: the state is not `Finished`.
+            ValueError: there are not exactly n acknowledgments.
         """
         finished = expect_stage(self._stage, Finished)
         participant_recovery_acks_verify(finished.recovery_data, self._params, acks)

@@ -1,7 +1,7 @@
-"""What key generation leaves behind: the threshold key, its shares, and the signer sets chosen from them.
+"""The threshold key, its shares, and the signer sets chosen from them.
 
-Everything here is checked once, when it is made. Sessions take the checked types and check nothing again, so
-a hundred inputs signed by one set cost one validation (BIP 445: "implementations can cache these values").
+Each value is validated once, on creation, and sessions rely on that. Signing a hundred inputs with one set
+therefore costs one validation (BIP 445: "implementations can cache these values").
 """
 
 from collections.abc import Sequence
@@ -15,9 +15,9 @@ MAX_PARTICIPANTS = 128
 
 @dataclass(frozen=True, slots=True)
 class ThresholdInfo:
-    """The public result of key generation, unchecked, as bytes (BIP 445, Threshold Info).
+    """The unvalidated public result of key generation, as bytes (BIP 445, Threshold Info).
 
-    `pubshares[i]` belongs to participant i; None where it is unknown.
+    `pubshares[i]` is participant i's public share, or None if it is unknown.
     """
 
     t: int
@@ -40,12 +40,13 @@ class ThresholdKey:
     pubshares: tuple[Point | None, ...]
 
     def signers(self, ids: Sequence[int]) -> "SignerSet":
-        """Choose signers by id, for any number of sessions.
+        """Return the signer set for `ids`, which can be reused for any number of sessions.
 
-        Their shares need no second comparison with `thresh_pk`: validation made that certain for each set.
+        The shares need no further check against `thresh_pk`, because validating the key covered every set.
 
         Raises:
-            ValueError: too few or too many ids, an id out of range or twice, or one whose share is unknown.
+            ValueError: there are too few or too many ids, or one is out of range, repeated or has no known
+            share.
         """
         _check_ids(n=self.n, t=self.t, ids=ids)
         points = []
@@ -61,10 +62,10 @@ class ThresholdKey:
 
 @dataclass(frozen=True, slots=True)
 class SignerSet:
-    """The u signers of some sessions, checked, and what follows from them alone. Public data.
+    """A validated set of u signers, with the values that depend only on the set. Contains no secrets.
 
     Attributes:
-        pubshares: in the order of `ids`, or None in a session without them, which can blame nobody.
+        pubshares: in the order of `ids`. If None, invalid partial signatures cannot be attributed.
     """
 
     n: int
@@ -76,12 +77,12 @@ class SignerSet:
     _lambdas: dict[int, Scalar] = field(init=False, repr=False, compare=False, default_factory=dict)
 
     def __post_init__(self) -> None:
-        """Serialise the set once: bytes(4, u) and *SerializeIds*, which sorts: order means nothing."""
+        """Cache the serialised set: bytes(4, u) followed by *SerializeIds*, which sorts the ids."""
         parts = (len(self.ids), *sorted(self.ids))
         object.__setattr__(self, "serialized", b"".join(part.to_bytes(4) for part in parts))
 
     def interpolating_value(self, signer_id: int) -> Scalar:
-        """The signer's Lagrange coefficient for this set (*DeriveInterpolatingValue*), computed once.
+        """Return the signer's Lagrange coefficient for this set (*DeriveInterpolatingValue*). Cached.
 
         Raises:
             ValueError: the signer is not in the set.
@@ -94,7 +95,7 @@ class SignerSet:
         return value
 
     def pubshare(self, signer_id: int) -> Point:
-        """The signer's public share. Raises ValueError if it is not in the set, or the set has no shares."""
+        """Return the signer's public share. Raise ValueError if the signer or the public shares are missing."""
         if self.pubshares is None:
             raise ValueError("this session has no public shares")
         if signer_id not in self.ids:
@@ -102,20 +103,20 @@ class SignerSet:
         return self.pubshares[self.ids.index(signer_id)]
 
     def tweaked(self, tweaks: Sequence[Tweak]) -> TweakContext:
-        """The threshold key under these tweaks (*TweakCtxInit*, *ApplyTweak*). Raises ValueError."""
+        """Return the threshold key with `tweaks` applied (*ApplyTweak*). Raise ValueError if a tweak is invalid."""
         return TweakContext.start(self.thresh_pk).apply_all(tweaks)
 
 
 @dataclass(frozen=True, slots=True)
 class KeyShare:
-    """One participant's part of a threshold key: its secret share, proven to fit its public share."""
+    """One participant's secret share of a threshold key, verified against its public share."""
 
     key: ThresholdKey
     signer_id: int
     secshare: SecretScalar = field(compare=False)
 
     def __post_init__(self) -> None:
-        """Raises ValueError unless the secret share belongs to this participant of this key."""
+        """Raise ValueError unless the secret share belongs to this participant of this key."""
         if not 0 <= self.signer_id < self.key.n:
             raise ValueError("no participant has this id")
         if self.secshare.point() != self.key.pubshares[self.signer_id]:
@@ -123,18 +124,19 @@ class KeyShare:
 
     @property
     def pubshare(self) -> Point:
-        """The public share that belongs to the secret one."""
+        """The public share that corresponds to the secret share."""
         return self.secshare.point()
 
 
 def validate_threshold_info(info: ThresholdInfo) -> ThresholdKey:
-    """Check that every signer set that can be chosen reproduces the threshold key (*ValidateThresholdInfo*).
+    """Check that every possible signer set reproduces the threshold key (*ValidateThresholdInfo*).
 
     Returns:
-        The same, parsed: the only door to a `ThresholdKey`.
+        The parsed key. This is the only valid way to obtain a `ThresholdKey`.
 
     Raises:
-        ValueError: bad t or n, an invalid point, fewer than t public shares, or shares that do not fit.
+        ValueError: t or n is invalid, a point is invalid, or the public shares are fewer than t or
+        inconsistent.
     """
     t, n = info.t, info.n
     if not 1 <= t <= n:
@@ -160,14 +162,14 @@ def validate_threshold_info(info: ThresholdInfo) -> ThresholdKey:
 def validate_session_params(
     *, n: int, t: int, ids: Sequence[int], pubshares: Sequence[bytes] | None, thresh_pk: bytes
 ) -> SignerSet:
-    """Check a signer set that stands alone, without the whole threshold info (*ValidateSessionParams*).
+    """Validate a signer set without the full threshold info (*ValidateSessionParams*).
 
     Args:
-        pubshares: in the order of `ids`, or None where the session runs without them.
+        pubshares: in the order of `ids`, or None for a session without public shares.
 
     Raises:
-        ValueError: bad n, t or u, an id out of range or twice, an invalid point, shares that do not give
-            `thresh_pk`, or lists of different lengths.
+        ValueError: n, t or u is invalid, an id is out of range or repeated, a point is invalid, the shares do
+        not interpolate to `thresh_pk`, or the lists differ in length.
     """
     if not 1 <= t <= n:
         raise ValueError("the threshold must satisfy 1 <= t <= n")
@@ -186,22 +188,22 @@ def validate_session_params(
 
 
 def derive_pubshare_at(ids: Sequence[int], points: Sequence[Point], x: int) -> Point:
-    """The public share that a further identifier `x` would have (*DerivePubshareAt*); may be infinity.
+    """Interpolate the public share for identifier `x` (*DerivePubshareAt*). The result may be infinity.
 
-    The identifiers are distinct. x = -1 gives the threshold public key.
+    `ids` must be distinct. x = -1 gives the threshold public key.
     """
     return Point.sum(_lagrange(ids, i, x) * point for i, point in zip(ids, points, strict=True))
 
 
 def make_tweaks(tweaks: Sequence[bytes], is_xonly: Sequence[bool]) -> tuple[Tweak, ...]:
-    """Pair the spec's two lists. Raises ValueError where their lengths differ."""
+    """Combine the spec's `tweaks` and `is_xonly` lists. Raise ValueError if their lengths differ."""
     if len(tweaks) != len(is_xonly):
         raise ValueError("there must be one mode for each tweak")
     return tuple(Tweak(tweak=tweak, is_xonly=mode) for tweak, mode in zip(tweaks, is_xonly, strict=True))
 
 
 def _lagrange(ids: Sequence[int], own: int, x: int) -> Scalar:
-    """Coefficients are public, so Python's integers may compute them."""
+    """Return the Lagrange coefficient of `own` at `x`. It is public, so Python ints are safe to use."""
     numerator, denominator = 1, 1
     for other in ids:
         if other != own:

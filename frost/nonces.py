@@ -1,4 +1,4 @@
-"""The first round: nonces that can be used once, and their aggregation."""
+"""The first signing round: single-use nonces and their aggregation."""
 
 from collections.abc import Sequence
 from typing import NoReturn
@@ -11,42 +11,45 @@ PUBNONCE_SIZE = 66
 
 
 class SecNonce:
-    """A signer's secret nonce for one signature, single-use by construction.
+    """A signer's secret nonce for one signature.
 
-    The one call that uses it takes the two numbers out (`take`), and with that they are gone from here. It
-    has no bytes, no comparison, no pickled form, and prints as dots.
+    `take` removes both scalars, so the nonce cannot be used twice. It cannot be serialised, compared or
+    pickled, and its repr hides the value.
 
     Attributes:
-        pubnonce: the public half, 66 bytes; like `points`, the same parsed, it stays known after use.
+        pubnonce: the public nonce, 66 bytes. It remains available after use.
+        points: the public nonce as two parsed points.
     """
 
     __slots__ = ("_halves", "points", "pubnonce")
 
     def __init__(self, k1: SecretScalar, k2: SecretScalar) -> None:
-        """Take over two secret numbers that no one else uses."""
+        """Take exclusive ownership of two secret scalars."""
         self.points = (k1.point(), k2.point())
         self.pubnonce = self.points[0].to_bytes() + self.points[1].to_bytes()
-        # list.pop is atomic: of two threads that race for one nonce, one gets an error.
+        # list.pop is atomic, so only one of two racing threads gets the nonce.
         self._halves = [(k1, k2)]
 
     @classmethod
     def from_bytes(cls, data: bytes) -> "SecNonce":
-        """Read the spec's 64-byte form: for test vectors only, as nothing in this program writes it.
+        """Parse the spec's 64-byte encoding. Only test vectors use it, since a secret nonce is never
+        serialised.
 
         Raises:
-            ValueError: not 64 bytes, or a half that is zero (as after a wipe) or not below the group order.
+            ValueError: the data is not 64 bytes, or a half is zero (as after a wipe) or not below the group
+            order.
         """
         if len(data) != 64:
-            raise ValueError("a secnonce has 64 bytes")
+            raise ValueError("a secnonce must be 64 bytes")
         return cls(SecretScalar.from_bytes(data[:32]), SecretScalar.from_bytes(data[32:]))
 
     @property
     def is_spent(self) -> bool:
-        """Whether it has been used or wiped."""
+        """True once the nonce has been used or wiped."""
         return not self._halves
 
     def take(self) -> tuple[SecretScalar, SecretScalar]:
-        """The two secret numbers, once; the caller wipes them.
+        """Remove and return the two secret scalars. The caller must wipe them.
 
         Raises:
             SessionStateError: the nonce has been used or wiped.
@@ -54,10 +57,12 @@ class SecNonce:
         try:
             return self._halves.pop()
         except IndexError:
-            raise SessionStateError("this nonce has been used or wiped; a nonce never serves twice") from None
+            raise SessionStateError(
+                "this nonce has been used or wiped, and must never be used twice"
+            ) from None
 
     def wipe(self) -> None:
-        """Destroy the nonce unused. Safe to repeat."""
+        """Destroy the nonce without using it. Safe to call repeatedly."""
         while self._halves:
             for half in self._halves.pop():
                 half.wipe()
@@ -79,15 +84,12 @@ def nonce_gen(
     msg: bytes | None = None,
     extra_in: bytes | None = None,
 ) -> tuple[SecNonce, bytes]:
-    """Draw a nonce for one signature (*NonceGen*).
+    """Generate a nonce for one signature and return (secnonce, pubnonce) (*NonceGen*).
 
     Args:
-        rand: 32 fresh, uniformly random bytes. A repeated value can cost the key; the other arguments only
-            soften that. Nonces must **not** be derived deterministically from the session parameters.
-        thresh_pk_xonly: ideally after all tweaks.
-
-    Returns:
-        (secnonce, pubnonce).
+        rand: 32 fresh, uniformly random bytes. Reusing a value can leak the key, and the other arguments only
+        reduce that risk. Nonces must **not** be derived deterministically from the session parameters.
+        thresh_pk_xonly: the threshold key, ideally with all tweaks applied.
 
     Raises:
         ValueError: an argument has the wrong length.
@@ -113,27 +115,27 @@ def nonce_agg(pubnonces: Sequence[bytes], ids: Sequence[int] | None = None) -> b
     """Aggregate the signers' public nonces into 66 bytes (*NonceAgg*).
 
     Args:
-        ids: whose nonce stands at each place, for naming a culprit; without it, places are named.
+        ids: the signer id of each nonce, used to report a culprit. Defaults to the list indexes.
 
     Raises:
         InvalidContributionError: a pubnonce is invalid ("pubnonce"; names the first such signer).
-        ValueError: no nonces, or lists of different lengths.
+        ValueError: there are no nonces, or the lists differ in length.
     """
-    names = range(len(pubnonces)) if ids is None else ids
-    if len(names) != len(pubnonces) or not pubnonces:
+    signer_ids = range(len(pubnonces)) if ids is None else ids
+    if len(signer_ids) != len(pubnonces) or not pubnonces:
         raise ValueError("there must be one public nonce for each signer, and at least one")
-    R1, R2 = aggregate([read_pubnonce(data, i) for i, data in zip(names, pubnonces, strict=True)])
+    R1, R2 = aggregate([read_pubnonce(data, i) for i, data in zip(signer_ids, pubnonces, strict=True)])
     return R1.to_bytes_with_infinity() + R2.to_bytes_with_infinity()
 
 
 def aggregate(pubnonces: Sequence[tuple[Point, Point]]) -> tuple[Point, Point]:
-    """The two sums of parsed public nonces; either may be infinity."""
+    """Return the sums of the first and second halves of parsed public nonces. Either may be infinity."""
     first, second = zip(*pubnonces, strict=True)
     return Point.sum(first), Point.sum(second)
 
 
 def read_pubnonce(data: bytes, signer_id: int) -> tuple[Point, Point]:
-    """Parse a public nonce. Raises InvalidContributionError that names the signer."""
+    """Parse a public nonce. Raise InvalidContributionError, blaming `signer_id`, if it is invalid."""
     try:
         if len(data) != PUBNONCE_SIZE:
             raise ValueError

@@ -1,8 +1,8 @@
-"""One signature as two small machines: nonces, then partial signatures, then their sum.
+"""The signer's and the coordinator's state machines for one FROST signature.
 
-A signer opens a session (its nonce exists), sees everybody's nonces once and signs once. A coordinator opens
-one with everybody's nonces, collects partial signatures and closes with a checked BIP 340 signature or with
-names. The cluster runs one pair per input; what depends only on the signer set is in `SignerSet` and shared.
+A signer opens a session, which generates its nonce, then receives all public nonces and signs once. The
+coordinator opens a session with all public nonces, collects partial signatures, and ends with either a verified
+BIP 340 signature or the culprits. The cluster runs one session per input, and they share a `SignerSet`.
 
     SignerSession.open ── pubnonce ──▶ CoordinatorSession.open
            .sign       ◀── all pubnonces ──
@@ -19,12 +19,12 @@ from frost.signing import add_up, derive_values, equation_holds, read_psig, sign
 
 
 class SignerSession:
-    """One signer's part in one signature. Opened, it holds a fresh nonce; `sign` or `wipe` ends it."""
+    """One signer's session for one signature. It holds a fresh nonce until `sign` or `wipe` is called."""
 
     __slots__ = ("_msg", "_secnonce", "_share", "_tweak_ctx", "pubnonce")
 
     def __init__(self, share: KeyShare, tweak_ctx: TweakContext, msg: bytes, secnonce: SecNonce) -> None:
-        """For `open`: a session around a nonce that nothing else holds."""
+        """Take exclusive ownership of `secnonce`. Use `open` instead of calling this directly."""
         self._share = share
         self._tweak_ctx = tweak_ctx
         self._msg = msg
@@ -41,11 +41,11 @@ class SignerSession:
         rand: bytes,
         extra_in: bytes | None = None,
     ) -> "SignerSession":
-        """Commit to signing `msg` under the tweaked key: afterwards `pubnonce` (66 bytes) may be sent.
+        """Open a session to sign `msg` with the tweaked key, and generate `pubnonce` (66 bytes) to send.
 
         Args:
             rand: 32 fresh, uniformly random bytes, never used before.
-            extra_in: anything likely to differ between sessions, such as a request id; mixed into the nonce.
+            extra_in: data likely to differ between sessions, such as a request id, to mix into the nonce.
 
         Raises:
             ValueError: a tweak is out of range, or `rand` is not 32 bytes.
@@ -64,24 +64,22 @@ class SignerSession:
 
     @property
     def is_spent(self) -> bool:
-        """Whether the nonce is gone, so that this session can no longer sign."""
+        """True once the nonce has been used or wiped, so that the session can no longer sign."""
         return self._secnonce.is_spent
 
     def sign(self, signers: SignerSet, pubnonces: Mapping[int, bytes], *, self_check: bool = True) -> bytes:
-        """Sign once, with these signers and their public nonces (32 bytes).
-
-        The nonce is spent by the call, whatever comes of it; a second call finds nothing to sign with.
+        """Return this signer's partial signature (32 bytes). The nonce is consumed even if the call fails.
 
         Args:
-            pubnonces: exactly one per signer, by id, each as its signer signed it (an error names that signer
-                for certain only then). This signer's own must be the one it gave out.
-            self_check: as in `frost.sign`.
+            pubnonces: exactly one per signer, by id, including this signer's own. Blame is reliable only if the
+            caller has authenticated each nonce.
+            self_check: see `frost.sign`.
 
         Raises:
             SessionStateError: the nonce has been spent.
-            ValueError: the signer set is of another key, this signer is not in it, or nonces do not match it.
+            ValueError: the signer set is for another key, excludes this signer, or does not match the nonces.
             InvalidContributionError: a pubnonce is invalid (names its signer).
-            ProtocolError: this signer's own nonce was altered on the way (blames the coordinator).
+            ProtocolError: this signer's own nonce was altered in transit (blames the coordinator).
         """
         if self.is_spent:
             raise SessionStateError("this session has already signed or was wiped")
@@ -100,7 +98,7 @@ class SignerSession:
             secnonce.wipe()
 
     def wipe(self) -> None:
-        """Give up without signing and destroy the nonce. Safe to repeat."""
+        """Abandon the session and destroy the nonce. Safe to call repeatedly."""
         self._secnonce.wipe()
 
     def _check_signers(self, signers: SignerSet) -> None:
@@ -120,7 +118,7 @@ class SignerSession:
 
 
 class CoordinatorSession:
-    """The coordinator's part in one signature. Holds nothing secret and needs nobody's trust.
+    """The coordinator's session for one signature. It holds no secrets and need not be trusted.
 
     Attributes:
         aggnonce: the aggregate of all public nonces (66 bytes).
@@ -135,7 +133,7 @@ class CoordinatorSession:
         msg: bytes,
         points: Mapping[int, tuple[Point, Point]],
     ) -> None:
-        """For `open`: a session over parsed nonces."""
+        """Create a session from parsed nonces. Use `open` instead of calling this directly."""
         R1, R2 = aggregate(list(points.values()))
         self.signers = signers
         self.aggnonce = R1.to_bytes_with_infinity() + R2.to_bytes_with_infinity()
@@ -155,10 +153,10 @@ class CoordinatorSession:
         pubnonces: Mapping[int, bytes],
         read: Callable[[bytes, int], tuple[Point, Point]] = read_pubnonce,
     ) -> "CoordinatorSession":
-        """Start with the chosen signers and exactly one public nonce from each, by id.
+        """Open a session with the chosen signers and exactly one public nonce from each, by id.
 
         Args:
-            read: does what `read_pubnonce` does; for a caller that has parsed the nonces as they came.
+            read: a replacement for `read_pubnonce`, for callers that have already parsed the nonces.
 
         Raises:
             InvalidContributionError: a pubnonce is invalid (names its signer; choose another set without it).
@@ -174,11 +172,11 @@ class CoordinatorSession:
         return tuple(sorted(set(self.signers.ids) - set(self._psigs)))
 
     def add(self, signer_id: int, psig: bytes) -> None:
-        """Take a signer's partial signature. The same one twice is fine.
+        """Record a signer's partial signature. An identical repeat is ignored.
 
         Raises:
             ValueError: the signer is not in this session.
-            InvalidContributionError: not a number below the group order, or another one than before.
+            InvalidContributionError: `psig` is not below the group order, or differs from an earlier one.
         """
         if signer_id not in self.signers.ids:
             raise ValueError(f"signer {signer_id} is not in the signer set")
@@ -187,10 +185,10 @@ class CoordinatorSession:
             raise InvalidContributionError("psig", culprits=(signer_id,))
 
     def verify(self, signer_id: int) -> bool:
-        """Whether the partial signature that came from this signer is valid; False convicts it.
+        """Return True if this signer's partial signature is valid. False proves the signer faulty.
 
         Raises:
-            SessionStateError: none came yet.
+            SessionStateError: the signer has not sent one yet.
             ValueError: the signer is not in the set, or the set has no public shares.
         """
         if signer_id not in self._psigs:
@@ -199,14 +197,14 @@ class CoordinatorSession:
         return equation_holds(self._psigs[signer_id], pubnonce, pubshare, signer_id, self._values)
 
     def aggregate(self) -> bytes:
-        """Close the session: the BIP 340 signature (64 bytes), verified under the tweaked x-only key.
+        """Return the BIP 340 signature (64 bytes), verified against the tweaked x-only key.
 
-        Only if it does not verify are the partial signatures looked at one by one.
+        The partial signatures are verified individually only if the aggregate is invalid.
 
         Raises:
             SessionStateError: partial signatures are missing.
             InvalidContributionError: some are invalid (names every signer who sent one).
-            ValueError: the signature is invalid and, without public shares, nobody can be named.
+            ValueError: the signature is invalid, and there are no public shares to assign blame with.
         """
         if self._signature:
             return self._signature

@@ -14,9 +14,9 @@ _ONE = Scalar(1)
 
 @dataclass(frozen=True, slots=True)
 class SessionContext:
-    """Everything public about one signature: the checked signer set, aggregate nonce, tweaks and message.
+    """The public inputs to one signature: the validated signer set, aggregate nonce, tweaks and message.
 
-    The threshold key and shares in `signers` come from one's own key generation, never from a coordinator.
+    The threshold key and shares in `signers` must come from local key generation, never from a coordinator.
     """
 
     signers: SignerSet
@@ -26,11 +26,11 @@ class SessionContext:
 
 
 class SessionValues(NamedTuple):
-    """What the algorithms need from a session (*GetSessionValues*).
+    """The values derived from a session context (*GetSessionValues*).
 
     Attributes:
-        Q: the x-only tweaked threshold public key (32 bytes), under which the signature will verify.
-        negate_shares: whether g · gacc = -1, so that every share counts negatively.
+        Q: the x-only tweaked threshold public key (32 bytes) that the signature verifies against.
+        negate_shares: True if g · gacc = -1, so that every share must be negated.
         tweak_share: g · tacc, the part of the secret key that the tweaks add.
         b: the nonce coefficient.
         R: the final nonce.
@@ -46,7 +46,7 @@ class SessionValues(NamedTuple):
     e: Scalar
 
     def weight(self, signer_id: int) -> Scalar:
-        """e · λ · g · gacc: how often this signer's share counts in the signature. Raises ValueError."""
+        """Return e · λ · g · gacc, the coefficient of the signer's share. Raise ValueError for an unknown signer."""
         weight = self.e * self.signers.interpolating_value(signer_id)
         return -weight if self.negate_shares else weight
 
@@ -65,18 +65,18 @@ def get_session_values(session_ctx: SessionContext) -> SessionValues:
 def derive_values(
     signers: SignerSet, tweak_ctx: TweakContext, aggnonce: tuple[Point, Point], msg: bytes
 ) -> SessionValues:
-    """The same from parsed parts; `tweak_ctx` must come from `signers.tweaked`."""
+    """Derive a session's values from parsed inputs. `tweak_ctx` must come from `signers.tweaked`."""
     R1, R2 = aggnonce
     Q = tweak_ctx.xonly()
     nonces = R1.to_bytes_with_infinity() + R2.to_bytes_with_infinity()
     b = Scalar.from_bytes_reduced(tagged_hash("BIP0445/noncecoef", signers.serialized, nonces, Q, msg))
     R = R1 + b * R2
     if R.is_infinity:
-        # Somebody cheated. Signing goes on with G, so that verifying the partial signatures shows who
-        # (BIP 445, Dealing with Infinity in Nonce Aggregation).
+        # A signer cheated. Continue with G, so that verifying the partial signatures identifies which (BIP 445,
+        # Dealing with Infinity in Nonce Aggregation).
         R = Point.GENERATOR
     e = Scalar.from_bytes_reduced(tagged_hash("BIP0340/challenge", R.xonly(), Q, msg))
-    if not b or not e:  # never seen
+    if not b or not e:  # negligible probability
         raise ValueError("a hash is zero modulo the group order")
     return SessionValues(signers, Q, tweak_ctx.negates_secret(), tweak_ctx.secret_offset(), b, R, e)
 
@@ -89,11 +89,11 @@ def sign(
     *,
     self_check: bool = True,
 ) -> bytes:
-    """Make one signer's partial signature, 32 bytes (*Sign*). Spends the nonce, whatever comes of it.
+    """Return one signer's partial signature (32 bytes, *Sign*). The nonce is consumed even if signing fails.
 
     Args:
-        self_check: verify the result before it leaves, so that a computing fault cannot leak the share. Costs
-            as much again; only benchmarks switch it off.
+        self_check: verify the result before returning it, so that a computation fault cannot leak the share.
+        This doubles the cost, and only benchmarks disable it.
 
     Raises:
         ValueError: the signer or its share does not belong to the session, or a tweak is out of range.
@@ -120,23 +120,22 @@ def sign_with_values(
     *,
     check: SessionValues | None,
 ) -> bytes:
-    """*Sign* for a share that is known to be this signer's. Spends the nonce. Raises as `sign` does.
+    """Sign like `sign`, with precomputed session values and a share already known to be this signer's.
 
     Args:
-        check: what the result is verified against before it leaves: `values` themselves for a fresh nonce,
-            the same computed once more for a deterministic one.
+        check: the values to verify the result against. Pass `values` for a random nonce, or an independent
+        recomputation for a deterministic nonce.
     """
     k1, k2 = secnonce.take()
     try:
         weight = values.weight(signer_id)
         sign, b = (_ONE, values.b) if values.R.has_even_y() else (-_ONE, -values.b)
-        # From here on it is public.
+        # A partial signature is public, so it can be exposed.
         psig = SecretScalar.weighted_sum((sign, k1), (b, k2), (weight, secshare)).expose()
     finally:
         k1.wipe()
         k2.wipe()
-    # The public halves of nonce and share were computed earlier: a bit that has flipped since then in either
-    # secret shows here.
+    # The public nonce and share were computed earlier, so this detects a bit flipped since in either secret.
     if check is not None and not equation_holds(
         Scalar.from_bytes(psig), secnonce.points, secshare.point(), signer_id, check
     ):
@@ -155,19 +154,19 @@ def deterministic_sign(
     *,
     self_check: bool = True,
 ) -> tuple[bytes, bytes]:
-    """Sign in one trip and without state, after all others have committed (*DeterministicSign*).
+    """Sign statelessly in one round trip, after all others have sent their nonces (*DeterministicSign*).
 
-    At most one signer of a session may sign so.
+    At most one signer per session may use this.
 
     Args:
-        aggothernonce: `nonce_agg` over **all** other signers' public nonces; None exactly if there are none.
-        aux_rand: 32 random bytes, or None where there is no randomness at all.
+        aggothernonce: `nonce_agg` of **all** other signers' public nonces. None if and only if there are none.
+        aux_rand: 32 random bytes, or None if no randomness is available.
 
     Returns:
         (pubnonce, psig).
 
     Raises:
-        ValueError: as for `sign`; or `aggothernonce` is missing, superfluous or not 66 bytes.
+        ValueError: see `sign`. Also if `aggothernonce` is missing, superfluous or not 66 bytes.
         InvalidContributionError: `aggothernonce` is invalid (blames the coordinator).
     """
     if (aggothernonce is None) != (len(signers.ids) == 1):
@@ -204,7 +203,7 @@ def _deterministic_nonce(
     msg: bytes,
     aux_rand: bytes | None,
 ) -> SecNonce:
-    """The nonce commits to the signer set, or replayed sessions with other sets would give the share away."""
+    """Derive a nonce that commits to the signer set. Otherwise replays with other sets would leak the share."""
     d = secshare.negate() if tweak_ctx.negates_secret() else secshare
     masked = d if aux_rand is None else d.masked(tagged_hash("BIP0445/aux", aux_rand))
     public = b"".join(
@@ -222,7 +221,7 @@ def _deterministic_nonce(
 
 
 def _read_aggothernonce(data: bytes | None) -> tuple[tuple[Point, Point], ...]:
-    """No half may be infinity here: the spec reads it with the rules for a pubnonce."""
+    """Parse `aggothernonce` by the rules for a pubnonce, as the spec requires, so neither half may be infinity."""
     if data is None:
         return ()
     try:
@@ -239,13 +238,14 @@ def partial_sig_verify(
     msg: bytes,
     signer_id: int,
 ) -> bool:
-    """Whether a signer's partial signature is valid (*PartialSigVerify*); False convicts that signer.
+    """Return True if a signer's partial signature is valid (*PartialSigVerify*). False proves the signer
+    faulty.
 
     Args:
         pubnonces: in the order of `signers.ids`.
 
     Raises:
-        InvalidContributionError: somebody's pubnonce is invalid ("pubnonce", names that signer).
+        InvalidContributionError: a pubnonce is invalid ("pubnonce", names its signer).
         ValueError: the session has no public shares, the signer is not in it, or a list has the wrong length.
     """
     pubshare = signers.pubshare(signer_id)
@@ -263,7 +263,7 @@ def partial_sig_verify(
 def equation_holds(
     s: Scalar, pubnonce: tuple[Point, Point], pubshare: Point, signer_id: int, values: SessionValues
 ) -> bool:
-    """*PartialSigVerifyInternal* on parsed values: s · G = Re + e · λ · g' · P."""
+    """Return True if s · G = Re + e · λ · g' · P (*PartialSigVerifyInternal* on parsed values)."""
     R1, R2 = pubnonce
     effective = R1 + values.b * R2
     if not values.R.has_even_y():
@@ -292,13 +292,13 @@ def partial_sig_agg(psigs: Sequence[bytes], session_ctx: SessionContext) -> byte
 
 
 def add_up(psigs: Iterable[Scalar], values: SessionValues) -> bytes:
-    """*PartialSigAgg* on parsed partial signatures, one from each signer: the signature, not yet checked."""
+    """Return the unverified signature from one parsed partial signature per signer (*PartialSigAgg*)."""
     s = sum(psigs, start=values.e * values.tweak_share)
     return values.R.xonly() + s.to_bytes()
 
 
 def read_psig(psig: bytes, signer_id: int) -> Scalar:
-    """Parse a partial signature. Raises InvalidContributionError that names the signer."""
+    """Parse a partial signature. Raise InvalidContributionError, blaming `signer_id`, if it is invalid."""
     try:
         return Scalar.from_bytes(psig)
     except ValueError:

@@ -1,6 +1,6 @@
 """SimplPedPop: Pedersen's key generation with proofs of possession, the innermost layer of ChillDKG.
 
-Nothing here is encrypted or agreed upon; `encpedpop` and `chilldkg` see to that.
+`encpedpop` adds encryption of the shares, and `chilldkg` adds agreement on the result.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def pop_prove(secret: SecretScalar, participant_id: int, aux_rand: bytes) -> byt
 
 
 def pop_verify(pop: bytes, com_to_secret: Point, participant_id: int) -> bool:
-    """Whether a proof (64 bytes) is the named participant's for this commitment, which is not infinity."""
+    """Return True if `pop` (64 bytes) is this participant's proof for `com_to_secret`, which must not be infinity."""
     try:
         s = Scalar.from_bytes(pop[32:])
     except ValueError:
@@ -57,11 +57,11 @@ def pop_verify(pop: bytes, com_to_secret: Point, participant_id: int) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class PublicDKGOutput:
-    """What a key generation gives everybody, the coordinator included.
+    """The public result of key generation, known to all participants and the coordinator.
 
     Attributes:
         thresh_pk: the threshold public key (33 bytes).
-        pubshares: the participants' public shares (33 bytes each), in the order of their ids.
+        pubshares: the participants' public shares (33 bytes each), ordered by id.
     """
 
     thresh_pk: bytes
@@ -70,7 +70,7 @@ class PublicDKGOutput:
 
 @dataclass(frozen=True, slots=True)
 class Dealt:
-    """What a first step makes: public commitment and proof, and a secret share for each participant."""
+    """A dealer's output from step 1: its commitment, its proof of possession, and a secret share per participant."""
 
     com: VSSCommitment
     pop: bytes
@@ -92,17 +92,17 @@ def participant_step1(seed: SecretScalar, t: int, n: int, participant_id: int, a
 def check_contributions(
     coms_to_secrets: Sequence[Point], pops: Sequence[bytes], participant_id: int, com_to_secret: Point
 ) -> None:
-    """Check, as a participant, what the coordinator says the others contributed (`participant_step2`).
+    """Verify the commitments and proofs of possession that the coordinator relayed (`participant_step2`).
 
     Raises:
-        FaultyCoordinatorError: it changed our own commitment.
-        FaultyParticipantOrCoordinatorError: an infinite commitment or an invalid proof.
+        FaultyCoordinatorError: the coordinator changed our own commitment.
+        FaultyParticipantOrCoordinatorError: a commitment is infinity or a proof is invalid.
     """
     if coms_to_secrets[participant_id] != com_to_secret:
         raise FaultyCoordinatorError("unexpected first group element for local participant id")
     for i, (com, pop) in enumerate(zip(coms_to_secrets, pops, strict=True)):
         if i == participant_id:
-            continue  # our own; and a proof that was changed on the way harms only the one who reads it
+            continue  # no need to verify our own proof: tampering with our copy of it harms no one else
         if com.is_infinity:
             raise FaultyParticipantOrCoordinatorError(i, "invalid commitment")
         if not pop_verify(pop, com, i):
@@ -110,7 +110,7 @@ def check_contributions(
 
 
 def verify_secshare(secshare: SecretScalar | None, pubshare: Point) -> bool:
-    """Whether a secret share (None is zero, which a secret scalar cannot be) belongs to a public share."""
+    """Return True if `secshare` matches `pubshare`. None represents zero, which a `SecretScalar` cannot hold."""
     return pubshare.is_infinity if secshare is None else secshare.point() == pubshare
 
 
@@ -120,21 +120,21 @@ def verify_secshare(secshare: SecretScalar | None, pubshare: Point) -> bool:
 def assemble_sum_coms(
     coms_to_secrets: Sequence[Point], sum_coms_to_nonconst_terms: Sequence[Point]
 ) -> VSSCommitment:
-    """The commitment to the sum of all polynomials. Only the sum of its non-constant terms is ever sent."""
+    """Return the commitment to the sum of all polynomials, whose non-constant terms arrive already summed."""
     return VSSCommitment((Point.sum(coms_to_secrets), *sum_coms_to_nonconst_terms))
 
 
 def sum_coms_to_nonconst_terms(coms: Sequence[VSSCommitment]) -> tuple[Point, ...]:
-    """Sum the commitments to each coefficient above the secret (Pedersen, section 5.1)."""
+    """Sum the commitments to each non-constant coefficient (Pedersen, section 5.1)."""
     return tuple(map(Point.sum, zip(*(com.commitment_to_nonconst_terms() for com in coms), strict=True)))
 
 
 def public_output(sum_coms: VSSCommitment, n: int) -> tuple[PublicDKGOutput, Scalar]:
-    """The threshold public key and public shares, and the Taproot tweak that is part of each share.
+    """Return the threshold public key with the public shares, and the Taproot tweak to add to each secret
+    share.
 
     Raises:
-        UnknownFaultyParticipantError: a key or share is infinity, which takes participants who collude to
-            bring about.
+        UnknownFaultyParticipantError: a key or share is infinity, which only colluding participants can cause.
     """
     try:
         tweaked, tweak = sum_coms.invalid_taproot_commit()

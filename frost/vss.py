@@ -12,37 +12,37 @@ BIP_TAG = "BIP DKG/"
 
 
 def hash_to_scalar(tag: str, *parts: bytes) -> Scalar:
-    """A tagged hash as a public scalar."""
+    """Return a tagged hash as a public scalar."""
     return Scalar.from_bytes_reduced(tagged_hash(tag, *parts))
 
 
 def chunks(data: bytes, size: int) -> tuple[bytes, ...]:
-    """Cut a byte string into equal pieces; its length is a multiple of `size`."""
+    """Split `data`, whose length must be a multiple of `size`, into pieces of `size` bytes."""
     return tuple(data[i : i + size] for i in range(0, len(data), size))
 
 
 def read_points(data: bytes) -> tuple[Point, ...]:
-    """Read a run of 33-byte points, infinity allowed. Raises ValueError if one is not on the curve."""
+    """Parse concatenated 33-byte points, allowing infinity. Raise ValueError if one is not on the curve."""
     return tuple(Point.from_bytes_with_infinity(piece) for piece in chunks(data, 33))
 
 
 def read_scalars(data: bytes) -> tuple[Scalar, ...]:
-    """Read a run of 32-byte public scalars. Raises ValueError if one is not below the group order."""
+    """Parse concatenated 32-byte public scalars. Raise ValueError if one is not below the group order."""
     return tuple(Scalar.from_bytes(piece) for piece in chunks(data, 32))
 
 
 def write_points(points: Sequence[Point]) -> bytes:
-    """33 bytes each; infinity is 33 zero bytes."""
+    """Serialise points as 33 bytes each, with infinity as 33 zero bytes."""
     return b"".join(point.to_bytes_with_infinity() for point in points)
 
 
 def write_scalars(scalars: Sequence[Scalar]) -> bytes:
-    """32 bytes each."""
+    """Serialise scalars as 32 bytes each."""
     return b"".join(scalar.to_bytes() for scalar in scalars)
 
 
 def sum_scalars(scalars: Iterable[Scalar]) -> Scalar:
-    """The sum of public scalars."""
+    """Return the sum of public scalars."""
     return sum(scalars, Scalar(0))
 
 
@@ -52,7 +52,7 @@ class VSS:
     __slots__ = ("_coeffs",)
 
     def __init__(self, coeffs: Sequence[SecretScalar]) -> None:
-        """Take over the coefficients, the secret itself first."""
+        """Take ownership of the coefficients, constant term (the secret) first."""
         self._coeffs = tuple(coeffs)
 
     @classmethod
@@ -61,11 +61,11 @@ class VSS:
         return cls([SecretScalar.derive(BIP_TAG + "vss coeffs", seed, i.to_bytes(4)) for i in range(t)])
 
     def secret(self) -> SecretScalar:
-        """f(0), which is shared. It stays this object's to wipe."""
+        """Return the shared secret f(0). This object still owns it and wipes it."""
         return self._coeffs[0]
 
     def secshare_for(self, participant_id: int) -> SecretScalar:
-        """f(participant_id + 1), which is never f(0)."""
+        """Return a participant's share f(participant_id + 1). The offset ensures that it is never the secret f(0)."""
         x = Scalar(participant_id + 1)
         value = self._coeffs[-1].mul(Scalar(1))
         for coeff in reversed(self._coeffs[:-1]):
@@ -76,11 +76,11 @@ class VSS:
         return value
 
     def commit(self) -> VSSCommitment:
-        """The commitment to each coefficient."""
+        """Return the public commitment to the coefficients."""
         return VSSCommitment(tuple(coeff.point() for coeff in self._coeffs))
 
     def wipe(self) -> None:
-        """Forget the polynomial."""
+        """Wipe the coefficients."""
         for coeff in self._coeffs:
             coeff.wipe()
 
@@ -97,19 +97,19 @@ class VSSCommitment(Struct, frozen=True):
     ges: tuple[Point, ...]
 
     def to_bytes(self) -> bytes:
-        """33·t bytes."""
+        """Serialise the commitment as 33·t bytes."""
         return write_points(self.ges)
 
     def commitment_to_secret(self) -> Point:
-        """f(0)·G."""
+        """Return f(0)·G, the commitment to the constant term."""
         return self.ges[0]
 
     def commitment_to_nonconst_terms(self) -> tuple[Point, ...]:
-        """The commitments to the coefficients above the secret."""
+        """Return the commitments to the non-constant coefficients."""
         return self.ges[1:]
 
     def pubshare(self, participant_id: int) -> Point:
-        """f(participant_id + 1)·G. By Horner's rule, whose multipliers are small and therefore fast."""
+        """Return f(participant_id + 1)·G, by Horner's rule, whose small multipliers make it fast."""
         x = Scalar(participant_id + 1)
         value = self.ges[-1]
         for ge in reversed(self.ges[:-1]):
@@ -117,11 +117,11 @@ class VSSCommitment(Struct, frozen=True):
         return value
 
     def invalid_taproot_commit(self) -> tuple[VSSCommitment, Scalar]:
-        """Move the secret so that the threshold key has an unspendable script path; also returns the tweak.
+        """Return the commitment tweaked so that the threshold key has an unspendable script path, and the
+        tweak.
 
-        Otherwise a participant who chooses his commitment last could hide a Taproot script path of his own
-        in the threshold public key. The tweak commits to an empty message, which BIP 341 never accepts as a
-        script path.
+        Otherwise the participant who commits last could hide its own Taproot script path in the threshold
+        public key. The tweak commits to an empty message, which BIP 341 never accepts as a script path.
 
         Raises:
             ValueError: the commitment to the secret is infinity.

@@ -1,7 +1,7 @@
-"""MuSig2 for BIP 340 signatures: BIP 327 signing over libsecp256k1's own module, and BIP 328's extended keys.
+"""MuSig2 for BIP 340 signatures: BIP 327 signing on libsecp256k1's module, and BIP 328 extended keys.
 
-Bytes in, bytes out, as in the specification; randomness is always an argument. Nothing here stores, sends, or
-knows what a transaction is.
+Functions take and return bytes, as in the specification, and the caller supplies all randomness. This package
+does no I/O and has no notion of transactions.
 """
 
 from musig2.errors import InvalidContributionError, ProtocolError, SessionStateError

@@ -1,39 +1,39 @@
-"""What goes wrong in a session because a peer misbehaved, or because a step came out of turn."""
+"""Errors for a misbehaving peer, or for a session step called out of order."""
 
 
 class ProtocolError(Exception):
-    """A peer's contribution broke the protocol; nothing secret has left.
+    """A peer's contribution violated the protocol. No secret has been revealed.
 
     Attributes:
-        culprits: the places in the aggregate key that are blamed, in ascending order.
-        coordinator: whether the coordinator is (also) a suspect.
+        culprits: the blamed signers' indexes in the aggregate key, in ascending order.
+        coordinator: True if the coordinator is a suspect.
     """
 
     def __init__(self, text: str, *, culprits: tuple[int, ...] = (), coordinator: bool = False) -> None:
-        """Name the suspects; the text never holds a key, nonce or seed."""
+        """Record the suspects. `text` must never contain a key, nonce or seed."""
         super().__init__(text)
         self.culprits = tuple(sorted(culprits))
         self.coordinator = coordinator
 
     @property
     def unsure(self) -> bool:
-        """Whether the blame falls on the participants or on the coordinator, but not certainly on either."""
+        """True if the fault could lie with either the named signers or the coordinator."""
         return self.coordinator and bool(self.culprits)
 
 
 class InvalidContributionError(ProtocolError):
-    """One kind of contribution is invalid, and it is known who made it.
+    """A known party sent an invalid contribution.
 
     Attributes:
         contrib: "pubkey", "pubnonce", "psig" or "aggnonce", as in BIP 327.
     """
 
     def __init__(self, contrib: str, *, culprits: tuple[int, ...] = (), coordinator: bool = False) -> None:
-        """Blame the signers at these places, or the coordinator, for an invalid `contrib`."""
+        """Blame the signers at these indexes, or the coordinator, for an invalid `contrib`."""
         who = "the coordinator" if coordinator else "signer " + ", ".join(map(str, sorted(culprits)))
         super().__init__(f"invalid {contrib} from {who}", culprits=culprits, coordinator=coordinator)
         self.contrib = contrib
 
 
 class SessionStateError(ValueError):
-    """A step of a session was called out of turn, or a single-use nonce a second time."""
+    """A session step was called out of order, or a single-use nonce was used again."""

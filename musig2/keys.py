@@ -1,4 +1,4 @@
-"""Keys: a signer's own, and the aggregate of several (BIP 327), from which others are derived (BIP 328)."""
+"""A signer's own key, and aggregate keys (BIP 327) with their chain code for derivation (BIP 328)."""
 
 from __future__ import annotations
 
@@ -14,32 +14,32 @@ BIP328_CHAIN_CODE = sha256(b"MuSig2MuSig2MuSig2").digest()
 """The chain code (32 bytes) of every aggregate key's synthetic extended key (BIP 328)."""
 
 MAX_SIGNERS = 128
-"""The most keys in one aggregate: a bound of ours, the same as FROST's."""
+"""The maximum number of keys in an aggregate. This is our own limit, chosen to match FROST's."""
 
-_MOST_TWEAKED = 512
+_TWEAK_CACHE_SIZE = 512
 
 
 def key_sort(pubkeys: Iterable[bytes]) -> tuple[bytes, ...]:
-    """*KeySort*: the public keys (33 bytes each) in their one order.
+    """Return the public keys (33 bytes each) in canonical order (*KeySort*).
 
     Raises:
-        InvalidContributionError: one is no point ("pubkey"; names its place in what was given).
+        InvalidContributionError: a key is not a valid point ("pubkey"; names its index in `pubkeys`).
     """
-    return tuple(point.to_bytes() for point in pubkey_sort(_points(tuple(pubkeys))))
+    return tuple(point.to_bytes() for point in pubkey_sort(_parse_pubkeys(tuple(pubkeys))))
 
 
 class AggregateKey:
-    """The aggregate of public keys in a fixed order (*KeyAgg*), ready for sessions. Immutable.
+    """The immutable aggregate of public keys in a fixed order (*KeyAgg*).
 
     Attributes:
-        pubkeys: the keys (33 bytes each), in the order of aggregation; one may stand twice.
-        point: the aggregate, untweaked.
+        pubkeys: the keys (33 bytes each) in aggregation order. Duplicates are allowed.
+        point: the untweaked aggregate key.
     """
 
     __slots__ = ("_aggregate", "_tweaked", "point", "points", "pubkeys")
 
     def __init__(self, points: tuple[Point, ...]) -> None:
-        """For `of`: aggregate points that have been read."""
+        """Aggregate parsed points. Use `of` instead of calling this directly."""
         self.points = points
         self.pubkeys = tuple(point.to_bytes() for point in points)
         self._aggregate = KeyAggregate.of(points)
@@ -48,26 +48,26 @@ class AggregateKey:
 
     @classmethod
     def of(cls, pubkeys: Sequence[bytes]) -> AggregateKey:
-        """Aggregate keys (33 bytes each) in this order; a caller that wants BIP 390's order sorts first (`key_sort`).
+        """Aggregate keys (33 bytes each) in the given order. For BIP 390's order, call `key_sort` first.
 
         Raises:
-            InvalidContributionError: one is no point ("pubkey"; names its place).
-            ValueError: none or too many, or the aggregate is infinity (for chosen keys only).
+            InvalidContributionError: a key is not a valid point ("pubkey"; names its index).
+            ValueError: there are no keys or too many, or the aggregate is infinity (only for crafted keys).
         """
         if not 1 <= len(pubkeys) <= MAX_SIGNERS:
-            raise ValueError(f"an aggregate key has 1 to {MAX_SIGNERS} keys")
-        return cls(_points(pubkeys))
+            raise ValueError(f"an aggregate key must have 1 to {MAX_SIGNERS} keys")
+        return cls(_parse_pubkeys(pubkeys))
 
     def to_bytes(self) -> bytes:
-        """The untweaked aggregate, 33 bytes compressed."""
+        """Return the untweaked aggregate key, 33 bytes compressed."""
         return self.point.to_bytes()
 
     def tweaked(self, tweaks: Sequence[Tweak]) -> KeyAggregate:
-        """The key under these tweaks, in order (*ApplyTweak*). Raises ValueError for a tweak out of range."""
+        """Return the key with `tweaks` applied in order (*ApplyTweak*). Raise ValueError if one is out of range."""
         wanted = tuple(tweaks)
         known = self._tweaked.get(wanted)
         if known is None:
-            if len(self._tweaked) >= _MOST_TWEAKED:
+            if len(self._tweaked) >= _TWEAK_CACHE_SIZE:
                 self._tweaked.popitem(last=False)
             known = self._tweaked[wanted] = self._aggregate.tweaked(wanted)
         return known
@@ -83,11 +83,11 @@ class AggregateKey:
 
 
 class KeyShare:
-    """One signer's own signing key. It prints without its secret and is never copied.
+    """One signer's private signing key. Its repr omits the secret, and it cannot be copied or pickled.
 
     Attributes:
         point: the public key.
-        pubkey: the same, 33 bytes compressed.
+        pubkey: the public key as 33 compressed bytes.
     """
 
     __slots__ = ("point", "pubkey", "secret")
@@ -104,11 +104,11 @@ class KeyShare:
         return f"KeyShare({self.pubkey.hex()})"
 
 
-def _points(pubkeys: Sequence[bytes]) -> tuple[Point, ...]:
+def _parse_pubkeys(pubkeys: Sequence[bytes]) -> tuple[Point, ...]:
     points = []
-    for place, pubkey in enumerate(pubkeys):
+    for index, pubkey in enumerate(pubkeys):
         try:
             points.append(Point.from_bytes(pubkey))
         except ValueError:
-            raise InvalidContributionError("pubkey", culprits=(place,)) from None
+            raise InvalidContributionError("pubkey", culprits=(index,)) from None
     return tuple(points)

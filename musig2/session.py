@@ -1,8 +1,8 @@
-"""One signature as two small machines: nonces, then partial signatures, then their sum.
+"""The signer's and the coordinator's state machines for one MuSig2 signature, mirroring `frost.session`.
 
-The shape is that of `frost.session`: a signer opens a session (its nonce exists), sees everybody's nonces once and
-signs once; a coordinator opens one with everybody's nonces, collects partial signatures and closes with a checked
-BIP 340 signature or with names. Signers are named by their place in the aggregate key.
+A signer opens a session, which generates its nonce, then receives all public nonces and signs once. The
+coordinator opens a session with all public nonces, collects partial signatures, and ends with either a verified
+BIP 340 signature or the culprits. A signer is identified by its index in the aggregate key (`place`).
 
     SignerSession.open ── pubnonce ──▶ CoordinatorSession.open
            .sign       ◀── all pubnonces ──
@@ -27,16 +27,16 @@ from musig2.keys import AggregateKey, KeyShare
 
 
 class SignerSession:
-    """One signer's part in one signature. Opened, it holds a fresh nonce; `sign` or `wipe` ends it.
+    """One signer's session for one signature. It holds a fresh nonce until `sign` or `wipe` is called.
 
-    Key and message may be told at once or only when signing: in a tree of quorums they depend on who signs, which
-    is known after the nonces. A nonce that was bound to either signs nothing else.
+    The key and message may be omitted until signing, because in a quorum tree they depend on who signs, which
+    is known only after the nonce round. If either is given to `open`, the nonce can sign nothing else.
     """
 
     __slots__ = ("_bound", "_secnonce", "_share", "pubnonce")
 
     def __init__(self, share: KeyShare, secnonce: SecretNonce, bound: _Bound) -> None:
-        """For `open`: a session around a nonce that nothing else holds."""
+        """Take exclusive ownership of `secnonce`. Use `open` instead of calling this directly."""
         self._share = share
         self._secnonce = secnonce
         self._bound = bound
@@ -53,13 +53,13 @@ class SignerSession:
         tweaks: Sequence[Tweak] = (),
         msg: bytes | None = None,
     ) -> SignerSession:
-        """Commit to signing once (*NonceGen*): afterwards `pubnonce` (66 bytes) may be sent.
+        """Open a session and generate `pubnonce` (66 bytes) to send (*NonceGen*).
 
         Args:
             rand: 32 fresh, uniformly random bytes, never used before.
             extra_in: 32 bytes likely to differ between sessions, mixed into the nonce.
-            key: what will be signed with, if that is known, under `tweaks`.
-            msg: what will be signed (32 bytes), if that is known.
+            key: the aggregate key to sign for after applying `tweaks`, if already known.
+            msg: the message to sign (32 bytes), if already known.
 
         Raises:
             ValueError: a length is wrong, or a tweak is out of range.
@@ -77,7 +77,7 @@ class SignerSession:
 
     @property
     def is_spent(self) -> bool:
-        """Whether the nonce is gone, so that this session can no longer sign."""
+        """True once the nonce has been used or wiped, so that the session can no longer sign."""
         return self._secnonce.is_spent
 
     def sign(
@@ -89,44 +89,43 @@ class SignerSession:
         msg: bytes,
         self_check: bool = True,
     ) -> bytes:
-        """Sign once, with these signers' public nonces in the order of the key (32 bytes).
-
-        The nonce is spent by the call, whatever comes of it; a second call finds nothing to sign with.
+        """Return this signer's partial signature (32 bytes). The nonce is consumed even if the call fails.
 
         Args:
-            self_check: verify the partial signature before it leaves, against fault attacks.
+            pubnonces: one per signer, in the order of the keys in `key`.
+            self_check: verify the partial signature before returning it, against fault attacks.
 
         Raises:
             SessionStateError: the nonce has been spent.
-            ValueError: this signer is not in the key exactly once, nonces do not match it, a length or tweak is
-                wrong, or the nonce was bound to another key or message.
+            ValueError: this signer is not in the key exactly once, the nonces do not match the key, a length or
+            tweak is wrong, or the nonce was bound to another key or message.
             InvalidContributionError: a pubnonce is invalid (names its signer).
-            ProtocolError: this signer's own nonce was altered on the way (blames the coordinator).
+            ProtocolError: this signer's own nonce was altered in transit (blames the coordinator).
         """
         if self.is_spent:
             raise SessionStateError("this session has already signed or was wiped")
         try:
             self._bound.check(key, tuple(tweaks), msg)
             _check_count(key, pubnonces)
-            place = self._place(key)
-            if pubnonces[place] != self.pubnonce:
+            index = self._own_index(key)
+            if pubnonces[index] != self.pubnonce:
                 raise ProtocolError("this signer's own pubnonce was altered", coordinator=True)
             parsed = _read_all(pubnonces)
             session = MusigSession(key.tweaked(tweaks), musig_nonce_agg(parsed), msg)
             psig = session.sign(self._secnonce, self._share.secret)
-            if self_check and not session.verify(psig, parsed[place], self._share.point):
+            if self_check and not session.verify(psig, parsed[index], self._share.point):
                 raise RuntimeError("this signer's own partial signature is wrong: faulty hardware?")
             return psig
         finally:
             self._secnonce.wipe()
 
-    def _place(self, key: AggregateKey) -> int:
+    def _own_index(self, key: AggregateKey) -> int:
         if key.pubkeys.count(self._share.pubkey) != 1:
-            raise ValueError("this signer does not stand in the aggregate key exactly once")
+            raise ValueError("this signer must appear in the aggregate key exactly once")
         return key.pubkeys.index(self._share.pubkey)
 
     def wipe(self) -> None:
-        """Give up without signing and destroy the nonce. Safe to repeat."""
+        """Abandon the session and destroy the nonce. Safe to call repeatedly."""
         self._secnonce.wipe()
 
     def __repr__(self) -> str:
@@ -134,7 +133,7 @@ class SignerSession:
 
 
 class _Bound:
-    """What a nonce was made for, as far as that was known."""
+    """The key and message that a nonce was generated for, each None if it was not yet known."""
 
     __slots__ = ("_key", "_msg")
 
@@ -143,7 +142,7 @@ class _Bound:
         self._msg = msg
 
     def check(self, key: AggregateKey, tweaks: tuple[Tweak, ...], msg: bytes) -> None:
-        """Raises ValueError when something else is to be signed."""
+        """Raise ValueError if the key or message differs from the one that the nonce is bound to."""
         if self._key is not None and self._key != (key, tweaks):
             raise ValueError("the nonce was made for another key")
         if self._msg is not None and self._msg != msg:
@@ -151,10 +150,10 @@ class _Bound:
 
 
 class CoordinatorSession:
-    """The coordinator's part in one signature. Holds nothing secret and needs nobody's trust.
+    """The coordinator's session for one signature. It holds no secrets and need not be trusted.
 
     Attributes:
-        key: the aggregate key, untweaked.
+        key: the untweaked aggregate key.
         aggnonce: the aggregate of all public nonces (66 bytes).
     """
 
@@ -163,7 +162,7 @@ class CoordinatorSession:
     def __init__(
         self, key: AggregateKey, pubnonces: tuple[PubNonce, ...], tweaks: Sequence[Tweak], msg: bytes
     ) -> None:
-        """For `open`: a session over parsed nonces."""
+        """Create a session from parsed nonces. Use `open` instead of calling this directly."""
         tweaked = key.tweaked(tweaks)
         self.key = key
         self.aggnonce = musig_nonce_agg(pubnonces)
@@ -189,15 +188,15 @@ class CoordinatorSession:
 
     @property
     def missing(self) -> tuple[int, ...]:
-        """Places of the signers whose partial signature has not come yet, in ascending order."""
-        return tuple(place for place in range(len(self.key.pubkeys)) if place not in self._psigs)
+        """The indexes of the signers whose partial signature has not arrived, in ascending order."""
+        return tuple(index for index in range(len(self.key.pubkeys)) if index not in self._psigs)
 
     def add(self, place: int, psig: bytes) -> None:
-        """Take a signer's partial signature. The same one twice is fine.
+        """Record the partial signature of the signer at index `place`. An identical repeat is ignored.
 
         Raises:
             ValueError: there is no such signer.
-            InvalidContributionError: not a number below the group order, or another one than before.
+            InvalidContributionError: `psig` is not below the group order, or differs from an earlier one.
         """
         if not 0 <= place < len(self.key.pubkeys):
             raise ValueError(f"the key has no signer {place}")
@@ -205,19 +204,19 @@ class CoordinatorSession:
             raise InvalidContributionError("psig", culprits=(place,))
 
     def verify(self, place: int) -> bool:
-        """Whether the partial signature that came from this signer is valid; False convicts it.
+        """Return True if the partial signature of the signer at index `place` is valid. False proves it faulty.
 
         Raises:
-            SessionStateError: none came yet.
+            SessionStateError: the signer has not sent one yet.
         """
         if place not in self._psigs:
             raise SessionStateError(f"no partial signature from signer {place} yet")
         return self._session.verify(self._psigs[place], self._pubnonces[place], self.key.points[place])
 
     def aggregate(self) -> bytes:
-        """Close the session: the BIP 340 signature (64 bytes), verified under the tweaked x-only key.
+        """Return the BIP 340 signature (64 bytes), verified against the tweaked x-only key.
 
-        Only if it does not verify are the partial signatures looked at one by one.
+        The partial signatures are verified individually only if the aggregate is invalid.
 
         Raises:
             SessionStateError: partial signatures are missing.
@@ -227,9 +226,9 @@ class CoordinatorSession:
             return self._signature
         if self.missing:
             raise SessionStateError(f"partial signatures are missing from signers {self.missing}")
-        signature = self._session.aggregate([self._psigs[place] for place in sorted(self._psigs)])
+        signature = self._session.aggregate([self._psigs[index] for index in sorted(self._psigs)])
         if not schnorr_verify(self._xonly, self._msg, signature):
-            culprits = tuple(place for place in self._psigs if not self.verify(place))
+            culprits = tuple(index for index in self._psigs if not self.verify(index))
             if not culprits:
                 raise RuntimeError("valid partial signatures gave an invalid signature: faulty hardware?")
             raise InvalidContributionError("psig", culprits=culprits)
@@ -241,7 +240,7 @@ class CoordinatorSession:
 
 
 def read_pubnonce(data: bytes, place: int = 0) -> PubNonce:
-    """Parse one public nonce. Raises InvalidContributionError that names the signer."""
+    """Parse a public nonce. Raise InvalidContributionError, blaming the signer at index `place`, if it is invalid."""
     try:
         return PubNonce(data)
     except ValueError:
@@ -259,7 +258,7 @@ def nonce_agg(pubnonces: Sequence[bytes]) -> bytes:
 
 
 def _read_all(pubnonces: Sequence[bytes]) -> tuple[PubNonce, ...]:
-    return tuple(read_pubnonce(data, place) for place, data in enumerate(pubnonces))
+    return tuple(read_pubnonce(data, index) for index, data in enumerate(pubnonces))
 
 
 def _check_count(key: AggregateKey, pubnonces: Sequence[bytes]) -> None:

@@ -8,7 +8,7 @@ import pytest
 from btclib.script import script_pub_key
 
 from taproot import Network, address_to_script, script_to_address, script_type
-from taproot.scripts import _quickly, _script_in
+from taproot.scripts import _common_script, _parse_address
 
 FRAMES = {
     "p2wpkh": (b"\x00\x14", 20),
@@ -21,7 +21,7 @@ RANDOM = random.Random(5)
 
 def careful(text: str, network: Network) -> bytes:
     try:
-        return _script_in(text, network)
+        return _parse_address(text, network)
     except ValueError:
         return b""
 
@@ -37,7 +37,7 @@ def test_both_say_the_same_of_every_script(network: Network) -> None:
             for text in (address, address.upper(), f" bitcoin:{address}?amount=1"):
                 assert address_to_script(text, network) == script
             for other in Network:
-                assert _quickly(address, other) in {b"", careful(address, other)}
+                assert _common_script(address, other) in {b"", careful(address, other)}
 
 
 def test_what_the_careful_one_refuses_the_quick_one_never_takes() -> None:
@@ -55,4 +55,4 @@ def test_what_the_careful_one_refuses_the_quick_one_never_takes() -> None:
                 address[:place] + kept,
                 address[:place] + message + address[place:],
             ):
-                assert _quickly(text, Network.REGTEST) in {b"", careful(text, Network.REGTEST)}
+                assert _common_script(text, Network.REGTEST) in {b"", careful(text, Network.REGTEST)}
