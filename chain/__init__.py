@@ -1,4 +1,5 @@
-"""What the Bitcoin network says: headers, the blocks that matter to a wallet, rates, and how a transaction gets there.
+"""Chain backends: block headers, the blocks relevant to a wallet, fee rates and transaction broadcast.
 
-Nothing here knows a wallet: the caller gives output scripts, and gets transactions as plain values.
+This package has no notion of a wallet. The caller passes output scripts and receives transactions as plain
+values.
 """

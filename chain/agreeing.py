@@ -1,4 +1,4 @@
-"""Several sources that watch each other: what one of them hides, or makes up, stops everything."""
+"""Cross-checks several chain backends, and fails if one of them omits or invents data."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from chain.source import ChainFault, Disagreement, NoEvidence, NotTaken, Seen, S
 
 
 def _merged(versions: Sequence[Sequence[Seen]]) -> tuple[Seen, ...]:
-    """Merge what the sources have of one block. A whole block wins: it has the order, and proves its witnesses."""
+    """Merge the backends' versions of one block, preferring a full block for its ordering and verified witnesses."""
     merged: dict[bytes, Seen] = {}
     for version in sorted(versions, key=len, reverse=True):
         for tx in version:
@@ -19,47 +19,49 @@ def _merged(versions: Sequence[Sequence[Seen]]) -> tuple[Seen, ...]:
 
 
 class Agreeing:
-    """See `chain.source.Source`; each of them has a file of headers of its own."""
+    """A `chain.source.Source` that requires several backends to agree. Each keeps its own header file."""
 
     def __init__(self, sources: Sequence[Source]) -> None:
         self._sources = sources
 
     @property
     def where(self) -> str:
-        """Who answers."""
-        return " and ".join(one.where for one in self._sources)
+        """The addresses of all backends, for display."""
+        return " and ".join(source.where for source in self._sources)
 
     @property
     def first(self) -> int:
-        """The first height that all can look at."""
-        return max(one.first for one in self._sources)
+        """The lowest height that every backend can scan."""
+        return max(source.first for source in self._sources)
 
     def follow(self) -> Tip:
-        """The newest block that all have, which must be the same."""
-        found = min((one.follow() for one in self._sources), key=lambda tip: tip.height)
-        if any(one.block_at(found.height) != found.hash for one in self._sources):
-            raise Disagreement(f"{self.where} do not agree about block {found.height}")
-        return found
+        """Sync every backend and return the newest block that all have. Raise Disagreement if its hash differs."""
+        common_tip = min((source.follow() for source in self._sources), key=lambda tip: tip.height)
+        if any(source.block_at(common_tip.height) != common_tip.hash for source in self._sources):
+            raise Disagreement(f"{self.where} do not agree about block {common_tip.height}")
+        return common_tip
 
     def block_at(self, height: int) -> bytes:
-        """The hash of the block at this height."""
+        """Return the hash of the block at `height`."""
         return self._sources[0].block_at(height)
 
     def hash_at(self, height: int) -> bytes:
-        """Changes with what any of them says."""
-        said = [one.hash_at(height) for one in self._sources]
-        return twice(b"".join(said)) if all(said) else b""
+        """Return a digest that changes whenever any backend's view of the block at `height` changes."""
+        digests = [source.hash_at(height) for source in self._sources]
+        return twice(b"".join(digests)) if all(digests) else b""
 
     def time_at(self, height: int) -> int:
-        """When the block at this height was made."""
+        """Return the timestamp of the block at `height`."""
         return self._sources[0].time_at(height)
 
     def height_at(self, time_s: int) -> int:
-        """The first height that may be younger than this."""
+        """Return the first height whose block may have been mined after `time_s`."""
         return max(self.first, self._sources[0].height_at(time_s))
 
     def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
-        """Yield what they have of each block, merged, once they agree about who was paid in it."""
+        """Yield each block's merged transactions. Raise Disagreement if the backends differ on payments to
+        `scripts`.
+        """
         wanted, rechecked_at = set(scripts), None
         while True:
             for height, versions in self._side_by_side(scripts, first, last):
@@ -99,21 +101,21 @@ class Agreeing:
         return {script for _, script in paid[0].union(*paid) - paid[0].intersection(*paid)}
 
     def recheck(self, scripts: Iterable[bytes]) -> None:
-        """Pass it on to each."""
+        """Make every backend discard what it has cached about `scripts`."""
         scripts = list(scripts)
         for source in self._sources:
             source.recheck(scripts)
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:
-        """Return what any of them lists."""
+        """Return the union of the backends' indexed transactions."""
         return {entry for source in self._sources for entry in source.indexed()}
 
     def send(self, raw: bytes) -> None:
-        """Give a transaction to each; evidence from one is enough, and NotTaken needs a rejection by all."""
+        """Broadcast through every backend. One acceptance is enough, and NotTaken requires that all reject it."""
         faults = []
-        for one in self._sources:
+        for source in self._sources:
             try:
-                one.send(raw)
+                source.send(raw)
             except ChainFault as fault:
                 faults.append(fault)
         if len(faults) == len(self._sources):
@@ -123,18 +125,18 @@ class Agreeing:
             raise (NoEvidence if was_handed_over else ChainFault)("; ".join(map(str, faults)))
 
     def rate(self) -> float:
-        """As the first says it."""
+        """Return the first backend's fee rate estimate (sat/vB)."""
         return self._sources[0].rate()
 
     def least_rate_kvb(self) -> int:
-        """Return the lowest of their minimum rates that is known."""
+        """Return the lowest minimum fee rate (sat/kvB) that any backend reports, or 0 if none does."""
         return min(filter(None, (source.least_rate_kvb() for source in self._sources)), default=0)
 
     def warnings(self) -> Sequence[str]:
-        """Return the warnings of all."""
+        """Return the warnings of all backends."""
         return [text for source in self._sources for text in source.warnings()]
 
     def close(self) -> None:
-        """Hang up."""
-        for one in self._sources:
-            one.close()
+        """Close every backend."""
+        for source in self._sources:
+            source.close()

@@ -1,6 +1,7 @@
-"""New transactions, as a Bitcoin node announces them before any block has them.
+"""Receives unconfirmed transactions as a Bitcoin node announces them.
 
-All of them are fetched, so the node learns no address. Nothing proves one: the node may have made it up.
+Every announced transaction is fetched, so the node learns no wallet address. The transactions are unverified:
+the node could have invented them.
 """
 
 from __future__ import annotations
@@ -21,44 +22,46 @@ _WAIT_S = 30.0
 
 
 class Announcements:
-    """A line of its own: on one that is asked for blocks, announcements would be skipped."""
+    """A dedicated P2P connection for announcements, which a connection that fetches blocks would discard."""
 
     def __init__(self, network: Network, places: Iterable[Address], connector: Connector) -> None:
-        """Connect to the first node that relays transactions; ChainFault if there is none."""
+        """Connect to the first node that relays transactions. Raise ChainFault if there is none."""
         fault = ChainFault("found no Bitcoin node")
         for host, port in places:
             try:
-                self._line = PeerConnection(host, port, network, relay=True, connector=connector)
+                self._connection = PeerConnection(host, port, network, relay=True, connector=connector)
             except ChainFault as error:
                 fault = error
                 continue
-            if not self._line.takes_no_transactions:
+            if not self._connection.takes_no_transactions:
                 return
-            fault = ChainFault(self._line.takes_no_transactions)
-            self._line.close()
+            fault = ChainFault(self._connection.takes_no_transactions)
+            self._connection.close()
         raise fault
 
     def heard(self) -> Iterator[Seen]:
-        """What was announced since the last call; ChainFault when the line is lost."""
-        yield from self._until_now()
-        yield from self._until_now()  # what the first round asked for
+        """Yield the transactions announced since the last call. Raise ChainFault if the connection is lost."""
+        yield from self._drain()
+        yield from self._drain()  # collect the transactions that the first pass requested
 
-    def _until_now(self) -> Iterator[Seen]:
-        line, end = self._line, time.monotonic() + _WAIT_S
-        line.send(Ping(secrets.randbits(64)))
-        while (message := line.receive("inv", "tx", "pong", wait_s=end - time.monotonic())).command != "pong":
-            with believed(line.where):
+    def _drain(self) -> Iterator[Seen]:
+        connection, end = self._connection, time.monotonic() + _WAIT_S
+        connection.send(Ping(secrets.randbits(64)))
+        while (
+            message := connection.receive("inv", "tx", "pong", wait_s=end - time.monotonic())
+        ).command != "pong":
+            with believed(connection.where):
                 if message.command == "tx":
                     yield Seen.of(Tx.parse(message.payload))
                     continue
                 new = [
-                    one.hash
-                    for one in Inv.parse(message.payload).items
-                    if one.type_code == InventoryType.MSG_TX
+                    item.hash
+                    for item in Inv.parse(message.payload).items
+                    if item.type_code == InventoryType.MSG_TX
                 ]
             if new:
-                line.send(GetData([Inventory(InventoryType.MSG_WITNESS_TX, txid) for txid in new]))
+                connection.send(GetData([Inventory(InventoryType.MSG_WITNESS_TX, txid) for txid in new]))
 
     def close(self) -> None:
-        """Hang up."""
-        self._line.close()
+        """Close the connection."""
+        self._connection.close()

@@ -29,7 +29,7 @@ _REPORT_AFTER_S = 2.0
 
 @dataclass(slots=True)
 class _Offer:
-    """The transaction, given to one peer. `outcome` is set once that peer can give no evidence any more."""
+    """One attempt to relay the transaction to one peer. `outcome` is set once the attempt has failed."""
 
     line: PeerConnection
     tx: Tx
@@ -45,7 +45,7 @@ class _Offer:
         self.line.send(Inv([Inventory(InventoryType.MSG_TX, self.tx.id)]))
 
     def has_evidence(self) -> bool:
-        """Do one short step; return True if the peer served or announced the transaction."""
+        """Poll the peer briefly. Return True if it served or announced the transaction."""
         try:
             if not self._ask_at:
                 self._start()
@@ -75,7 +75,8 @@ class _Offer:
         elif message.command == "reject" and self.reject_reason is None:
             self.reject_reason = Reject.parse(message.payload).reason[:160]
         elif message.command == "notfound" and self.reject_reason is not None:
-            # Only now: btcd also rejects a transaction that it has already, and then serves it.
+            # Wait for `notfound`, because btcd also rejects a transaction that it already has, and then serves
+            # it.
             raise NotTaken(f"the network refuses the transaction: {self.reject_reason}")
         return False
 
@@ -84,25 +85,27 @@ class _Offer:
         return any(item.type_code in kinds and item.hash == self.tx.id for item in items)
 
     def explain(self) -> str:
-        """Say what is known about why this peer gave no evidence."""
+        """Return what is known about why this peer did not confirm accepting the transaction."""
         line = self.line
         if isinstance(self.outcome, NotTaken):
             return f"{line.where} rejects it ({self.reject_reason})"
         if self.outcome is not None or line.takes_no_transactions:
             return line.takes_no_transactions or str(self.outcome)
-        least = f" (its feefilter is {line.fee_filter_kvb / 1000:g}sat/vB)" if line.fee_filter_kvb else ""
-        return f"{line.where} did not have it in time{least}"
+        filter_note = (
+            f" (its feefilter is {line.fee_filter_kvb / 1000:g}sat/vB)" if line.fee_filter_kvb else ""
+        )
+        return f"{line.where} did not have it in time{filter_note}"
 
 
 def broadcast(
     raw: bytes, addresses: Iterable[Address], connect: Callable[[Address], PeerConnection], reporter: Reporter
 ) -> None:
-    """Give a transaction to two peers, and return once one of them serves or announces it.
+    """Send a transaction to two peers, and return once one of them serves or announces it.
 
     Raises:
         NotTaken: every peer rejected it, with a reason.
-        NoEvidence: a peer got it, and none showed that it was accepted.
-        ChainFault: no peer got it.
+        NoEvidence: a peer received it, but none showed that it was accepted.
+        ChainFault: it could not be sent to any peer.
     """
     tx, offers, skipped = Tx.parse(raw), list[_Offer](), list[str]()
     with ExitStack() as stack:
@@ -146,7 +149,7 @@ def _await_evidence(offers: Sequence[_Offer], reporter: Reporter) -> _Offer | No
 
 
 def _await_delivery(offers: Sequence[_Offer]) -> None:
-    """Let the other peers process the transaction: the one that gave evidence may lie, and pass it on to nobody."""
+    """Wait for the other peers to process the transaction, since the peer that served it may not relay it."""
     end = time.monotonic() + _DELIVERY_WAIT_S
     for offer in offers:
         while offer.outcome is None and not offer.has_answered and time.monotonic() < end:

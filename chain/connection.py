@@ -44,18 +44,18 @@ class ConnectionLost(ChainFault):
 
 @contextmanager
 def believed(where: str) -> Iterator[None]:
-    """Turn any error in reading a peer's data into a ChainFault that names the peer."""
+    """Convert any error raised while parsing a peer's data into a ChainFault that names the peer at `where`."""
     try:
         yield
     except (BTClibException, ValueError, OSError) as error:
         text = " ".join(str(error).split())[:160]
         raise ChainFault(text if text.startswith(where) else f"{where}: {text}") from None
     except (LookupError, TypeError, AttributeError, ArithmeticError, RecursionError):
-        raise ChainFault(f"{where}: an answer that makes no sense") from None
+        raise ChainFault(f"{where}: malformed response") from None
 
 
 def place_of(text: str, network: Network) -> Address:
-    """Parse HOST or HOST:PORT (an IPv6 address in brackets); ValueError for anything else."""
+    """Parse HOST or HOST:PORT, with an IPv6 address in brackets. Raise ValueError if it is malformed."""
     host, colon, port = text.rpartition(":")
     if not colon or text.endswith("]"):
         host, port = text, str(PORTS[network])
@@ -66,9 +66,10 @@ def place_of(text: str, network: Network) -> Address:
 
 
 class PeerConnection:
-    """A connection whose handshake is complete. It never reconnects: Bitcoin Core ignores a peer without one.
+    """A P2P connection that has completed the version handshake. It never reconnects by itself.
 
-    With `relay` the peer announces and serves unconfirmed transactions.
+    Bitcoin Core ignores messages sent without a handshake. With `relay`, the peer announces and serves
+    unconfirmed transactions.
     """
 
     def __init__(
@@ -112,23 +113,23 @@ class PeerConnection:
 
     @property
     def has_filters(self) -> bool:
-        """Whether the peer serves compact block filters (BIP 157)."""
+        """True if the peer serves compact block filters (BIP 157)."""
         return bool(self._version.services & ServiceFlags.NODE_COMPACT_FILTERS)
 
     @property
     def is_pruned(self) -> bool:
-        """Whether the peer serves recent blocks only (BIP 159)."""
+        """True if the peer serves only recent blocks (BIP 159)."""
         services = self._version.services
         return bool(services & ServiceFlags.NODE_NETWORK_LIMITED) and not services & ServiceFlags.NODE_NETWORK
 
     @property
     def claimed_height(self) -> int:
-        """The height that the peer gave in the handshake; nothing proves it."""
+        """The unverified height that the peer reported in the handshake."""
         return self._version.start_height
 
     @property
     def takes_no_transactions(self) -> str:
-        """Why the peer would drop every transaction, or "" if it would not."""
+        """The reason that the peer would drop every transaction, or "" if it accepts them."""
         if self._version.relay is False:
             return f"{self.where} takes no transactions (relay=0, as with Bitcoin Core's blocksonly)"
         if self.fee_filter_kvb >= _SYNCING_FILTER_KVB:
@@ -190,7 +191,7 @@ class PeerConnection:
     def _parse(self) -> Message | None:
         with believed(self.where):
             if not self._buffer.startswith(self._magic):
-                raise ValueError("a message of another network or protocol")
+                raise ValueError("received a message for another network or protocol")
             try:
                 message = Message.parse(
                     bytes(self._buffer)
@@ -201,10 +202,10 @@ class PeerConnection:
         self._buffer, self._needed = bytearray(), _HEADER_BYTES
         return message
 
-    def _lost(self, why: str) -> ConnectionLost:
+    def _lost(self, reason: str) -> ConnectionLost:
         self.close()
-        return ConnectionLost(f"{self.where}: {why}")
+        return ConnectionLost(f"{self.where}: {reason}")
 
     def close(self) -> None:
-        """Close the connection; harmless twice."""
+        """Close the connection. Safe to call repeatedly."""
         self._socket.close()

@@ -75,17 +75,17 @@ class Connector:
         proxy = self.proxy_for(host)
         try:
             if proxy:
-                return _through(proxy, host, port, timeout_s)
+                return _connect_through_proxy(proxy, host, port, timeout_s)
             return socket.create_connection((host, port), timeout_s)
         except UnicodeError:
             raise OSError("invalid host name") from None
 
 
 DIRECT = Connector()
-"""No proxy is configured."""
+"""The connector to use when no proxy is configured."""
 
 
-def _through(proxy: str, host: str, port: int, timeout_s: float) -> socket.socket:
+def _connect_through_proxy(proxy: str, host: str, port: int, timeout_s: float) -> socket.socket:
     from python_socks import ProxyConnectionError, ProxyError, ProxyTimeoutError, ProxyType
     from python_socks.sync import Proxy
 

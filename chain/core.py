@@ -1,6 +1,6 @@
-"""The chain from one's own Bitcoin Core, by its RPC: pruned or not, with an index of block filters or without.
+"""A chain backend that uses Bitcoin Core's RPC. The node may be pruned, and a block filter index is optional.
 
-Nothing is kept in it: no wallet there is needed, made or changed.
+Nothing is stored in Bitcoin Core: no wallet is needed, created or changed there.
 """
 
 from __future__ import annotations
@@ -28,22 +28,22 @@ _FILTERS_AT_ONCE = 12
 
 _BLOCK_WAIT_S = 120.0
 _SCAN_WAIT_S = 3_600.0
-"""For a look at all unspent coins, which takes minutes."""
+"""The timeout for `scantxoutset`, which takes minutes."""
 
-_RATED = 3
-"""So many of the newest blocks say what transactions pay."""
+_FEE_SAMPLE_BLOCKS = 3
+"""The number of recent blocks that the fee rate estimate is based on."""
 
 _CHAINS = {Network.MAINNET: "main"}
-"""As it calls a network, where that is another name."""
+"""Bitcoin Core's chain names, where they differ from ours."""
 
-_STARTING, _NO_FILTER, _HAS_IT = -28, -1, -27
-"""Its codes: it starts up; it has no filter index, or is still building it; that transaction is in a block."""
+_STARTING, _NO_FILTER, _ALREADY_CONFIRMED = -28, -1, -27
+"""RPC error codes: warming up, filter index missing or still building, and transaction already confirmed."""
 
 _REJECTED = (-22, -25, -26)
-"""The codes with which `sendrawtransaction` judges the transaction; others say nothing about it."""
+"""The `sendrawtransaction` error codes that mean rejection. Other codes leave the outcome unknown."""
 
 _UNKNOWN = b""
-"""Stands for a filter that the node does not have; a real one has its count at least."""
+"""Marks a filter that the node does not have. A real filter is never empty, since it starts with a count."""
 
 _LONG_SCAN = 100
 _NO_INDEX = (
@@ -51,18 +51,18 @@ _NO_INDEX = (
     "set blockfilterindex=1 in bitcoin.conf"
 )
 
-_MOST_COINS = 100_000
-"""No transaction has more outputs."""
+_MAX_OUTPUTS = 100_000
+"""An upper bound on the number of outputs in a transaction."""
 
 _ADVICE = {
     401: "wrong user, password or cookie",
-    403: "it does not let this machine ask (rpcallowip)",
+    403: "RPC access from this machine is not allowed; check rpcallowip in bitcoin.conf",
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """By the cookie file that it writes at each start, or by user and password."""
+    """RPC credentials: the cookie file that Bitcoin Core writes at each start, or a user and password."""
 
     cookie: Path | None = None
     user: str = ""
@@ -73,7 +73,7 @@ class Login:
 
 
 class Core(Server):
-    """See `chain.source.Source`."""
+    """A `chain.source.Source` backed by Bitcoin Core's RPC."""
 
     def __init__(
         self,
@@ -84,11 +84,11 @@ class Core(Server):
         connector: Connector = DIRECT,
         reporter: Reporter = SILENT,
     ) -> None:
-        """ChainFault where it cannot be asked, or follows another chain."""
+        """Connect to the node. Raise ChainFault if it is unreachable or on another network."""
         from bitcoin_core_rpc import BitcoinCoreRpcClient
 
         self.where, transport = url, transport_for(url, connector)
-        with self._said_plainly():
+        with self._as_chain_fault():
             self._client = (
                 BitcoinCoreRpcClient(url, user=login.user, password=login.password, transport=transport)
                 if login.cookie is None
@@ -96,21 +96,21 @@ class Core(Server):
             )
         wanted = _CHAINS.get(network, network.value)
         self._network = network
-        self._left, self._searched = dict[int, list[Seen]](), set[bytes]()
+        self._utxos_by_height, self._searched = dict[int, list[Seen]](), set[bytes]()
         self._filters, self._warned = FilterCache(), False
         if self._state()["chain"] != wanted:
             raise ChainFault(f"{url}: it follows another chain than {wanted}")
         super().__init__(file, network, url, reporter)
 
     @contextmanager
-    def _said_plainly(self) -> Iterator[None]:
+    def _as_chain_fault(self) -> Iterator[None]:
         from bitcoin_core_rpc import CookieNotFoundError, FetchError, HttpError, RpcError
 
         try:
             yield
         except CookieNotFoundError:
             raise ChainFault(
-                f"{self.where}: no cookie file: it is off, or has another data directory"
+                f"{self.where}: no cookie file; check that Bitcoin Core is running and uses this data directory"
             ) from None
         except HttpError as error:
             raise ChainFault(f"{self.where}: {_ADVICE.get(error.status, f'HTTP {error.status}')}") from None
@@ -120,42 +120,44 @@ class Core(Server):
         except (FetchError, ValueError, OSError) as error:
             raise ChainFault(f"{self.where}: {' '.join(str(error).split())[:160]}") from None
 
-    def _ask(self, method: str, *params: object, wait_s: float | None = None) -> Any:
-        with self._said_plainly():
+    def _call(self, method: str, *params: object, wait_s: float | None = None) -> Any:
+        with self._as_chain_fault():
             return self._client.call(method, list(params), request_timeout=wait_s)
 
-    def _ask_all(self, method: str, params: Sequence[Sequence[object]]) -> list[Any]:
-        """The same of each, in one go; the first error is raised."""
-        with self._said_plainly():
-            said = self._client.call_batch([(method, list(one)) for one in params])
-        self._raise_first(said)
-        return said
+    def _call_batch(self, method: str, params: Sequence[Sequence[object]]) -> list[Any]:
+        """Call `method` once per entry of `params`, in one batch. Raise ChainFault for the first error."""
+        with self._as_chain_fault():
+            replies = self._client.call_batch([(method, list(arguments)) for arguments in params])
+        self._raise_first(replies)
+        return replies
 
-    def _raise_first(self, said: Sequence[object]) -> None:
-        """Errors stand among the answers."""
-        with self._said_plainly():
-            for one in said:
-                if isinstance(one, Exception):
-                    raise one
+    def _raise_first(self, replies: Sequence[object]) -> None:
+        """Raise ChainFault for the first error among a batch's replies."""
+        with self._as_chain_fault():
+            for reply in replies:
+                if isinstance(reply, Exception):
+                    raise reply
 
     def _state(self) -> Mapping[str, Any]:
-        state = self._ask("getblockchaininfo")
+        state = self._call("getblockchaininfo")
         with believed(self.where):
             self.stored_from = int(state.get("pruneheight") or 0)
             if state["initialblockdownload"] and self._network is not Network.REGTEST:
-                raise ChainFault(f"{self.where}: it still reads the chain: {state['blocks']} blocks so far")
+                raise ChainFault(
+                    f"{self.where}: it is still in initial block download, at block {state['blocks']}"
+                )
             return {"chain": str(state["chain"]), "blocks": int(state["blocks"])}
 
     # Headers.
 
     def follow(self) -> Tip:
-        """Ask for the newest block, and the headers up to it."""
+        """Sync headers up to the node's best block and return the tip."""
         tip = self._catch_up(lambda: int(self._state()["blocks"]), self._headers)
         self._filters.expire(tip.hash)
         return tip
 
     def warnings(self) -> Sequence[str]:
-        """Say if the node has no filter index, or is pruned."""
+        """Return warnings if the node has no filter index or is pruned."""
         tip, warnings = self._heads.height, []
         if self._fetch_filters(range(tip, tip + 1)) == [_UNKNOWN]:
             warnings.append(f"{self.where} {_NO_INDEX}")
@@ -166,15 +168,15 @@ class Core(Server):
         return warnings
 
     def _headers(self, first: int, count: int) -> Sequence[bytes]:
-        hashes = self._ask_all("getblockhash", [[height] for height in range(first, first + count)])
-        said = self._ask_all("getblockheader", [[one, False] for one in hashes])
+        hashes = self._call_batch("getblockhash", [[height] for height in range(first, first + count)])
+        replies = self._call_batch("getblockheader", [[hex_text, False] for hex_text in hashes])
         with believed(self.where):
-            return [bytes.fromhex(one) for one in said]
+            return [bytes.fromhex(hex_text) for hex_text in replies]
 
     # Blocks.
 
     def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
-        """The blocks of these heights that may hold one of the scripts; of those it pruned, what is left unspent."""
+        """Yield the blocks in the range that may involve `scripts`. For pruned blocks, yield only the UTXOs."""
         for start in range(first, last + 1, _FILTERS_AT_ONCE):
             heights = range(start, min(start + _FILTERS_AT_ONCE, last + 1))
             filters = self._filters.get(heights, self._heads.hash_at, self._fetch_filters)
@@ -186,15 +188,15 @@ class Core(Server):
                     may_match = data == _UNKNOWN or matches(self._heads.hash_at(height), data, scripts)
                 if may_match and height >= self.stored_from:
                     yield height, self._block(height)
-                elif may_match and (left := self._unspent(scripts).get(height)):
-                    yield height, left
+                elif may_match and (unspent := self._unspent(scripts).get(height)):
+                    yield height, unspent
             self._reporter.progress(Step.BLOCKS, heights[-1], self._heads.height)
 
     def _fetch_filters(self, heights: range) -> list[bytes]:
         from bitcoin_core_rpc import RpcError
 
         calls = [("getblockfilter", [self._heads.hash_at(height).hex()]) for height in heights]
-        with self._said_plainly():
+        with self._as_chain_fault():
             replies = self._client.call_batch(calls)
         replies = [
             None if isinstance(reply, RpcError) and reply.code == _NO_FILTER else reply for reply in replies
@@ -205,43 +207,45 @@ class Core(Server):
 
     def _block(self, height: int) -> Sequence[Seen]:
         block_hash = self._heads.hash_at(height)
-        reply = self._ask("getblock", block_hash.hex(), 0, wait_s=_BLOCK_WAIT_S)
+        reply = self._call("getblock", block_hash.hex(), 0, wait_s=_BLOCK_WAIT_S)
         with believed(self.where):
             return transactions(bytes.fromhex(reply), block_hash)
 
     def _unspent(self, scripts: Sequence[bytes]) -> Mapping[int, Sequence[Seen]]:
-        """By height: a pruned node has no old blocks, and still knows every unspent coin."""
-        new = [one for one in scripts if one not in self._searched]
+        """Return the UTXOs of `scripts` by height, from the UTXO set, which a pruned node keeps in full."""
+        new = [script for script in scripts if script not in self._searched]
         if new:
             self._reporter.warn(
                 f"{self.where} is pruned: searching its UTXO set, which takes minutes on mainnet"
             )
-            wanted = [{"desc": f"raw({one.hex()})"} for one in new]
-            said = self._ask("scantxoutset", "start", wanted, wait_s=_SCAN_WAIT_S)
+            descriptors = [{"desc": f"raw({script.hex()})"} for script in new]
+            reply = self._call("scantxoutset", "start", descriptors, wait_s=_SCAN_WAIT_S)
             with believed(self.where):
-                if not said["success"]:
-                    raise ChainFault(f"{self.where}: its search for coins was broken off")
-                for height, seen in _left_over(said["unspents"]):
-                    self._left.setdefault(height, []).append(seen)
+                if not reply["success"]:
+                    raise ChainFault(f"{self.where}: the UTXO set scan was aborted")
+                for height, tx in _utxos_as_transactions(reply["unspents"]):
+                    self._utxos_by_height.setdefault(height, []).append(tx)
             self._searched.update(new)
-        return self._left
+        return self._utxos_by_height
 
     def rate(self) -> float:
-        """What transactions paid on average in the middle one of the newest blocks."""
+        """Return the median of the newest blocks' average fee rates (sat/vB)."""
         tip = self._heads.height
-        asked = ["totalfee", "total_weight"]
-        heights = range(max(1, tip - _RATED + 1), tip + 1)
-        said = self._ask_all("getblockstats", [[height, asked] for height in heights])
+        fields = ["totalfee", "total_weight"]
+        heights = range(max(1, tip - _FEE_SAMPLE_BLOCKS + 1), tip + 1)
+        blocks = self._call_batch("getblockstats", [[height, fields] for height in heights])
         with believed(self.where):
             rates = [
-                4 * int(one["totalfee"]) / int(one["total_weight"]) for one in said if one["total_weight"]
+                4 * int(stats["totalfee"]) / int(stats["total_weight"])
+                for stats in blocks
+                if stats["total_weight"]
             ]
             return median(rates) if rates else 0.0
 
     def least_rate_kvb(self) -> int:
         """Return the rate below which the node's mempool rejects transactions."""
         try:
-            reply = self._ask("getmempoolinfo")
+            reply = self._call("getmempoolinfo")
             with believed(self.where):
                 return int(Decimal(reply["mempoolminfee"]) * 100_000_000)
         except (
@@ -256,15 +260,15 @@ class Core(Server):
         from bitcoin_core_rpc import RpcError
 
         try:
-            with self._said_plainly():
+            with self._as_chain_fault():
                 try:
                     self._client.call("sendrawtransaction", [raw.hex()])
                 except RpcError as error:
                     if error.code in _REJECTED:
-                        # Its words stand between the address that the library names and the code.
+                        # The library's message has the node's reason between the URL and the error code.
                         reason = str(error).rpartition(f"{self.where}: ")[2].partition(" (rpc error")[0][:160]
                         raise NotTaken(f"the network refuses the transaction: {reason}") from None
-                    if error.code != _HAS_IT:
+                    if error.code != _ALREADY_CONFIRMED:
                         raise
         except NotTaken:
             raise
@@ -272,13 +276,13 @@ class Core(Server):
             raise NoEvidence(str(fault)) from None
 
 
-def _left_over(unspents: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, Seen]]:
+def _utxos_as_transactions(unspents: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, Seen]]:
     coins: dict[tuple[int, bytes, bool], dict[int, tuple[bytes, int]]] = {}
-    for one in unspents:
-        key = int(one["height"]), bytes.fromhex(one["txid"])[::-1], bool(one.get("coinbase"))
-        vout, sats = int(one["vout"]), int(Decimal(one["amount"]) * 100_000_000)
-        if not 0 <= vout < _MOST_COINS:
-            raise ValueError(f"an output of index {vout}")
-        coins.setdefault(key, {})[vout] = bytes.fromhex(one["scriptPubKey"]), sats
-    for (height, txid, minted), those in coins.items():
-        yield height, Seen.left_over(txid, those, minted=minted)
+    for utxo in unspents:
+        key = int(utxo["height"]), bytes.fromhex(utxo["txid"])[::-1], bool(utxo.get("coinbase"))
+        vout, sats = int(utxo["vout"]), int(Decimal(utxo["amount"]) * 100_000_000)
+        if not 0 <= vout < _MAX_OUTPUTS:
+            raise ValueError(f"output index {vout} is out of range")
+        coins.setdefault(key, {})[vout] = bytes.fromhex(utxo["scriptPubKey"]), sats
+    for (height, txid, minted), outputs in coins.items():
+        yield height, Seen.left_over(txid, outputs, minted=minted)

@@ -15,17 +15,17 @@ from chain.seeds import found
 from taproot import Network
 
 _TABLE = "CREATE TABLE IF NOT EXISTS peer (host TEXT, port INTEGER, UNIQUE (host, port)) STRICT"
-_MOST_REMEMBERED = 16
+_MAX_STORED = 16
 
 
 class PublicPeers:
-    """The addresses to try. The file is only a cache: errors in it are ignored, and the seeds are used."""
+    """Candidate public peer addresses. The file is only a cache: on any error in it, the DNS seeds are used."""
 
     def __init__(self, file: Path, network: Network, connector: Connector) -> None:
         self._file, self._network, self._connector = file, network, connector
 
     def __iter__(self) -> Iterator[Address]:
-        """Yield remembered and new addresses in turn, so that two peers that lie together are not kept for ever."""
+        """Alternate between stored and new addresses, so that two colluding peers are not kept for ever."""
         new = found(self._network, self._connector)
         for host, port in self._run("SELECT host, port FROM peer ORDER BY rowid DESC"):
             yield host, port
@@ -38,7 +38,7 @@ class PublicPeers:
         if not is_seed_name(address[0]):
             self._run("REPLACE INTO peer VALUES (?, ?)", *address)
             newest = "SELECT rowid FROM peer ORDER BY rowid DESC LIMIT ?"
-            self._run(f"DELETE FROM peer WHERE rowid NOT IN ({newest})", _MOST_REMEMBERED)  # noqa: S608
+            self._run(f"DELETE FROM peer WHERE rowid NOT IN ({newest})", _MAX_STORED)  # noqa: S608
 
     def forget(self, address: Address) -> None:
         """Remove the address of a peer that lagged, sent invalid data or disagreed with another."""
@@ -54,7 +54,7 @@ class PublicPeers:
 
 
 def is_seed_name(host: str) -> bool:
-    """Return True for a seed that is dialled by name through a proxy: it leads to another node each time."""
+    """Return True if `host` is a DNS seed's name, which a proxy resolves to a different node each time."""
     return _ip(host) is None
 
 

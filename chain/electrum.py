@@ -1,6 +1,7 @@
-"""The chain from an Electrum server, which learns every address that it is asked about.
+"""A chain backend that uses an Electrum server, which learns every address that is queried.
 
-It can hide a payment, and invent none: each transaction is proven to be in a block whose header has its work.
+The server can hide a payment but cannot invent one: each transaction has a merkle proof to a header with valid
+proof of work.
 """
 
 from __future__ import annotations
@@ -23,22 +24,22 @@ from taproot import Network
 _TXS_AT_ONCE = 50
 
 _SATS_KVB = 100_000
-"""One bitcoin a kvB in sat/vB."""
+"""The factor that converts BTC/kvB to sat/vB."""
 
 
 class Electrum(Server):
-    """See `chain.source.Source`."""
+    """A `chain.source.Source` backed by an Electrum server."""
 
     def __init__(
         self, file: Path, network: Network, line: TextConnection, reporter: Reporter = SILENT
     ) -> None:
-        """Greet the server at the other end of `line`; ChainFault if it is none."""
+        """Negotiate the protocol version. Raise ChainFault if the other end is not an Electrum server."""
         self._session = Session(line, self._notified)
         self._histories = Histories(self._session, reporter)
         self._tip: Tip | None = None
         super().__init__(file, network, line.where, reporter)
         try:
-            # Without a greeting ElectrumX 2 answers nothing.
+            # ElectrumX 2 answers nothing until it has received `server.version`.
             self._session.ask([("server.version", ["assent", ["1.4", "1.6"]])])
         except ChainFault as fault:
             self.close()
@@ -49,18 +50,19 @@ class Electrum(Server):
             self._histories.changed(str(params[0]))
 
     def warnings(self) -> Sequence[str]:
-        """Return none: that the server learns all addresses is the owner's choice."""
+        """Return no warnings: the owner accepted the loss of privacy by choosing this backend."""
         return ()
 
     # Headers.
 
     def follow(self) -> Tip:
-        """Ask for the newest block, and for the headers up to it if it is a new one."""
+        """Sync headers up to the server's best block and return the tip."""
         known = self._heads.height
         height, header = self._newest()
         if self._tip is not None and self._tip == self._heads.tip and twice(header)[::-1] == self._tip.hash:
             return self._tip
-        # Asked again only if another command stored later headers meanwhile, which would look like a server that lags.
+        # Query the tip again if another process stored newer headers meanwhile, or the server would seem to
+        # lag.
         tip = self._catch_up(
             lambda: height if self._heads.height == known else self._newest()[0], self._headers
         )
@@ -76,8 +78,8 @@ class Electrum(Server):
 
     def _headers(self, first: int, count: int) -> Sequence[bytes]:
         with believed(self.where):
-            said = self._session.results([("blockchain.block.headers", [first, count])])[0]
-            raw = bytes.fromhex("".join(said["headers"]) if "headers" in said else said["hex"])
+            reply = self._session.results([("blockchain.block.headers", [first, count])])[0]
+            raw = bytes.fromhex("".join(reply["headers"]) if "headers" in reply else reply["hex"])
             if not raw or len(raw) % 80:
                 raise ValueError("not the headers asked for")
             return [raw[at : at + 80] for at in range(0, len(raw), 80)]
@@ -85,7 +87,7 @@ class Electrum(Server):
     # Blocks.
 
     def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
-        """The transactions of these scripts in the blocks of these heights."""
+        """Yield the verified transactions of `scripts` in the height range, grouped by block."""
         entries = [entry for entry in self._histories.of(scripts) if max(1, first) <= entry[0] <= last]
         for height, proven in groupby(self._proven(sorted(entries)), key=lambda item: item[0]):
             yield height, [tx for _, _, tx in sorted(proven, key=lambda item: item[1])]
@@ -111,20 +113,20 @@ class Electrum(Server):
                 for (height, txid), raw, proof in zip(
                     batch, replies[: len(batch)], replies[len(batch) :], strict=True
                 ):
-                    yield height, int(proof["pos"]), self._checked(txid, height, raw, proof)
+                    yield height, int(proof["pos"]), self._verify_merkle_proof(txid, height, raw, proof)
             self._reporter.progress(Step.BLOCKS, batch[-1][0], self._heads.height)
 
-    def _checked(self, txid: str, height: int, raw: str, proof: dict[str, Any]) -> Seen:
+    def _verify_merkle_proof(self, txid: str, height: int, raw: str, proof: dict[str, Any]) -> Seen:
         tx = Tx.parse(bytes.fromhex(raw))
-        made, place = tx.id[::-1], int(proof["pos"])
-        # What has 64 bytes may be two hashes of the tree, and no transaction.
-        if tx.id.hex() != txid or len(tx.serialize(include_witness=False)) == 64 or place < 0:
+        node_hash, position = tx.id[::-1], int(proof["pos"])
+        # A 64-byte "transaction" could be an inner node of the merkle tree.
+        if tx.id.hex() != txid or len(tx.serialize(include_witness=False)) == 64 or position < 0:
             raise ValueError("not the transaction asked for")
-        for other in proof["merkle"]:
-            beside = bytes.fromhex(other)[::-1]
-            made = twice(beside + made if place & 1 else made + beside)
-            place >>= 1
-        if place or made != self._heads.merkle_root_at(height):
+        for sibling_hex in proof["merkle"]:
+            sibling = bytes.fromhex(sibling_hex)[::-1]
+            node_hash = twice(sibling + node_hash if position & 1 else node_hash + sibling)
+            position >>= 1
+        if position or node_hash != self._heads.merkle_root_at(height):
             raise ValueError(f"{txid} is not in block {height}")
         return Seen.of(tx)
 

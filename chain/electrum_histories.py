@@ -25,7 +25,7 @@ def script_hash(script: bytes) -> str:
 
 
 class Histories:
-    """What one connection has learnt. A script that the server will not subscribe to is asked for after each block."""
+    """One connection's cache of script histories. Scripts without a subscription are polled after each block."""
 
     def __init__(self, session: Session, reporter: Reporter) -> None:
         self._session, self._reporter = session, reporter
@@ -35,23 +35,24 @@ class Histories:
         self._can_subscribe = True
 
     def changed(self, key: str) -> None:
-        """Note that the history of this script hash has changed."""
+        """Mark the history of this script hash as stale."""
         if key in self._known:
             self._stale.add(key)
 
     def new_block(self, *, reorganised: bool) -> None:
-        """Note a new tip. Notifications come later, so what has most likely changed is fetched without one."""
+        """Handle a new tip. Notifications arrive later, so mark the histories that probably changed as stale now."""
         self._stale.update(self._polled)
         for key, history in self._known.items():
             if any(reorganised or height <= 0 for height, _ in history):
                 self._stale.add(key)
 
     def of(self, scripts: Sequence[bytes]) -> set[Entry]:
-        """Return the entries of these scripts."""
+        """Return the history entries of `scripts`, fetching those that are missing or stale."""
         keys = [script_hash(script) for script in scripts]
         new = [key for key in keys if key not in self._known]
         if len(keys) == 1:
-            # As for a swap, whose blocks are read only once: it cannot depend on a notification that may be late.
+            # A single script is polled. A swap scans each block only once, so it cannot rely on late
+            # notifications.
             self._polled.update(new)
             self._stale.update(new)
         else:
@@ -66,7 +67,7 @@ class Histories:
 
     def _subscribe(self, keys: Sequence[str]) -> None:
         done = 0
-        # One alone first: it shows whether this server takes subscriptions.
+        # Subscribe to one script first, to learn whether the server supports subscriptions.
         for batch in (keys[:1], *_batches(keys[1:])) if keys else ():
             self._known.update(
                 dict.fromkeys(batch, ())
@@ -103,7 +104,7 @@ class Histories:
 
     @contextmanager
     def _closing_on_fault(self) -> Iterator[None]:
-        """Histories that were updated in part must not be used again."""
+        """Close the connection on a ChainFault, so that partly updated histories are never used."""
         try:
             yield
         except ChainFault:

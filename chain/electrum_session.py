@@ -16,14 +16,14 @@ Call = tuple[str, Sequence[object]]
 _WAIT_S = 60.0
 _NUDGE = "blockchain.block.headers", (0, 10)
 _MOST_NUDGES = 6
-"""ElectrumX 2 holds small replies back for up to a second, until it has a kilobyte to send. A nudge asks for that."""
+"""ElectrumX 2 delays small replies by up to a second, until it has a kilobyte. A nudge requests that much data."""
 
 _OVERLOADED = (-101, -102)
 """ElectrumX's codes for "excessive resource usage" and "server busy"."""
 
 
 class ErrorReply:
-    """An error that the server answered."""
+    """An error reply from the server."""
 
     def __init__(self, error: object) -> None:
         text = error.get("message", "") if isinstance(error, dict) else error
@@ -40,25 +40,26 @@ class Session:
     """One connection. `notified` is called with the method and parameters of each notification."""
 
     def __init__(self, line: TextConnection, notified: Callable[[str, Any], None]) -> None:
-        self.where, self._line, self._notified = line.where, line, notified
+        self.where, self._connection, self._notified = line.where, line, notified
         self._first_id = self._ids_used = 0
 
     def ask(self, calls: Sequence[Call], *, nudge: bool = True) -> list[Any]:
-        """Send all calls at once, and return their results, with an ErrorReply in the place of each error.
+        """Send all calls at once and return their results, with an `ErrorReply` for each that failed.
 
-        The server charges for a nudge, so a request that is repeated for hours goes without.
+        A nudge counts against the server's rate limit, so pass `nudge=False` for a request that is polled for
+        hours.
         """
         self._first_id += self._ids_used
         self._ids_used = len(calls) + 1
         self._send(enumerate(calls))
         results, end, nudges = dict[int, Any](), time.monotonic() + _WAIT_S, 0
         while len(results) < len(calls):
-            if nudge and nudges < _MOST_NUDGES and self._line.is_quiet(0.02 * 2**nudges):
+            if nudge and nudges < _MOST_NUDGES and self._connection.is_quiet(0.02 * 2**nudges):
                 nudges += 1
                 self._send([(len(calls), _NUDGE)])
                 continue
             with believed(self.where):
-                message = json.loads(self._line.receive(end))
+                message = json.loads(self._connection.receive(end))
                 if "method" in message:
                     self._notified(message["method"], message["params"])
                 elif 0 <= (at := int(message["id"]) - self._first_id) < len(calls):
@@ -67,7 +68,7 @@ class Session:
         return [results[at] for at in range(len(calls))]
 
     def results(self, calls: Sequence[Call], *, nudge: bool = True) -> list[Any]:
-        """As `ask`, but raise ChainFault for an error."""
+        """Send all calls at once and return their results. Raise ChainFault if any fails."""
         results = self.ask(calls, nudge=nudge)
         for result in results:
             if isinstance(result, ErrorReply):
@@ -81,8 +82,8 @@ class Session:
             )
             for at, (method, params) in calls
         )
-        self._line.send("".join(f"{line}\n" for line in lines).encode())
+        self._connection.send("".join(f"{line}\n" for line in lines).encode())
 
     def close(self) -> None:
         """Close the connection."""
-        self._line.close()
+        self._connection.close()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 _MOST_BYTES = 64 * 1024 * 1024
-"""About 2,800 filters of mainnet; a wallet searches at most 1,000 blocks again when a coin moves its gap."""
+"""About 2,800 mainnet filters. A wallet rescans at most 1,000 blocks when a coin extends its address range."""
 
 
 class FilterCache:

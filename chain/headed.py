@@ -1,4 +1,4 @@
-"""What every source answers from the headers on this disk, and how one that knows blocks by height keeps them new."""
+"""Base classes for chain backends: queries on the local header store, and header sync by height."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ HEADS_AT_ONCE = 2_000
 
 
 def twice(data: bytes) -> bytes:
-    """What Bitcoin calls a hash, in internal order."""
+    """Return SHA256(SHA256(data)), in internal byte order."""
     return hashlib.sha256(hashlib.sha256(data).digest()).digest()
 
 
 class Headed:
-    """The part of `chain.source.Source` that is about headers."""
+    """The part of `chain.source.Source` that is answered from the local header store."""
 
     stored_from = 0
-    """The first height whose block it can show whole."""
+    """The lowest height for which the backend has the full block."""
 
     def __init__(self, file: Path, network: Network, reporter: Reporter) -> None:
         self._heads, self._reporter = Headers(file, network), reporter
@@ -36,20 +36,20 @@ class Headed:
         )
 
     def block_at(self, height: int) -> bytes:
-        """The hash of the block at this height; empty where none is known."""
+        """Return the hash of the block at `height`, or empty bytes if it is unknown."""
         return self._heads.hash_at(height)
 
     @property
     def first(self) -> int:
-        """The first height that it can look at."""
+        """The lowest height that can be scanned."""
         return self._heads.first
 
     def time_at(self, height: int) -> int:
-        """When the block at this height was made."""
+        """Return the timestamp of the block at `height`."""
         return self._heads.time_at(height)
 
     def height_at(self, time_s: int) -> int:
-        """The first height that may be younger than this."""
+        """Return the first height whose block may have been mined after `time_s`."""
         return self._heads.height_at(time_s)
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:
@@ -60,35 +60,42 @@ class Headed:
         """Do nothing: only an Electrum server's answers are cached by script."""
 
     def close(self) -> None:
-        """Let go of the file; harmless twice."""
+        """Close the header store. Safe to call repeatedly."""
         self._heads.close()
 
 
 class Server(Headed):
-    """One server that is asked by height, and believed as far as its headers have their work."""
+    """A backend with a single server that is queried by height. Its headers are checked for proof of work."""
 
     def __init__(self, file: Path, network: Network, where: str, reporter: Reporter) -> None:
         super().__init__(file, network, reporter)
         self.where = where
 
     def hash_at(self, height: int) -> bytes:
-        """Another one than other kinds of sources give: what these said is read anew."""
-        found = self._heads.hash_at(height)
-        return found and twice(found + type(self).__name__.encode())
+        """Return a digest of the block hash and the backend type, so that changing the type forces a rescan."""
+        block_hash = self._heads.hash_at(height)
+        return block_hash and twice(block_hash + type(self).__name__.encode())
 
-    def _catch_up(self, newest: Callable[[], int], ask: Callable[[int, int], Sequence[bytes]]) -> Tip:
-        """Know its headers up to the newest; `ask` gives so many from a height on. ChainFault for fewer."""
+    def _catch_up(
+        self, fetch_height: Callable[[], int], fetch_headers: Callable[[int, int], Sequence[bytes]]
+    ) -> Tip:
+        """Sync headers up to the server's tip. Raise ChainFault if the server lags or follows another chain.
+
+        `fetch_headers(first, count)` returns raw headers, and `fetch_height()` returns the server's height.
+        """
         heads, step = self._heads, 1
-        known = heads.height  # before it is asked: another command may hear of a later block meanwhile
-        tip = newest()
+        known = heads.height  # read before querying, since another process may store a newer block meanwhile
+        tip = fetch_height()
         at = min(tip, known)
-        while twice(ask(at, 1)[0])[::-1] != heads.hash_at(at):
+        while twice(fetch_headers(at, 1)[0])[::-1] != heads.hash_at(at):
             if at <= heads.first:
                 raise ChainFault(f"{self.where}: it follows another chain{self._new_chain_hint}")
             at, step = max(heads.first, at - step), 2 * step
         while at < tip:
             with believed(self.where):
-                batch = [BlockHeader.parse(raw) for raw in ask(at + 1, min(HEADS_AT_ONCE, tip - at))]
+                batch = [
+                    BlockHeader.parse(raw) for raw in fetch_headers(at + 1, min(HEADS_AT_ONCE, tip - at))
+                ]
                 if not batch or batch[0].previous_block_hash != heads.hash_at(at):
                     raise ChainFault(f"{self.where}: not the headers asked for")
                 if not heads.connect(batch, int(time.time())):

@@ -1,6 +1,6 @@
-"""The chain of headers on this disk: each with its proof of work, and the filter header that goes with it.
+"""The local header store: block headers verified by proof of work, each with its filter header.
 
-It begins where no wallet of this program can be older. What comes before is not asked for.
+It starts at a checkpoint older than any Assent wallet. Earlier headers are never requested.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ CREATE INDEX IF NOT EXISTS unfiltered ON head (height) WHERE filter IS NULL;
 
 _MOST_RECENT = 5_000
 _AHEAD_S = 2 * 3_600
-"""So far ahead of this clock a block may be dated, as Bitcoin Core has it."""
+"""How far a block's timestamp may be ahead of the local clock, as in Bitcoin Core."""
 
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """The last block of a difficulty period, and the compact target of the block right after it."""
+    """A checkpoint: the last block of a difficulty period, and the compact target of the next block."""
 
     height: int
     hash: bytes
@@ -48,7 +48,7 @@ _STARTS = {
         bytes.fromhex("1702068f"),
     )
 }
-"""Elsewhere the genesis block is near enough."""
+"""The checkpoint for each network. Other networks start at the genesis block."""
 
 
 def _work(headers: Iterable[bytes]) -> int:
@@ -61,7 +61,7 @@ def _tip(row: tuple[int, bytes, bytes]) -> Tip:
 
 
 class Headers:
-    """Headers by height, the best chain only; a fork wins with more work."""
+    """The headers of the best chain, by height. A fork replaces them only if it has more work."""
 
     def __init__(self, file: Path, network: Network) -> None:
         self._rules, self._start = NETWORKS[network.value].consensus, _STARTS.get(network)
@@ -71,21 +71,25 @@ class Headers:
         self._recent: dict[bytes, BlockHeader] = {}
         if self._db.execute("SELECT 1 FROM head").fetchone() is None:
             first = genesis_block(network.value).header
-            row = (0, first.serialize(), first.hash) if self._start is None else self._bare(self._start)
+            row = (
+                (0, first.serialize(), first.hash)
+                if self._start is None
+                else self._checkpoint_row(self._start)
+            )
             self._db.execute("INSERT OR IGNORE INTO head VALUES (?, ?, ?, NULL)", row)
 
     @staticmethod
-    def _bare(start: Start) -> tuple[int, bytes, bytes]:
+    def _checkpoint_row(start: Start) -> tuple[int, bytes, bytes]:
         return start.height, b"", start.hash
 
     @property
     def first(self) -> int:
-        """The first height whose header is here."""
+        """The height of the first stored header."""
         return 0 if self._start is None else self._start.height + 1
 
     @property
     def height(self) -> int:
-        """That of the tip."""
+        """The height of the tip."""
         return int(self._db.execute("SELECT max(height) FROM head").fetchone()[0])
 
     @property
@@ -108,22 +112,22 @@ class Headers:
         return None if row is None else int(row[0])
 
     def hash_at(self, height: int) -> bytes:
-        """The hash at a height; empty where none is known."""
+        """Return the block hash at `height`, or empty bytes if it is unknown."""
         row = self._db.execute("SELECT hash FROM head WHERE height = ?", (height,)).fetchone()
         return b"" if row is None else bytes(row[0])
 
     def time_at(self, height: int) -> int:
-        """When the block at this height was made, by its own word (seconds)."""
+        """Return the timestamp (Unix seconds) in the header at `height`."""
         row = self._db.execute("SELECT raw FROM head WHERE height = ?", (height,)).fetchone()
         return int.from_bytes(row[0][68:72], "little")
 
     def merkle_root_at(self, height: int) -> bytes:
-        """What the transactions of this block are proven by, in internal order; empty where it is not known."""
+        """Return the merkle root at `height` in internal byte order, or empty bytes if it is unknown."""
         row = self._db.execute("SELECT raw FROM head WHERE height = ?", (height,)).fetchone()
         return b"" if row is None else bytes(row[0][36:68])
 
     def height_at(self, time_s: int) -> int:
-        """The first height that may be younger than this; block times go back by two hours at most."""
+        """Return the first height whose block may have been mined after `time_s`, allowing two hours of skew."""
         low, high = self.first, self.height
         while low < high:
             middle = (low + high) // 2
@@ -135,29 +139,32 @@ class Headers:
 
     def locator(self, depth: int) -> list[bytes]:
         """Return a block locator that starts this many blocks below the tip."""
-        found, height, step = [], self.height - depth, 1
+        hashes, height, step = [], self.height - depth, 1
         bottom = 0 if self._start is None else self._start.height
         while height > bottom:
-            found.append(self.hash_at(height))
+            hashes.append(self.hash_at(height))
             height -= step
-            step *= 2 if len(found) > 10 else 1
-        return [*found, self.hash_at(bottom)]
+            step *= 2 if len(hashes) > 10 else 1
+        return [*hashes, self.hash_at(bottom)]
 
     def connect(self, batch: Sequence[BlockHeader], now_s: int) -> bool:
-        """Take headers that follow on one of ours; whether the best chain has them now.
+        """Validate and store headers that extend a known one. Return True if they are now in the best chain.
 
-        Commands share this file, so another may have brought them meanwhile. ChainFault when they break a rule.
+        Processes share the file, so another may already have stored them.
+
+        Raises:
+            ChainFault: the headers do not connect or break a consensus rule.
         """
         with self._writing():
             parent = self.height_of(batch[0].previous_block_hash)
             if parent is None:
-                raise ChainFault("headers that follow on nothing known")
-            rows = self._checked(batch, parent, now_s)
+                raise ChainFault("received headers that do not connect to any known block")
+            rows = self._validate(batch, parent, now_s)
             new = list(dropwhile(lambda row: self.hash_at(row[0]) == row[2], rows))
             if not new:
                 return True
-            held = self._db.execute("SELECT raw FROM head WHERE height >= ?", new[0][:1]).fetchall()
-            if held and _work(row[1] for row in new) <= _work(row[0] for row in held):
+            stored = self._db.execute("SELECT raw FROM head WHERE height >= ?", new[0][:1]).fetchall()
+            if stored and _work(row[1] for row in new) <= _work(row[0] for row in stored):
                 return False
             self._db.execute("DELETE FROM head WHERE height >= ?", new[0][:1])
             self._db.executemany("INSERT INTO head VALUES (?, ?, ?, NULL)", new)
@@ -172,36 +179,38 @@ class Headers:
         except sqlite3.Error as error:
             raise ChainFault(f"{self._file}: cannot be written ({error})") from None
 
-    def _checked(
-        self, batch: Sequence[BlockHeader], above: int, now_s: int
+    def _validate(
+        self, batch: Sequence[BlockHeader], parent_height: int, now_s: int
     ) -> list[tuple[int, bytes, bytes]]:
-        rows, before, height = [], batch[0].previous_block_hash, above
-        for one in batch:
-            if one.previous_block_hash != before:
-                raise ChainFault("a header that does not follow on the one before")
-            one.assert_valid_pow(self._rules.pow_limit_bits)
-            self._check_place(one, height)
-            if one.time.timestamp() > now_s + _AHEAD_S:
-                raise ChainFault("a header of the future: is this clock right?")
-            height, before = height + 1, one.hash
-            self._recent[one.hash] = one
-            rows.append((height, one.serialize(), one.hash))
+        rows, previous_hash, height = [], batch[0].previous_block_hash, parent_height
+        for header in batch:
+            if header.previous_block_hash != previous_hash:
+                raise ChainFault("received a header that does not connect to the previous one")
+            header.assert_valid_pow(self._rules.pow_limit_bits)
+            self._check_context(header, height)
+            if header.time.timestamp() > now_s + _AHEAD_S:
+                raise ChainFault(
+                    "received a header with a timestamp in the future; check this machine's clock"
+                )
+            height, previous_hash = height + 1, header.hash
+            self._recent[header.hash] = header
+            rows.append((height, header.serialize(), header.hash))
         while len(self._recent) > _MOST_RECENT:
             del self._recent[next(iter(self._recent))]
         return rows
 
-    def _check_place(self, one: BlockHeader, height: int) -> None:
-        """Whether difficulty and time are what they must be on a parent at this height."""
+    def _check_context(self, header: BlockHeader, height: int) -> None:
+        """Raise ChainFault unless the header's difficulty and timestamp are valid for a parent at `height`."""
         if self._start is not None and height == self._start.height:
-            if one.bits != self._start.next_bits:
-                raise ChainFault("a header with another difficulty")
+            if header.bits != self._start.next_bits:
+                raise ChainFault("received a header with the wrong difficulty")
             return
-        parent = self._header(one.previous_block_hash)
-        if one.bits != next_bits_required(one, parent, height, self._parent, self._rules):
-            raise ChainFault("a header with another difficulty")
-        if one.time.timestamp() <= median_time_past(parent, height - self.first, self._parent):
-            raise ChainFault("a header that is older than those before it")
-        assert_not_timewarp(one, parent, height, self._rules)
+        parent = self._header(header.previous_block_hash)
+        if header.bits != next_bits_required(header, parent, height, self._parent, self._rules):
+            raise ChainFault("received a header with the wrong difficulty")
+        if header.time.timestamp() <= median_time_past(parent, height - self.first, self._parent):
+            raise ChainFault("received a header whose timestamp is not after the median time past")
+        assert_not_timewarp(header, parent, height, self._rules)
 
     def _parent(self, header: BlockHeader) -> BlockHeader:
         return self._header(header.previous_block_hash)
@@ -216,23 +225,23 @@ class Headers:
     # Filter headers.
 
     def without_filter(self) -> int | None:
-        """The first height whose filter header is not known yet."""
+        """Return the first height whose filter header is not stored yet, or None if there is none."""
         query = "SELECT min(height) FROM head WHERE filter IS NULL AND height >= ?"
-        found = self._db.execute(query, (self.first,)).fetchone()[0]
-        return None if found is None else int(found)
+        height = self._db.execute(query, (self.first,)).fetchone()[0]
+        return None if height is None else int(height)
 
     def filter_head(self, height: int) -> bytes | None:
-        """The filter header at a height (as it is shown); None where it is not known."""
+        """Return the filter header at `height` in display order, or None if it is unknown."""
         row = self._db.execute("SELECT filter FROM head WHERE height = ?", (height,)).fetchone()
         return None if row is None or row[0] is None else bytes(row[0])
 
     def fits(self, first: int, heads: Sequence[bytes]) -> bool:
-        """Whether these filter headers, the first of them before this height, are those that are known here."""
+        """Return True unless `heads`, the filter headers at `first - 1` and `first`, contradict the stored ones."""
         before = self.filter_head(first - 1) if first else bytes(32)
         return before in {None, heads[0]} and self.filter_head(first) in {None, heads[1]}
 
     def forget_filter_heads(self) -> None:
-        """They were wrong."""
+        """Delete all stored filter headers, after they turned out to be wrong."""
         with self._writing():
             self._db.execute("UPDATE head SET filter = NULL")
 
@@ -245,5 +254,5 @@ class Headers:
             self._db.executemany("UPDATE head SET filter = ? WHERE height = ?", rows)
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the database."""
         self._db.close()

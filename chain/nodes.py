@@ -1,6 +1,6 @@
-"""The chain from Bitcoin nodes over P2P, by compact block filters (BIP 157): no node learns an address.
+"""A chain backend that uses P2P nodes and compact block filters (BIP 157), so that no node learns an address.
 
-Two nodes are asked where two can be had. They must agree on every filter header, or one of them hides a payment.
+Two nodes are used where possible. They must agree on every filter header, or one of them could hide a payment.
 """
 
 from __future__ import annotations
@@ -43,15 +43,15 @@ _BLOCKS_AT_ONCE = 4
 
 _BLOCK_WAIT_S = 120.0
 _FILTERS_WAIT_S = 300.0
-"""For one batch of filters: a peer that is slow on purpose is replaced."""
+"""The timeout for one batch of filters, so that a deliberately slow peer is replaced."""
 
 _PRUNED_DEPTH = 288
 """A pruned node serves this many of its newest blocks (BIP 159); Bitcoin Core disconnects when asked for others."""
 
-_NORMAL_LAG, _MOST_LAG = 1, 6
-"""A peer that is more blocks behind than the first is replaced if another can be had; than the second, in any case."""
+_NORMAL_LAG, _MAX_LAG = 1, 6
+"""Limits in blocks. A peer beyond `_NORMAL_LAG` is replaced if possible, and one beyond `_MAX_LAG` always."""
 
-_RATED = 3
+_FEE_SAMPLE_BLOCKS = 3
 """The fee rate is taken from this many of the newest blocks."""
 
 _TRUSTED_FILTER_RATE, _TRUSTED_FILTER_FACTOR = 10.0, 3
@@ -68,7 +68,7 @@ def subsidy_sats(network: Network, height: int) -> int:
 
 
 class Nodes(Headed):
-    """See `chain.source.Source`."""
+    """A `chain.source.Source` backed by Bitcoin nodes over P2P."""
 
     def __init__(
         self,
@@ -78,7 +78,7 @@ class Nodes(Headed):
         connector: Connector = DIRECT,
         reporter: Reporter = SILENT,
     ) -> None:
-        """Connect to two nodes, or to one that is named alone; ChainFault if fewer answer."""
+        """Connect to two nodes, or to one if only one is configured. Raise ChainFault if too few respond."""
         super().__init__(file, network, reporter)
         self._network, self._connector = network, connector
         self._peers, self._filters = Peers(network, places, connector, reporter), FilterCache()
@@ -95,7 +95,7 @@ class Nodes(Headed):
         return " and ".join(line.where for line in self._peers.lines)
 
     def warnings(self) -> Sequence[str]:
-        """Name the peers that are pruned or take no transactions."""
+        """Return a warning for each peer that is pruned or does not accept transactions."""
         lines = self._peers.lines
         pruned = [
             f"{line.where} is pruned: it serves only its newest {_PRUNED_DEPTH} blocks"
@@ -125,7 +125,7 @@ class Nodes(Headed):
                 return tip
 
     @contextmanager
-    def _asking(self, line: PeerConnection) -> Iterator[None]:
+    def _dropping_on_fault(self, line: PeerConnection) -> Iterator[None]:
         try:
             yield
         except ChainFault as fault:
@@ -136,10 +136,10 @@ class Nodes(Headed):
         """Return the newest height of the best chain that all these peers have, and drop one that lags."""
         newest = dict[PeerConnection, bytes]()
         for line in lines:
-            with self._asking(line):
+            with self._dropping_on_fault(line):
                 newest[line] = self._sync_headers(line)
         for line in lines:
-            with self._asking(line):
+            with self._dropping_on_fault(line):
                 if (
                     self._heads.height_of(newest[line]) != self._heads.height
                 ):  # a block may have come meanwhile
@@ -149,9 +149,9 @@ class Nodes(Headed):
         return min(self._tips.values())
 
     def _check_lag(self, line: PeerConnection, height: int | None) -> None:
-        if height is None or self._heads.height - height > _MOST_LAG:
+        if height is None or self._heads.height - height > _MAX_LAG:
             raise ChainFault(
-                f"{line.where}: it is more than {_MOST_LAG} blocks behind block {self._heads.height}, "
+                f"{line.where}: it is more than {_MAX_LAG} blocks behind block {self._heads.height}, "
                 f"or follows another chain{self._new_chain_hint}"
             )
         lag = self._heads.height - height
@@ -164,7 +164,7 @@ class Nodes(Headed):
         A peer answers with nothing if its tip is in the locator. So the locator starts below our tip, and once more
         further down: then the answer ends at the peer's tip.
         """
-        for depth in (1, _MOST_LAG + 1):
+        for depth in (1, _MAX_LAG + 1):
             locator = self._heads.locator(depth)
             if newest := self._fetch_headers(line, locator):
                 return newest
@@ -201,21 +201,21 @@ class Nodes(Headed):
             if any(other != heads for other in others):
                 self._peers.disagreed()
                 raise Disagreement(
-                    f"{self.where} do not agree about the blocks from {first} on: name other nodes"
+                    f"{self.where} do not agree about the blocks from {first} on; configure other nodes"
                 )
             if self._heads.fits(first, heads[:2]):
                 self._heads.keep_filter_heads(first - 1, heads, stop_hash)
                 self._reporter.progress(Step.FILTER_HEADERS, last, tip)
                 first = last + 1
             elif restarted:
-                raise ChainFault(f"{self.where}: filter headers that do not follow")
+                raise ChainFault(f"{self.where}: the filter headers do not connect to the earlier ones")
             else:
                 self._heads.forget_filter_heads()
                 first, restarted = self.first, True
 
     def _filter_heads(self, line: PeerConnection, first: int, last: int, stop_hash: bytes) -> Sequence[bytes]:
         """Fetch the filter headers of these heights, preceded by the one before them."""
-        with self._asking(line):
+        with self._dropping_on_fault(line):
             reply = line.ask(
                 GetCFHeaders(BlockFilterType.BASIC, first, stop_hash), "cfheaders", CFHeaders.parse
             )
@@ -294,7 +294,7 @@ class Nodes(Headed):
     def rate(self) -> float:
         """Return the median of the newest blocks' average fee rates (sat/vB), raised to the peers' `feefilter`."""
         tip = min(self._tips.values(), default=self._heads.height)
-        heights, rates = range(max(self.first, tip - _RATED + 1), tip + 1), []
+        heights, rates = range(max(self.first, tip - _FEE_SAMPLE_BLOCKS + 1), tip + 1), []
         for height, (coinbase, *others) in self._fetch_blocks(heights) if heights else ():
             if others:
                 fees = sum(sats for _, sats in coinbase.pays) - subsidy_sats(self._network, height)

@@ -18,10 +18,10 @@ _NO_FILTERS = "serves no block filters (Bitcoin Core: blockfilterindex=1, peerbl
 
 
 class Peers:
-    """The open connections, and the addresses that can take their place.
+    """The open peer connections, and the addresses that can replace them.
 
-    Work is done in rounds. In one round each address is tried once, and once more after a lost connection. So every
-    loop that drops a peer and tries again comes to an end.
+    In each round an address is tried once, and once more after a lost connection. This guarantees that every
+    loop which drops a peer and retries terminates.
     """
 
     def __init__(
@@ -32,29 +32,33 @@ class Peers:
         reporter: Reporter,
     ) -> None:
         self.lines: list[PeerConnection] = []
-        self._network, self._places, self._connector, self._reporter = network, places, connector, reporter
+        self._network, self._addresses, self._connector, self._reporter = network, places, connector, reporter
         self._public = places if isinstance(places, PublicPeers) else None
         self._needed = 2 if isinstance(places, PublicPeers) else max(1, min(2, len(set(places))))
-        self._remembered: set[Address] = set()
+        self._stored: set[Address] = set()
         self.new_round()
 
     def new_round(self) -> None:
-        """Give every address another chance."""
-        self._untried = iter(self._places)
+        """Start a new round, in which every address may be tried again."""
+        self._untried = iter(self._addresses)
         self._tried = {line.address for line in self.lines}
         self._reconnected: set[Address] = set()
         self._faults: dict[Address, str] = {}
         self._unreported = ""
 
     def required(self) -> list[PeerConnection]:
-        """Return the connections, two at least unless one node is named alone; ChainFault if too few answer."""
+        """Connect as needed and return at least two peers, or one if only one is configured.
+
+        Raises:
+            ChainFault: too few peers respond.
+        """
         while len(self.lines) < self._needed:
             if self.add() is None:
                 raise self._exhausted()
         return list(self.lines)
 
     def add(self) -> PeerConnection | None:
-        """Connect to one more peer; None if no address is left."""
+        """Connect to one more peer and return it, or None if no address is left."""
         while (address := next(self._untried, None)) is not None:
             if not self._is_candidate(address):
                 continue
@@ -85,7 +89,7 @@ class Peers:
         problem = "" if line.has_filters else f"{line.where}: {_NO_FILTERS}"
         if (
             self._public is not None
-        ):  # a named node is used for what it can do; of public ones there are enough
+        ):  # accept a configured node's limits, but skip limited public nodes since there are plenty
             problem = problem or (f"{line.where} is pruned" if line.is_pruned else line.takes_no_transactions)
         if problem:
             line.close()
@@ -111,40 +115,44 @@ class Peers:
     def first_answer(
         self, ask: Callable[[PeerConnection], _Answer], lacks: Callable[[PeerConnection], str]
     ) -> _Answer:
-        """Ask one peer after another for data that proves itself. `lacks` says why a peer cannot have it."""
-        while (line := self._able(lacks)) is not None:
+        """Return `ask(peer)` from the first peer that succeeds, dropping those that fail.
+
+        Use it only for data that `ask` can verify. `lacks(peer)` returns why a peer cannot have the data, or
+        "".
+        """
+        while (line := self._next_capable(lacks)) is not None:
             try:
                 return ask(line)
             except ChainFault as fault:
                 self.drop(line, fault)
         raise self._exhausted(*map(lacks, self.lines))
 
-    def _able(self, lacks: Callable[[PeerConnection], str]) -> PeerConnection | None:
+    def _next_capable(self, lacks: Callable[[PeerConnection], str]) -> PeerConnection | None:
         return next((line for line in chain(list(self.lines), iter(self.add, None)) if not lacks(line)), None)
 
     def addresses(self) -> Iterator[Address]:
         """Yield the connected peers' addresses, and then the others, each once."""
         seen = set[Address]()
-        for address in chain([line.address for line in self.lines], self._places):
+        for address in chain([line.address for line in self.lines], self._addresses):
             if address not in seen:
                 seen.add(address)
                 yield address
 
     def agreed(self) -> None:
-        """Remember the connected peers as good ones."""
+        """Store the connected public peers as good ones, after they agreed about the chain."""
         for line in self.lines:
-            if self._public is not None and line.address not in self._remembered:
-                self._remembered.add(line.address)
+            if self._public is not None and line.address not in self._stored:
+                self._stored.add(line.address)
                 self._public.store(line.address)
 
     def disagreed(self) -> None:
-        """Forget the connected peers: one of them lies, and nothing shows which."""
+        """Remove the connected public peers from the store, since one of them lied and we cannot tell which."""
         for line in self.lines:
             self._forget(line.address)
 
     def _forget(self, address: Address) -> None:
         if self._public is not None:
-            self._remembered.discard(address)
+            self._stored.discard(address)
             self._public.forget(address)
 
     def _exhausted(self, *reasons: str) -> ChainFault:
@@ -152,12 +160,12 @@ class Peers:
         faults = [*reasons, *(text for address, text in self._faults.items() if address not in connected)]
         if self._public is None:
             return ChainFault("; ".join(faults[:3]) or "no Bitcoin node is named")
-        why = "; ".join(faults[-2:]) or "the DNS seeds gave too few addresses"
+        detail = "; ".join(faults[-2:]) or "the DNS seeds gave too few addresses"
         return ChainFault(
-            f"found too few public Bitcoin nodes ({why}); check the network, or run `assent chain use HOST:PORT`"
+            f"found too few public Bitcoin nodes ({detail}); check the network, or run `assent chain use HOST:PORT`"
         )
 
     def close(self) -> None:
-        """Close all connections; harmless twice."""
+        """Close all connections. Safe to call repeatedly."""
         for line in self.lines:
             line.close()

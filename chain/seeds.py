@@ -31,9 +31,9 @@ _PER_SEED = 6
 
 
 def found(network: Network, connector: Connector = DIRECT) -> Iterator[Address]:
-    """Yield addresses of nodes that serve block filters. A seed is asked only when its turn comes.
+    """Yield addresses of nodes that serve block filters, querying each DNS seed only when needed.
 
-    The seeds take turns, so that one operator does not choose both nodes that check each other.
+    Seeds are used in rotation, so that one operator does not choose both of the nodes that check each other.
     """
     seeds = secrets.SystemRandom().sample(SEEDS[network], len(SEEDS[network]))
     answers = [_hosts(_WITH_FILTERS + seed, connector) for seed in seeds]

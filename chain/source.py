@@ -1,4 +1,4 @@
-"""What a wallet asks of the chain, from any source, and what a transaction is to it."""
+"""The interface that every chain backend implements, with its value types and errors."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from btclib.tx import Tx
 
 Progress = Callable[[int, int], None]
-"""Called now and then with the height that a scan has reached, and the height of the tip."""
+"""A callback that periodically receives the height a scan has reached and the height of the tip."""
 
 
 class Step(StrEnum):
@@ -26,10 +26,10 @@ class Step(StrEnum):
 
 
 class Reporter:
-    """Receives what a source has to say while it works. This base class discards it."""
+    """Receives a backend's progress and warnings. This base class discards them."""
 
     def progress(self, step: Step, done: int, total: int) -> None:
-        """Note that a step has reached `done` of `total`: heights, or a count of addresses."""
+        """Report that `step` has reached `done` of `total`, counted in heights or addresses."""
 
     def warn(self, text: str) -> None:
         """Show one line to the user."""
@@ -39,28 +39,32 @@ SILENT = Reporter()
 
 
 class ChainFault(Exception):
-    """No answer, or none that can be believed; the text is one line for a person."""
+    """A backend is unreachable or sent invalid data. The message is one line for the user."""
 
     def __init__(self, text: str) -> None:
-        # It may quote a peer, which must not move the terminal's cursor.
+        # The text may quote a peer, so escape terminal control characters.
         super().__init__("".join(char if char.isprintable() else ascii(char)[1:-1] for char in text))
 
 
 class Disagreement(ChainFault):
-    """Sources that should say the same do not: one of them hides something, or makes it up."""
+    """Backends or peers contradict each other, so one of them is omitting or inventing data."""
 
 
 class NotTaken(ChainFault):
-    """The network refused a transaction, and says why."""
+    """A broadcast transaction was rejected. The message gives the reason."""
 
 
 class NoEvidence(ChainFault):
-    """A transaction was handed over, and nothing shows whether it was accepted: it may be mined, or not."""
+    """A transaction was sent, but its acceptance could not be verified. It may still confirm."""
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """A transaction as a wallet needs it. `txid` is in internal order; `pays` has script and amount (sat)."""
+    """A transaction reported by a chain backend.
+
+    `txid` is in internal byte order, `spends` holds the inputs' outpoints, and `pays` holds each output's
+    script and amount in sats. `minted` is True for a coinbase.
+    """
 
     txid: bytes
     raw: bytes
@@ -71,11 +75,11 @@ class Seen:
 
     @classmethod
     def of(cls, tx: Tx) -> Seen:
-        """What a library read."""
+        """Convert a btclib transaction."""
         return cls(
             tx.id[::-1],
             tx.serialize(include_witness=True),
-            tuple(OutPoint(one.prev_out.tx_id[::-1], one.prev_out.vout) for one in tx.vin),
+            tuple(OutPoint(txin.prev_out.tx_id[::-1], txin.prev_out.vout) for txin in tx.vin),
             tuple((bytes(out.script_pub_key.script), int(out.value)) for out in tx.vout),
             tx.vsize,
             tx.is_coinbase,
@@ -83,20 +87,20 @@ class Seen:
 
     @classmethod
     def left_over(cls, txid: bytes, coins: Mapping[int, tuple[bytes, int]], *, minted: bool) -> Seen:
-        """What is left of a transaction that is not to be had any more: its unspent coins, by their index."""
+        """Return a stand-in for a pruned transaction, built from its UTXOs (script and amount by output index)."""
         pays = tuple(coins.get(vout, (b"", 0)) for vout in range(max(coins) + 1))
         return cls(txid, b"", (OutPoint(bytes(32), 0xFFFFFFFF),), pays, 0, minted)
 
     @classmethod
     def read(cls, raw: bytes) -> Seen:
-        """From its bytes; ValueError for others."""
+        """Parse a raw transaction. Raise ValueError if it is malformed."""
         from btclib.tx import Tx
 
         return cls.of(Tx.parse(raw))
 
 
 def unsigned(raw: bytes) -> bytes:
-    """A transaction without its witnesses."""
+    """Return a raw transaction with its witnesses removed."""
     from btclib.tx import Tx
 
     return bytes(Tx.parse(raw).serialize(include_witness=False))
@@ -104,7 +108,7 @@ def unsigned(raw: bytes) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Tip:
-    """The newest block: its height, its hash as it is shown, and its time in seconds."""
+    """The best block: its height, its hash in display order, and its timestamp in Unix seconds."""
 
     height: int
     hash: bytes
@@ -112,36 +116,37 @@ class Tip:
 
 
 class Source(Protocol):
-    """One way to the chain. Every method may raise ChainFault."""
+    """A chain backend. Every method may raise ChainFault."""
 
     @property
     def where(self) -> str:
-        """Who answers."""
+        """The backend's address, for display."""
 
     def follow(self) -> Tip:
-        """Hear of new blocks; the tip then."""
+        """Sync headers and return the new tip."""
 
     def block_at(self, height: int) -> bytes:
-        """The hash of the block at this height, as it is shown; empty where none is known."""
+        """Return the hash of the block at `height` in display order, or empty bytes if it is unknown."""
 
     def hash_at(self, height: int) -> bytes:
-        """Changes with the block at this height, and with what is known to be in it.
+        """Return a digest that changes if the block at `height`, or the backend's view of its contents,
+        changes.
 
-        Empty above the tip, or where the source does not reach back.
+        The result is empty for a height above the tip or below the backend's first block.
         """
 
     @property
     def first(self) -> int:
-        """The first height that it can look at."""
+        """The lowest height that can be scanned."""
 
     def time_at(self, height: int) -> int:
-        """When the block at this height was made (seconds)."""
+        """Return the timestamp (Unix seconds) of the block at `height`."""
 
     def height_at(self, time_s: int) -> int:
-        """The first height that may be younger than this; the first of all where that is long ago."""
+        """Return the first height whose block may have been mined after `time_s`, and at least `first`."""
 
     def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
-        """The blocks of these heights that may hold one of the scripts, in order, with all their transactions."""
+        """Yield (height, transactions) in order for each block from `first` to `last` that may involve `scripts`."""
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:
         """Return height and txid of the confirmed transactions that the source lists for the scripts asked so far.
@@ -163,13 +168,13 @@ class Source(Protocol):
         """
 
     def rate(self) -> float:
-        """What transactions pay now (sat/vB), by the newest blocks where the source tells of them."""
+        """Return an estimate of the current fee rate (sat/vB), based on recent blocks where the backend has them."""
 
     def least_rate_kvb(self) -> int:
         """Return the fee rate below which the source says that it drops transactions (sat/kvB); 0 if unknown."""
 
     def warnings(self) -> Sequence[str]:
-        """Return what the owner should know about this source, a line each."""
+        """Return one-line warnings about this backend for the owner."""
 
     def close(self) -> None:
-        """Let go of the line; harmless twice."""
+        """Close the backend's connections and files. Safe to call repeatedly."""

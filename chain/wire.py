@@ -1,4 +1,4 @@
-"""Lines of text to and from a server, over TCP or TLS; its certificate is vouched for, or is the one that was named."""
+"""A line-based connection to a server over TCP or TLS, with a CA-signed or pinned certificate."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ _WAIT_S = 10.0
 
 
 class TextConnection:
-    """One connection. `pinned` is the SHA-256 of its certificate; without one an authority must vouch for it."""
+    """A line-based connection. `pinned` is the SHA-256 of the server's certificate. Without it, a CA must sign it."""
 
     def __init__(
         self, host: str, port: int, *, secure: bool, pinned: bytes = b"", connector: Connector = DIRECT
     ) -> None:
-        self.where, self._heard = join_address(host, port), b""
+        self.where, self._buffer = join_address(host, port), b""
         self._wait_s = connector.timeout_s(host, _WAIT_S)
         try:
             self._socket = connector.connect(host, port, self._wait_s)
@@ -30,18 +30,18 @@ class TextConnection:
             raise ChainFault(f"no connection to {self.where}: {error.strerror or error}") from None
         with believed(self.where):
             if secure:
-                self._socket = self._secured(self._socket, host, pinned)
+                self._socket = self._start_tls(self._socket, host, pinned)
 
-    def _secured(self, plain: socket.socket, host: str, pinned: bytes) -> socket.socket:
+    def _start_tls(self, plain: socket.socket, host: str, pinned: bytes) -> socket.socket:
         context = ssl.create_default_context()
         if pinned:
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         try:
-            made = context.wrap_socket(plain, server_hostname=host)
+            secured = context.wrap_socket(plain, server_hostname=host)
         except ssl.SSLCertVerificationError as error:
             plain.close()
             raise ChainFault(
-                f"{self.where}: nobody vouches for its certificate ({error.verify_message}); "
+                f"{self.where}: its certificate is not signed by a trusted authority ({error.verify_message}); "
                 "if it is the right one, give its SHA-256 with `assent chain use URL --certificate HEX`"
             ) from None
         except ssl.SSLError as error:
@@ -49,28 +49,30 @@ class TextConnection:
             raise ChainFault(
                 f"{self.where}: TLS failed ({error.reason}); a server without TLS needs tcp://"
             ) from None
-        shown = sha256(made.getpeercert(binary_form=True) or b"").digest()
-        if pinned and shown != pinned:
-            made.close()
-            raise ChainFault(f"{self.where}: it has another certificate than the one named: {shown.hex()}")
-        return made
+        fingerprint = sha256(secured.getpeercert(binary_form=True) or b"").digest()
+        if pinned and fingerprint != pinned:
+            secured.close()
+            raise ChainFault(
+                f"{self.where}: its certificate does not match the pinned one; its SHA-256 is {fingerprint.hex()}"
+            )
+        return secured
 
     def send(self, data: bytes) -> None:
-        """Send it all."""
+        """Send all of `data`."""
         with believed(self.where):
             self._socket.settimeout(self._wait_s)
             self._socket.sendall(data)
 
     def is_quiet(self, for_s: float) -> bool:
-        """Whether nothing comes so long."""
-        held = self._socket.pending() if isinstance(self._socket, ssl.SSLSocket) else 0
+        """Return True if no data arrives within `for_s` seconds."""
+        pending = self._socket.pending() if isinstance(self._socket, ssl.SSLSocket) else 0
         with believed(self.where):
-            return not (self._heard or held or select.select([self._socket], [], [], for_s)[0])
+            return not (self._buffer or pending or select.select([self._socket], [], [], for_s)[0])
 
     def receive(self, end: float) -> bytes:
-        """The next line; ChainFault when there is none by this time (monotonic)."""
-        parts = [self._heard]
-        size = len(self._heard)
+        """Return the next line. Raise ChainFault if none arrives before the `time.monotonic()` deadline `end`."""
+        parts = [self._buffer]
+        size = len(self._buffer)
         while b"\n" not in parts[-1]:
             left_s = end - time.monotonic()
             if left_s <= 0 or size > _MOST_BYTES:
@@ -79,11 +81,11 @@ class TextConnection:
                 self._socket.settimeout(left_s)
                 parts.append(self._socket.recv(1 << 18))
             if not parts[-1]:
-                raise ChainFault(f"{self.where}: it hung up")
+                raise ChainFault(f"{self.where}: it closed the connection")
             size += len(parts[-1])
-        line, _, self._heard = b"".join(parts).partition(b"\n")
+        line, _, self._buffer = b"".join(parts).partition(b"\n")
         return line
 
     def close(self) -> None:
-        """Hang up; harmless twice."""
+        """Close the connection. Safe to call repeatedly."""
         self._socket.close()
