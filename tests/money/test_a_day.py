@@ -170,7 +170,7 @@ def test_small_coins_become_one(day: Day) -> None:
 def test_what_cannot_be_paid_is_said_and_loses_nothing(day: Day) -> None:
     held = day.held()
     assert "insufficient-funds" in str(day("pay", MINER, "50000btc", fails=9))
-    assert "not one of" in str(day("pay", "bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq", "1btc", fails=2))
+    assert "not for regtest" in str(day("pay", "bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq", "1btc", fails=2))
     assert "checksum" in str(day("pay", MINER[:-1] + "q", "1btc", fails=2))
     day.node.__exit__()
     away = day("balance")

@@ -387,17 +387,17 @@ def test_whatever_put_a_witness_together_it_is_looked_at_as_the_chain_would() ->
         ((two, one), "does not end with the leaf"),
         ((b"", b"", two, one, script, control), "not one signature for each key"),
         ((two, one, script, control), "not one signature for each key"),
-        ((b"", two, one + b"\x01", script, control), "is no signature"),
-        ((b"", two, one + b"\x00", script, control), "is no signature"),
+        ((b"", two, one + b"\x01", script, control), "not a valid signature encoding"),
+        ((b"", two, one + b"\x00", script, control), "not a valid signature encoding"),
         ((b"", one, two, script, control), "does not verify"),
-        ((three, two, one, script, control), "as many keys as are needed"),
-        ((b"", b"", one, script, control), "as many keys as are needed"),
+        ((three, two, one, script, control), "wrong number of signatures"),
+        ((b"", b"", one, script, control), "wrong number of signatures"),
     ):
         with pytest.raises(PsbtRefused, match=text):
             _verify_input(stack, spend.inputs[0], task)
     assert finish_transaction(spend, (task,), [[one, two, b""]])
     for row in ([one, two, three], [one, b"", b""], [one, two], [one, two, b"", b""], []):
-        with pytest.raises(PsbtRefused, match="2 signatures, in the places of its 3 keys"):
+        with pytest.raises(PsbtRefused, match="2 signatures, with one entry for each of its 3 keys"):
             finish_transaction(spend, (task,), [row])
 
 

@@ -119,13 +119,13 @@ def core_says(one: PublicWallet, *, active: bool = True) -> str:
 def test_the_same_wallet_as_other_programs_save_it(written: Callable[[PublicWallet], str]) -> None:
     one, other = wallet("one"), wallet("other")
     assert same_wallet(one, written(one)) is None
-    assert same_wallet(one, written(other)) == f"at {WalletPath(0, 0)} it has another address"
+    assert same_wallet(one, written(other)) == f"it derives a different address at {WalletPath(0, 0)}"
 
 
 def test_a_file_that_holds_two_wallets_is_not_one_of_them() -> None:
     one, other = wallet("one"), wallet("other")
     mixed = f"{one.descriptor()}\n{one.descriptor(branch=0)}\n{other.descriptor(branch=1)}"
-    assert same_wallet(one, mixed) == f"at {WalletPath(1, 0)} it has another address"
+    assert same_wallet(one, mixed) == f"it derives a different address at {WalletPath(1, 0)}"
     for text in (
         "{}",
         '{"descriptors": [1]}',
@@ -139,10 +139,10 @@ def test_a_file_that_holds_two_wallets_is_not_one_of_them() -> None:
 
 def test_what_differs_is_said() -> None:
     one, other = wallet("one"), wallet("other")
-    assert same_wallet(one, other.descriptor()) == f"at {WalletPath(0, 0)} it has another address"
+    assert same_wallet(one, other.descriptor()) == f"it derives a different address at {WalletPath(0, 0)}"
     swapped = "\n".join(one.descriptor(branch=branch) for branch in (1, 0))
-    assert same_wallet(one, swapped) == f"at {WalletPath(0, 0)} it has another address"
-    assert same_wallet(one, one.descriptor(branch=0)) == "it says nothing of the change addresses"
+    assert same_wallet(one, swapped) == f"it derives a different address at {WalletPath(0, 0)}"
+    assert same_wallet(one, one.descriptor(branch=0)) == "it does not include the change addresses"
     for many in ("", "\n".join([one.descriptor()] * 2), "\n".join([one.descriptor(branch=0)] * 3)):
         with pytest.raises(ValueError, match="one descriptor"):
             same_wallet(one, many)
@@ -168,12 +168,12 @@ def placed(depth: int, network: Network = Network.REGTEST) -> str:
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        (placed(0, Network.MAINNET), "not one of regtest"),
-        (f"[7b967aa8/86h]{placed(1, Network.MAINNET)}", "not one of regtest"),
+        (placed(0, Network.MAINNET), "not for regtest"),
+        (f"[7b967aa8/86h]{placed(1, Network.MAINNET)}", "not for regtest"),
         (placed(1), "needs its origin"),
-        (f"[7b967aa8]{placed(1)}", "0 steps, and the key says that it is 1 deep"),
-        (f"[7b967aa8/86h/1h]{placed(3)}", "2 steps, and the key says that it is 3 deep"),
-        (f"[7b967aa8/86h]{placed(0)}", "1 steps, and the key says that it is 0 deep"),
+        (f"[7b967aa8]{placed(1)}", "0 steps, but the key's depth is 1"),
+        (f"[7b967aa8/86h/1h]{placed(3)}", "2 steps, but the key's depth is 3"),
+        (f"[7b967aa8/86h]{placed(0)}", "1 steps, but the key's depth is 0"),
         (f"[7b967aa8/2147483648]{placed(1)}", "below 2\\^31"),
         (f"[7b967aa8/2147483648h]{placed(1)}", "below 2\\^31"),
         (f"[7b967aa8/86h]{placed(1)}/0/*", "looks like"),

@@ -140,8 +140,8 @@ def test_every_leaf_of_a_tree_is_proven_and_none_is_deep(first: int, second: int
     ("parts", "what"),
     [
         ({"keys": ()}, "1 to 16 keys"),
-        ({"needed": 0}, "at least one must sign"),
-        ({"needed": 2}, "at least one must sign"),
+        ({"needed": 0}, "a threshold from 1"),
+        ({"needed": 2}, "a threshold from 1"),
         ({"keys": (key("a"), key("a"))}, "twice"),
         ({"older": 5, "after": 5}, "at most one"),
         ({"older": 65_536}, "65535"),

@@ -69,7 +69,7 @@ def test_an_invoice_is_read_as_people_paste_it(typed):
 
 
 BAD = {
-    "is it whole": TEXT[:-3],
+    "check that it is complete": TEXT[:-3],
     "mixes": TEXT.capitalize(),
     "BOLT 12": "lno1" + "q" * 60,
     "not a Lightning invoice": WALLET.address(WalletPath(0, 0)),

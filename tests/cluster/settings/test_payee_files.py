@@ -49,7 +49,7 @@ def test_every_way_to_write_a_list_means_the_same(tmp_path: Path, text: str) -> 
     ("text", "says"),
     [
         (f"{ANN}\n\n{BOB}\n{ANN.upper()}\n", r"line 4: .* is a duplicate of line 1"),
-        (f"{ANN}\n# x\n{ABROAD}\n", r"line 3: .* is not one of regtest"),
+        (f"{ANN}\n# x\n{ABROAD}\n", r"line 3: .* is not for regtest"),
         (f"{ANN}\n{BOB[:-1]}q\n", "line 2: .* not a Bitcoin address"),
         (f"name,address\nann,{ANN}\nbob\n", "line 3: "),
         (f'name,address\n"ann,{ANN}\nbob,{BOB}\n', "line 2: a quote is not closed"),
