@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from chain.headed import twice
+from chain.headed import double_sha256
 from chain.source import ChainFault, Disagreement, NoEvidence, NotTaken, Seen, Source, Tip
 
 
@@ -48,7 +48,7 @@ class Agreeing:
     def hash_at(self, height: int) -> bytes:
         """Return a digest that changes whenever any backend's view of the block at `height` changes."""
         digests = [source.hash_at(height) for source in self._sources]
-        return twice(b"".join(digests)) if all(digests) else b""
+        return double_sha256(b"".join(digests)) if all(digests) else b""
 
     def time_at(self, height: int) -> int:
         """Return the timestamp of the block at `height`."""

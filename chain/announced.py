@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator
 from btclib.p2p import GetData, Inv, Inventory, InventoryType, Ping
 from btclib.tx import Tx
 
-from chain.connection import Address, PeerConnection, believed
+from chain.connection import Address, PeerConnection, parsing_reply
 from chain.connector import Connector
 from chain.source import ChainFault, Seen
 from taproot import Network
@@ -24,10 +24,10 @@ _WAIT_S = 30.0
 class Announcements:
     """A dedicated P2P connection for announcements, which a connection that fetches blocks would discard."""
 
-    def __init__(self, network: Network, places: Iterable[Address], connector: Connector) -> None:
+    def __init__(self, network: Network, addresses: Iterable[Address], connector: Connector) -> None:
         """Connect to the first node that relays transactions. Raise ChainFault if there is none."""
         fault = ChainFault("found no Bitcoin node")
-        for host, port in places:
+        for host, port in addresses:
             try:
                 self._connection = PeerConnection(host, port, network, relay=True, connector=connector)
             except ChainFault as error:
@@ -50,7 +50,7 @@ class Announcements:
         while (
             message := connection.receive("inv", "tx", "pong", wait_s=end - time.monotonic())
         ).command != "pong":
-            with believed(connection.where):
+            with parsing_reply(connection.where):
                 if message.command == "tx":
                     yield Seen.of(Tx.parse(message.payload))
                     continue

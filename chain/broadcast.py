@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from btclib.p2p import GetData, Inv, Inventory, InventoryType, Message, Reject, TxPayload
 from btclib.tx import Tx
 
-from chain.connection import Address, PeerConnection, believed
+from chain.connection import Address, PeerConnection, parsing_reply
 from chain.source import ChainFault, NoEvidence, NotTaken, Reporter
 
 EVIDENCE_WAIT_S = 30.0
@@ -31,7 +31,7 @@ _REPORT_AFTER_S = 2.0
 class _Offer:
     """One attempt to relay the transaction to one peer. `outcome` is set once the attempt has failed."""
 
-    line: PeerConnection
+    peer: PeerConnection
     tx: Tx
     reject_reason: str | None = None
     outcome: ChainFault | None = None
@@ -40,9 +40,9 @@ class _Offer:
     _sent_again: bool = False
 
     def _start(self) -> None:
-        self.line.send(TxPayload(self.tx, True))
+        self.peer.send(TxPayload(self.tx, True))
         # For a node that takes only transactions that it asked for.
-        self.line.send(Inv([Inventory(InventoryType.MSG_TX, self.tx.id)]))
+        self.peer.send(Inv([Inventory(InventoryType.MSG_TX, self.tx.id)]))
 
     def has_evidence(self) -> bool:
         """Poll the peer briefly. Return True if it served or announced the transaction."""
@@ -51,9 +51,9 @@ class _Offer:
                 self._start()
             if time.monotonic() >= self._ask_at:
                 self._ask_at = time.monotonic() + _ASK_EVERY_S
-                self.line.send(GetData([Inventory(InventoryType.MSG_WITNESS_TX, self.tx.id)]))
-            message = self.line.poll("tx", "inv", "getdata", "notfound", "reject", wait_s=_POLL_S)
-            with believed(self.line.where):
+                self.peer.send(GetData([Inventory(InventoryType.MSG_WITNESS_TX, self.tx.id)]))
+            message = self.peer.poll("tx", "inv", "getdata", "notfound", "reject", wait_s=_POLL_S)
+            with parsing_reply(self.peer.where):
                 return message is not None and self._handle(message)
         except ChainFault as fault:
             self.outcome = fault
@@ -71,7 +71,7 @@ class _Offer:
         if message.command == "getdata" and not self._sent_again:
             if self._is_among(GetData.parse(message.payload).items):
                 self._sent_again = True
-                self.line.send(TxPayload(self.tx, True))
+                self.peer.send(TxPayload(self.tx, True))
         elif message.command == "reject" and self.reject_reason is None:
             self.reject_reason = Reject.parse(message.payload).reason[:160]
         elif message.command == "notfound" and self.reject_reason is not None:
@@ -86,15 +86,15 @@ class _Offer:
 
     def explain(self) -> str:
         """Return what is known about why this peer did not confirm accepting the transaction."""
-        line = self.line
+        peer = self.peer
         if isinstance(self.outcome, NotTaken):
-            return f"{line.where} rejects it ({self.reject_reason})"
-        if self.outcome is not None or line.takes_no_transactions:
-            return line.takes_no_transactions or str(self.outcome)
+            return f"{peer.where} rejects it ({self.reject_reason})"
+        if self.outcome is not None or peer.takes_no_transactions:
+            return peer.takes_no_transactions or str(self.outcome)
         filter_note = (
-            f" (its feefilter is {line.fee_filter_kvb / 1000:g}sat/vB)" if line.fee_filter_kvb else ""
+            f" (its feefilter is {peer.fee_filter_kvb / 1000:g}sat/vB)" if peer.fee_filter_kvb else ""
         )
-        return f"{line.where} did not have it in time{filter_note}"
+        return f"{peer.where} did not have it in time{filter_note}"
 
 
 def broadcast(
@@ -111,14 +111,14 @@ def broadcast(
     with ExitStack() as stack:
         for address in addresses:
             try:
-                line = stack.enter_context(closing(connect(address)))
+                peer = stack.enter_context(closing(connect(address)))
             except ChainFault as fault:
                 skipped.append(str(fault))
                 continue
-            if line.takes_no_transactions:  # Bitcoin Core disconnects a peer that sends one all the same
-                skipped.append(line.takes_no_transactions)
+            if peer.takes_no_transactions:  # Bitcoin Core disconnects a peer that sends one all the same
+                skipped.append(peer.takes_no_transactions)
                 continue
-            offers.append(_Offer(line, tx))
+            offers.append(_Offer(peer, tx))
             if len(offers) == _PEERS:
                 break
         if not offers:

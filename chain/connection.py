@@ -43,7 +43,7 @@ class ConnectionLost(ChainFault):
 
 
 @contextmanager
-def believed(where: str) -> Iterator[None]:
+def parsing_reply(where: str) -> Iterator[None]:
     """Convert any error raised while parsing a peer's data into a ChainFault that names the peer at `where`."""
     try:
         yield
@@ -148,7 +148,7 @@ class PeerConnection:
         """Return the next message with one of these commands, or None after the timeout. Others are skipped."""
         end = time.monotonic() + wait_s
         while (message := self._receive(end)) is not None:
-            with believed(self.where):
+            with parsing_reply(self.where):
                 if message.command == "ping":
                     self.send(Pong(Ping.parse(message.payload).nonce))
                 elif message.command == "feefilter":
@@ -168,7 +168,7 @@ class PeerConnection:
         """Send a request and parse its answer."""
         self.send(payload)
         message = self.receive(command)
-        with believed(self.where):
+        with parsing_reply(self.where):
             return parse(message.payload)
 
     def _receive(self, end: float) -> Message | None:
@@ -189,7 +189,7 @@ class PeerConnection:
         return None
 
     def _parse(self) -> Message | None:
-        with believed(self.where):
+        with parsing_reply(self.where):
             if not self._buffer.startswith(self._magic):
                 raise ValueError("received a message for another network or protocol")
             try:

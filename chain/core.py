@@ -14,7 +14,7 @@ from statistics import median
 from typing import Any
 
 from chain.blocks import transactions
-from chain.connection import believed
+from chain.connection import parsing_reply
 from chain.connector import DIRECT, Connector
 from chain.filter_cache import FilterCache
 from chain.filters import matches
@@ -140,7 +140,7 @@ class Core(Server):
 
     def _state(self) -> Mapping[str, Any]:
         state = self._call("getblockchaininfo")
-        with believed(self.where):
+        with parsing_reply(self.where):
             self.stored_from = int(state.get("pruneheight") or 0)
             if state["initialblockdownload"] and self._network is not Network.REGTEST:
                 raise ChainFault(
@@ -158,7 +158,7 @@ class Core(Server):
 
     def warnings(self) -> Sequence[str]:
         """Return warnings if the node has no filter index or is pruned."""
-        tip, warnings = self._heads.height, []
+        tip, warnings = self._header_store.height, []
         if self._fetch_filters(range(tip, tip + 1)) == [_UNKNOWN]:
             warnings.append(f"{self.where} {_NO_INDEX}")
         if self.stored_from:
@@ -170,7 +170,7 @@ class Core(Server):
     def _headers(self, first: int, count: int) -> Sequence[bytes]:
         hashes = self._call_batch("getblockhash", [[height] for height in range(first, first + count)])
         replies = self._call_batch("getblockheader", [[hex_text, False] for hex_text in hashes])
-        with believed(self.where):
+        with parsing_reply(self.where):
             return [bytes.fromhex(hex_text) for hex_text in replies]
 
     # Blocks.
@@ -179,36 +179,36 @@ class Core(Server):
         """Yield the blocks in the range that may involve `scripts`. For pruned blocks, yield only the UTXOs."""
         for start in range(first, last + 1, _FILTERS_AT_ONCE):
             heights = range(start, min(start + _FILTERS_AT_ONCE, last + 1))
-            filters = self._filters.get(heights, self._heads.hash_at, self._fetch_filters)
-            if _UNKNOWN in filters and self._heads.height - start > _LONG_SCAN and not self._warned:
+            filters = self._filters.get(heights, self._header_store.hash_at, self._fetch_filters)
+            if _UNKNOWN in filters and self._header_store.height - start > _LONG_SCAN and not self._warned:
                 self._warned = True
                 self._reporter.warn(f"{self.where} {_NO_INDEX}")
             for height, data in zip(heights, filters, strict=True):
-                with believed(self.where):
-                    may_match = data == _UNKNOWN or matches(self._heads.hash_at(height), data, scripts)
+                with parsing_reply(self.where):
+                    may_match = data == _UNKNOWN or matches(self._header_store.hash_at(height), data, scripts)
                 if may_match and height >= self.stored_from:
                     yield height, self._block(height)
                 elif may_match and (unspent := self._unspent(scripts).get(height)):
                     yield height, unspent
-            self._reporter.progress(Step.BLOCKS, heights[-1], self._heads.height)
+            self._reporter.progress(Step.BLOCKS, heights[-1], self._header_store.height)
 
     def _fetch_filters(self, heights: range) -> list[bytes]:
         from bitcoin_core_rpc import RpcError
 
-        calls = [("getblockfilter", [self._heads.hash_at(height).hex()]) for height in heights]
+        calls = [("getblockfilter", [self._header_store.hash_at(height).hex()]) for height in heights]
         with self._as_chain_fault():
             replies = self._client.call_batch(calls)
         replies = [
             None if isinstance(reply, RpcError) and reply.code == _NO_FILTER else reply for reply in replies
         ]
         self._raise_first(replies)
-        with believed(self.where):
+        with parsing_reply(self.where):
             return [_UNKNOWN if reply is None else bytes.fromhex(reply["filter"]) for reply in replies]
 
     def _block(self, height: int) -> Sequence[Seen]:
-        block_hash = self._heads.hash_at(height)
+        block_hash = self._header_store.hash_at(height)
         reply = self._call("getblock", block_hash.hex(), 0, wait_s=_BLOCK_WAIT_S)
-        with believed(self.where):
+        with parsing_reply(self.where):
             return transactions(bytes.fromhex(reply), block_hash)
 
     def _unspent(self, scripts: Sequence[bytes]) -> Mapping[int, Sequence[Seen]]:
@@ -220,7 +220,7 @@ class Core(Server):
             )
             descriptors = [{"desc": f"raw({script.hex()})"} for script in new]
             reply = self._call("scantxoutset", "start", descriptors, wait_s=_SCAN_WAIT_S)
-            with believed(self.where):
+            with parsing_reply(self.where):
                 if not reply["success"]:
                     raise ChainFault(f"{self.where}: the UTXO set scan was aborted")
                 for height, tx in _utxos_as_transactions(reply["unspents"]):
@@ -230,11 +230,11 @@ class Core(Server):
 
     def rate(self) -> float:
         """Return the median of the newest blocks' average fee rates (sat/vB)."""
-        tip = self._heads.height
+        tip = self._header_store.height
         fields = ["totalfee", "total_weight"]
         heights = range(max(1, tip - _FEE_SAMPLE_BLOCKS + 1), tip + 1)
         blocks = self._call_batch("getblockstats", [[height, fields] for height in heights])
-        with believed(self.where):
+        with parsing_reply(self.where):
             rates = [
                 4 * int(stats["totalfee"]) / int(stats["total_weight"])
                 for stats in blocks
@@ -246,7 +246,7 @@ class Core(Server):
         """Return the rate below which the node's mempool rejects transactions."""
         try:
             reply = self._call("getmempoolinfo")
-            with believed(self.where):
+            with parsing_reply(self.where):
                 return int(Decimal(reply["mempoolminfee"]) * 100_000_000)
         except (
             ChainFault

@@ -11,7 +11,7 @@ from typing import Any
 
 from chain.connection import Address
 from chain.connector import Connector
-from chain.seeds import found
+from chain.seeds import seed_addresses
 from taproot import Network
 
 _TABLE = "CREATE TABLE IF NOT EXISTS peer (host TEXT, port INTEGER, UNIQUE (host, port)) STRICT"
@@ -26,7 +26,7 @@ class PublicPeers:
 
     def __iter__(self) -> Iterator[Address]:
         """Alternate between stored and new addresses, so that two colluding peers are not kept for ever."""
-        new = found(self._network, self._connector)
+        new = seed_addresses(self._network, self._connector)
         for host, port in self._run("SELECT host, port FROM peer ORDER BY rowid DESC"):
             yield host, port
             if (address := next(new, None)) is not None:

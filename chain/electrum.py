@@ -13,10 +13,10 @@ from typing import Any
 
 from btclib.tx import Tx
 
-from chain.connection import believed
+from chain.connection import parsing_reply
 from chain.electrum_histories import SUBSCRIBE, Entry, Histories, script_hash
 from chain.electrum_session import ErrorReply, Session
-from chain.headed import Server, twice
+from chain.headed import Server, double_sha256
 from chain.source import SILENT, ChainFault, NoEvidence, NotTaken, Reporter, Seen, Step, Tip
 from chain.wire import TextConnection
 from taproot import Network
@@ -31,13 +31,13 @@ class Electrum(Server):
     """A `chain.source.Source` backed by an Electrum server."""
 
     def __init__(
-        self, file: Path, network: Network, line: TextConnection, reporter: Reporter = SILENT
+        self, file: Path, network: Network, connection: TextConnection, reporter: Reporter = SILENT
     ) -> None:
         """Negotiate the protocol version. Raise ChainFault if the other end is not an Electrum server."""
-        self._session = Session(line, self._notified)
+        self._session = Session(connection, self._notified)
         self._histories = Histories(self._session, reporter)
         self._tip: Tip | None = None
-        super().__init__(file, network, line.where, reporter)
+        super().__init__(file, network, connection.where, reporter)
         try:
             # ElectrumX 2 answers nothing until it has received `server.version`.
             self._session.ask([("server.version", ["assent", ["1.4", "1.6"]])])
@@ -57,27 +57,31 @@ class Electrum(Server):
 
     def follow(self) -> Tip:
         """Sync headers up to the server's best block and return the tip."""
-        known = self._heads.height
+        known = self._header_store.height
         height, header = self._newest()
-        if self._tip is not None and self._tip == self._heads.tip and twice(header)[::-1] == self._tip.hash:
+        if (
+            self._tip is not None
+            and self._tip == self._header_store.tip
+            and double_sha256(header)[::-1] == self._tip.hash
+        ):
             return self._tip
         # Query the tip again if another process stored newer headers meanwhile, or the server would seem to
         # lag.
         tip = self._catch_up(
-            lambda: height if self._heads.height == known else self._newest()[0], self._headers
+            lambda: height if self._header_store.height == known else self._newest()[0], self._headers
         )
         if tip != self._tip:
             before, self._tip = self._tip or tip, tip
-            self._histories.new_block(reorganised=self._heads.hash_at(before.height) != before.hash)
+            self._histories.new_block(reorganised=self._header_store.hash_at(before.height) != before.hash)
         return tip
 
     def _newest(self) -> tuple[int, bytes]:
         [reply] = self._session.results([("blockchain.headers.subscribe", [])], nudge=self._tip is None)
-        with believed(self.where):
+        with parsing_reply(self.where):
             return int(reply["height"]), bytes.fromhex(reply.get("hex", ""))
 
     def _headers(self, first: int, count: int) -> Sequence[bytes]:
-        with believed(self.where):
+        with parsing_reply(self.where):
             reply = self._session.results([("blockchain.block.headers", [first, count])])[0]
             raw = bytes.fromhex("".join(reply["headers"]) if "headers" in reply else reply["hex"])
             if not raw or len(raw) % 80:
@@ -109,12 +113,12 @@ class Electrum(Server):
                 [("blockchain.transaction.get", [txid]) for _, txid in batch]
                 + [("blockchain.transaction.get_merkle", [txid, height]) for height, txid in batch]
             )
-            with believed(self.where):
+            with parsing_reply(self.where):
                 for (height, txid), raw, proof in zip(
                     batch, replies[: len(batch)], replies[len(batch) :], strict=True
                 ):
                     yield height, int(proof["pos"]), self._verify_merkle_proof(txid, height, raw, proof)
-            self._reporter.progress(Step.BLOCKS, batch[-1][0], self._heads.height)
+            self._reporter.progress(Step.BLOCKS, batch[-1][0], self._header_store.height)
 
     def _verify_merkle_proof(self, txid: str, height: int, raw: str, proof: dict[str, Any]) -> Seen:
         tx = Tx.parse(bytes.fromhex(raw))
@@ -124,9 +128,9 @@ class Electrum(Server):
             raise ValueError("not the transaction asked for")
         for sibling_hex in proof["merkle"]:
             sibling = bytes.fromhex(sibling_hex)[::-1]
-            node_hash = twice(sibling + node_hash if position & 1 else node_hash + sibling)
+            node_hash = double_sha256(sibling + node_hash if position & 1 else node_hash + sibling)
             position >>= 1
-        if position or node_hash != self._heads.merkle_root_at(height):
+        if position or node_hash != self._header_store.merkle_root_at(height):
             raise ValueError(f"{txid} is not in block {height}")
         return Seen.of(tx)
 
@@ -147,13 +151,13 @@ class Electrum(Server):
 
     def _has(self, txid: str) -> bool:
         [reply] = self._session.ask([("blockchain.transaction.get", [txid])])
-        with believed(self.where):
+        with parsing_reply(self.where):
             return not isinstance(reply, ErrorReply) and Tx.parse(bytes.fromhex(reply)).id.hex() == txid
 
     def rate(self) -> float:
         """Return the server's estimate for the next six blocks (sat/vB); 0 where it has none."""
         [reply] = self._session.results([("blockchain.estimatefee", [6])])
-        with believed(self.where):
+        with parsing_reply(self.where):
             return max(0.0, float(reply) * _SATS_KVB)
 
     def least_rate_kvb(self) -> int:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from hashlib import sha256
 from typing import Any
 
-from chain.connection import believed
+from chain.connection import parsing_reply
 from chain.electrum_session import ErrorReply, Session
 from chain.source import ChainFault, Reporter, Step
 
@@ -95,7 +95,7 @@ class Histories:
             self._stale.difference_update(
                 batch
             )  # first: a notification during the request makes it stale again
-            with self._closing_on_fault(), believed(self._session.where):
+            with self._closing_on_fault(), parsing_reply(self._session.where):
                 histories = self._session.results([(_GET_HISTORY, [key]) for key in batch])
                 for key, history in zip(batch, histories, strict=True):
                     self._known[key] = [

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from chain.connection import believed
+from chain.connection import parsing_reply
 from chain.source import ChainFault
 from chain.wire import TextConnection
 
@@ -39,8 +39,8 @@ class ErrorReply:
 class Session:
     """One connection. `notified` is called with the method and parameters of each notification."""
 
-    def __init__(self, line: TextConnection, notified: Callable[[str, Any], None]) -> None:
-        self.where, self._connection, self._notified = line.where, line, notified
+    def __init__(self, connection: TextConnection, notified: Callable[[str, Any], None]) -> None:
+        self.where, self._connection, self._notified = connection.where, connection, notified
         self._first_id = self._ids_used = 0
 
     def ask(self, calls: Sequence[Call], *, nudge: bool = True) -> list[Any]:
@@ -58,7 +58,7 @@ class Session:
                 nudges += 1
                 self._send([(len(calls), _NUDGE)])
                 continue
-            with believed(self.where):
+            with parsing_reply(self.where):
                 message = json.loads(self._connection.receive(end))
                 if "method" in message:
                     self._notified(message["method"], message["params"])

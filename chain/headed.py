@@ -9,27 +9,27 @@ from pathlib import Path
 
 from btclib.block.block_header import BlockHeader
 
-from chain.connection import believed
+from chain.connection import parsing_reply
 from chain.headers import Headers
 from chain.source import ChainFault, Reporter, Step, Tip
 from taproot import Network
 
-HEADS_AT_ONCE = 2_000
+HEADERS_PER_BATCH = 2_000
 
 
-def twice(data: bytes) -> bytes:
+def double_sha256(data: bytes) -> bytes:
     """Return SHA256(SHA256(data)), in internal byte order."""
     return hashlib.sha256(hashlib.sha256(data).digest()).digest()
 
 
-class Headed:
+class HeaderBackend:
     """The part of `chain.source.Source` that is answered from the local header store."""
 
     stored_from = 0
     """The lowest height for which the backend has the full block."""
 
     def __init__(self, file: Path, network: Network, reporter: Reporter) -> None:
-        self._heads, self._reporter = Headers(file, network), reporter
+        self._header_store, self._reporter = Headers(file, network), reporter
         # Only on regtest can two honest backends have nothing in common.
         self._new_chain_hint = (
             f" (if it is a new regtest chain, delete {file})" if network is Network.REGTEST else ""
@@ -37,20 +37,20 @@ class Headed:
 
     def block_at(self, height: int) -> bytes:
         """Return the hash of the block at `height`, or empty bytes if it is unknown."""
-        return self._heads.hash_at(height)
+        return self._header_store.hash_at(height)
 
     @property
     def first(self) -> int:
         """The lowest height that can be scanned."""
-        return self._heads.first
+        return self._header_store.first
 
     def time_at(self, height: int) -> int:
         """Return the timestamp of the block at `height`."""
-        return self._heads.time_at(height)
+        return self._header_store.time_at(height)
 
     def height_at(self, time_s: int) -> int:
         """Return the first height whose block may have been mined after `time_s`."""
-        return self._heads.height_at(time_s)
+        return self._header_store.height_at(time_s)
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:
         """Return nothing: only an Electrum server lists transactions by script."""
@@ -61,10 +61,10 @@ class Headed:
 
     def close(self) -> None:
         """Close the header store. Safe to call repeatedly."""
-        self._heads.close()
+        self._header_store.close()
 
 
-class Server(Headed):
+class Server(HeaderBackend):
     """A backend with a single server that is queried by height. Its headers are checked for proof of work."""
 
     def __init__(self, file: Path, network: Network, where: str, reporter: Reporter) -> None:
@@ -73,8 +73,8 @@ class Server(Headed):
 
     def hash_at(self, height: int) -> bytes:
         """Return a digest of the block hash and the backend type, so that changing the type forces a rescan."""
-        block_hash = self._heads.hash_at(height)
-        return block_hash and twice(block_hash + type(self).__name__.encode())
+        block_hash = self._header_store.hash_at(height)
+        return block_hash and double_sha256(block_hash + type(self).__name__.encode())
 
     def _catch_up(
         self, fetch_height: Callable[[], int], fetch_headers: Callable[[int, int], Sequence[bytes]]
@@ -83,18 +83,18 @@ class Server(Headed):
 
         `fetch_headers(first, count)` returns raw headers, and `fetch_height()` returns the server's height.
         """
-        heads, step = self._heads, 1
+        heads, step = self._header_store, 1
         known = heads.height  # read before querying, since another process may store a newer block meanwhile
         tip = fetch_height()
         at = min(tip, known)
-        while twice(fetch_headers(at, 1)[0])[::-1] != heads.hash_at(at):
+        while double_sha256(fetch_headers(at, 1)[0])[::-1] != heads.hash_at(at):
             if at <= heads.first:
                 raise ChainFault(f"{self.where}: it follows another chain{self._new_chain_hint}")
             at, step = max(heads.first, at - step), 2 * step
         while at < tip:
-            with believed(self.where):
+            with parsing_reply(self.where):
                 batch = [
-                    BlockHeader.parse(raw) for raw in fetch_headers(at + 1, min(HEADS_AT_ONCE, tip - at))
+                    BlockHeader.parse(raw) for raw in fetch_headers(at + 1, min(HEADERS_PER_BATCH, tip - at))
                 ]
                 if not batch or batch[0].previous_block_hash != heads.hash_at(at):
                     raise ChainFault(f"{self.where}: not the headers asked for")

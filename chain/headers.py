@@ -224,28 +224,28 @@ class Headers:
 
     # Filter headers.
 
-    def without_filter(self) -> int | None:
+    def first_without_filter(self) -> int | None:
         """Return the first height whose filter header is not stored yet, or None if there is none."""
         query = "SELECT min(height) FROM head WHERE filter IS NULL AND height >= ?"
         height = self._db.execute(query, (self.first,)).fetchone()[0]
         return None if height is None else int(height)
 
-    def filter_head(self, height: int) -> bytes | None:
+    def filter_header(self, height: int) -> bytes | None:
         """Return the filter header at `height` in display order, or None if it is unknown."""
         row = self._db.execute("SELECT filter FROM head WHERE height = ?", (height,)).fetchone()
         return None if row is None or row[0] is None else bytes(row[0])
 
-    def fits(self, first: int, heads: Sequence[bytes]) -> bool:
+    def filter_headers_match(self, first: int, heads: Sequence[bytes]) -> bool:
         """Return True unless `heads`, the filter headers at `first - 1` and `first`, contradict the stored ones."""
-        before = self.filter_head(first - 1) if first else bytes(32)
-        return before in {None, heads[0]} and self.filter_head(first) in {None, heads[1]}
+        before = self.filter_header(first - 1) if first else bytes(32)
+        return before in {None, heads[0]} and self.filter_header(first) in {None, heads[1]}
 
-    def forget_filter_heads(self) -> None:
+    def clear_filter_headers(self) -> None:
         """Delete all stored filter headers, after they turned out to be wrong."""
         with self._writing():
             self._db.execute("UPDATE head SET filter = NULL")
 
-    def keep_filter_heads(self, first: int, heads: Sequence[bytes], stop_hash: bytes) -> None:
+    def store_filter_headers(self, first: int, heads: Sequence[bytes], stop_hash: bytes) -> None:
         """Store filter headers from this height up to the block `stop_hash`, unless that block was replaced."""
         with self._writing():
             if self.hash_at(first + len(heads) - 1) != stop_hash:  # by another command that shares this file

@@ -28,12 +28,12 @@ from btclib.p2p.limits import PROTOCOL_VERSION
 
 from chain.blocks import transactions
 from chain.broadcast import broadcast
-from chain.connection import Address, PeerConnection, believed
+from chain.connection import Address, PeerConnection, parsing_reply
 from chain.connector import DIRECT, Connector
 from chain.discovery import PublicPeers
 from chain.filter_cache import FilterCache
 from chain.filters import matches
-from chain.headed import HEADS_AT_ONCE, Headed, twice
+from chain.headed import HEADERS_PER_BATCH, HeaderBackend, double_sha256
 from chain.peers import Peers
 from chain.source import SILENT, ChainFault, Disagreement, Reporter, Seen, Step, Tip
 from taproot import Network
@@ -67,21 +67,21 @@ def subsidy_sats(network: Network, height: int) -> int:
     return (50 * 100_000_000) >> (height // (150 if network is Network.REGTEST else 210_000))
 
 
-class Nodes(Headed):
+class Nodes(HeaderBackend):
     """A `chain.source.Source` backed by Bitcoin nodes over P2P."""
 
     def __init__(
         self,
         file: Path,
         network: Network,
-        places: Sequence[Address] | PublicPeers,
+        addresses: Sequence[Address] | PublicPeers,
         connector: Connector = DIRECT,
         reporter: Reporter = SILENT,
     ) -> None:
         """Connect to two nodes, or to one if only one is configured. Raise ChainFault if too few respond."""
         super().__init__(file, network, reporter)
         self._network, self._connector = network, connector
-        self._peers, self._filters = Peers(network, places, connector, reporter), FilterCache()
+        self._peers, self._filters = Peers(network, addresses, connector, reporter), FilterCache()
         self._tips: dict[PeerConnection, int] = {}
         try:
             self._peers.required()
@@ -92,22 +92,22 @@ class Nodes(Headed):
     @property
     def where(self) -> str:
         """The connected peers."""
-        return " and ".join(line.where for line in self._peers.lines)
+        return " and ".join(peer.where for peer in self._peers.connections)
 
     def warnings(self) -> Sequence[str]:
         """Return a warning for each peer that is pruned or does not accept transactions."""
-        lines = self._peers.lines
+        connections = self._peers.connections
         pruned = [
-            f"{line.where} is pruned: it serves only its newest {_PRUNED_DEPTH} blocks"
-            for line in lines
-            if line.is_pruned
+            f"{peer.where} is pruned: it serves only its newest {_PRUNED_DEPTH} blocks"
+            for peer in connections
+            if peer.is_pruned
         ]
-        return [*pruned, *(line.takes_no_transactions for line in lines if line.takes_no_transactions)]
+        return [*pruned, *(peer.takes_no_transactions for peer in connections if peer.takes_no_transactions)]
 
     def hash_at(self, height: int) -> bytes:
         """Return a hash of the block at this height and of its filter header; empty where none is known."""
-        block_hash = self._heads.hash_at(height)
-        return block_hash and twice(block_hash + (self._heads.filter_head(height) or b""))
+        block_hash = self._header_store.hash_at(height)
+        return block_hash and double_sha256(block_hash + (self._header_store.filter_header(height) or b""))
 
     # Headers.
 
@@ -116,112 +116,118 @@ class Nodes(Headed):
         self._peers.new_round()
         while True:
             with suppress(_PeerDropped):
-                lines = self._peers.required()
-                self._sync_filter_heads(lines, self._common_height(lines))
+                connections = self._peers.required()
+                self._sync_filter_headers(connections, self._common_height(connections))
                 self._peers.agreed()
                 # Not the common height: a peer that lags must not take back blocks that were agreed on before.
-                tip = self._heads.filtered_tip
+                tip = self._header_store.filtered_tip
                 self._filters.expire(tip.hash)
                 return tip
 
     @contextmanager
-    def _dropping_on_fault(self, line: PeerConnection) -> Iterator[None]:
+    def _dropping_on_fault(self, peer: PeerConnection) -> Iterator[None]:
         try:
             yield
         except ChainFault as fault:
-            self._peers.drop(line, fault)
+            self._peers.drop(peer, fault)
             raise _PeerDropped from None
 
-    def _common_height(self, lines: Sequence[PeerConnection]) -> int:
+    def _common_height(self, connections: Sequence[PeerConnection]) -> int:
         """Return the newest height of the best chain that all these peers have, and drop one that lags."""
         newest = dict[PeerConnection, bytes]()
-        for line in lines:
-            with self._dropping_on_fault(line):
-                newest[line] = self._sync_headers(line)
-        for line in lines:
-            with self._dropping_on_fault(line):
+        for peer in connections:
+            with self._dropping_on_fault(peer):
+                newest[peer] = self._sync_headers(peer)
+        for peer in connections:
+            with self._dropping_on_fault(peer):
                 if (
-                    self._heads.height_of(newest[line]) != self._heads.height
+                    self._header_store.height_of(newest[peer]) != self._header_store.height
                 ):  # a block may have come meanwhile
-                    newest[line] = self._sync_headers(line)
-                self._check_lag(line, self._heads.height_of(newest[line]))
-        self._tips = {line: self._heads.height_of(newest[line]) or 0 for line in lines}
+                    newest[peer] = self._sync_headers(peer)
+                self._check_lag(peer, self._header_store.height_of(newest[peer]))
+        self._tips = {peer: self._header_store.height_of(newest[peer]) or 0 for peer in connections}
         return min(self._tips.values())
 
-    def _check_lag(self, line: PeerConnection, height: int | None) -> None:
-        if height is None or self._heads.height - height > _MAX_LAG:
+    def _check_lag(self, peer: PeerConnection, height: int | None) -> None:
+        if height is None or self._header_store.height - height > _MAX_LAG:
             raise ChainFault(
-                f"{line.where}: it is more than {_MAX_LAG} blocks behind block {self._heads.height}, "
+                f"{peer.where}: it is more than {_MAX_LAG} blocks behind block {self._header_store.height}, "
                 f"or follows another chain{self._new_chain_hint}"
             )
-        lag = self._heads.height - height
+        lag = self._header_store.height - height
         if lag > _NORMAL_LAG and self._peers.add() is not None:
-            raise ChainFault(f"{line.where}: it is {lag} blocks behind")
+            raise ChainFault(f"{peer.where}: it is {lag} blocks behind")
 
-    def _sync_headers(self, line: PeerConnection) -> bytes:
+    def _sync_headers(self, peer: PeerConnection) -> bytes:
         """Store a peer's new headers; return the hash of its newest block on the best chain, empty if unknown.
 
         A peer answers with nothing if its tip is in the locator. So the locator starts below our tip, and once more
         further down: then the answer ends at the peer's tip.
         """
         for depth in (1, _MAX_LAG + 1):
-            locator = self._heads.locator(depth)
-            if newest := self._fetch_headers(line, locator):
+            locator = self._header_store.locator(depth)
+            if newest := self._fetch_headers(peer, locator):
                 return newest
         return locator[0] if len(locator) == 1 else b""  # a chain that is shorter than the probe
 
-    def _fetch_headers(self, line: PeerConnection, locator: list[bytes]) -> bytes:
+    def _fetch_headers(self, peer: PeerConnection, locator: list[bytes]) -> bytes:
         newest, height, start = b"", -1, locator
-        while batch := line.ask(
+        while batch := peer.ask(
             GetHeaders(PROTOCOL_VERSION, locator), "headers", HeadersMessage.parse
         ).headers:
-            with believed(line.where):
-                is_best = self._heads.connect(batch, int(time.time()))
+            with parsing_reply(peer.where):
+                is_best = self._header_store.connect(batch, int(time.time()))
             if not is_best:  # a fork with no more work than ours: the peer shares what comes before it
-                shared = [header.hash for header in batch if self._heads.height_of(header.hash) is not None]
+                shared = [
+                    header.hash for header in batch if self._header_store.height_of(header.hash) is not None
+                ]
                 return bytes(shared[-1] if shared else batch[0].previous_block_hash)
             newest, before = batch[-1].hash, height
-            height = self._heads.height_of(newest) or 0
-            if len(batch) < HEADS_AT_ONCE:
+            height = self._header_store.height_of(newest) or 0
+            if len(batch) < HEADERS_PER_BATCH:
                 break
             if height <= before:
-                raise ChainFault(f"{line.where}: it sends the same headers again")
-            self._reporter.progress(Step.HEADERS, height, max(height, line.claimed_height))
+                raise ChainFault(f"{peer.where}: it sends the same headers again")
+            self._reporter.progress(Step.HEADERS, height, max(height, peer.claimed_height))
             locator = [newest, *start]  # Bitcoin Core disconnects for more than 101 hashes
         return newest
 
-    def _sync_filter_heads(self, lines: Sequence[PeerConnection], tip: int) -> None:
+    def _sync_filter_headers(self, connections: Sequence[PeerConnection], tip: int) -> None:
         """Store a filter header for each block. The newest known one is compared again: its source may have lied."""
-        first, restarted = self._heads.without_filter(), False
+        first, restarted = self._header_store.first_without_filter(), False
         first = max(self.first, tip if first is None else min(tip, first - 1))
         while first <= tip:
-            last = min(first + HEADS_AT_ONCE - 1, tip)
-            stop_hash = self._heads.hash_at(last)
-            heads, *others = (self._filter_heads(line, first, last, stop_hash) for line in lines)
+            last = min(first + HEADERS_PER_BATCH - 1, tip)
+            stop_hash = self._header_store.hash_at(last)
+            heads, *others = (
+                self._fetch_filter_headers(peer, first, last, stop_hash) for peer in connections
+            )
             if any(other != heads for other in others):
                 self._peers.disagreed()
                 raise Disagreement(
                     f"{self.where} do not agree about the blocks from {first} on; configure other nodes"
                 )
-            if self._heads.fits(first, heads[:2]):
-                self._heads.keep_filter_heads(first - 1, heads, stop_hash)
+            if self._header_store.filter_headers_match(first, heads[:2]):
+                self._header_store.store_filter_headers(first - 1, heads, stop_hash)
                 self._reporter.progress(Step.FILTER_HEADERS, last, tip)
                 first = last + 1
             elif restarted:
                 raise ChainFault(f"{self.where}: the filter headers do not connect to the earlier ones")
             else:
-                self._heads.forget_filter_heads()
+                self._header_store.clear_filter_headers()
                 first, restarted = self.first, True
 
-    def _filter_heads(self, line: PeerConnection, first: int, last: int, stop_hash: bytes) -> Sequence[bytes]:
+    def _fetch_filter_headers(
+        self, peer: PeerConnection, first: int, last: int, stop_hash: bytes
+    ) -> Sequence[bytes]:
         """Fetch the filter headers of these heights, preceded by the one before them."""
-        with self._dropping_on_fault(line):
-            reply = line.ask(
+        with self._dropping_on_fault(peer):
+            reply = peer.ask(
                 GetCFHeaders(BlockFilterType.BASIC, first, stop_hash), "cfheaders", CFHeaders.parse
             )
             heads = reply.filter_headers
             if len(heads) != last - first + 1 or reply.stop_hash != stop_hash:
-                raise ChainFault(f"{line.where}: not the filter headers asked for")
+                raise ChainFault(f"{peer.where}: not the filter headers asked for")
             return reply.previous_filter_header, *heads
 
     # Blocks.
@@ -231,69 +237,71 @@ class Nodes(Headed):
         for start in range(first, last + 1, _FILTERS_AT_ONCE):
             heights = range(start, min(start + _FILTERS_AT_ONCE, last + 1))
             filters = self._filters.get(heights, self.hash_at, self._fetch_filters)
-            with believed(self.where):
+            with parsing_reply(self.where):
                 matching = [
                     height
                     for height, data in zip(heights, filters, strict=True)
-                    if matches(self._heads.hash_at(height), data, scripts)
+                    if matches(self._header_store.hash_at(height), data, scripts)
                 ]
             for at in range(0, len(matching), _BLOCKS_AT_ONCE):
                 batch = matching[at : at + _BLOCKS_AT_ONCE]
                 yield from self._fetch_blocks(batch)
-                self._reporter.progress(Step.BLOCKS, batch[-1], self._heads.height)
-            self._reporter.progress(Step.BLOCKS, heights[-1], self._heads.height)
+                self._reporter.progress(Step.BLOCKS, batch[-1], self._header_store.height)
+            self._reporter.progress(Step.BLOCKS, heights[-1], self._header_store.height)
 
     def _fetch_filters(self, heights: range) -> list[bytes]:
         return self._peers.first_answer(
-            partial(self._filters_from, heights), lambda line: self._is_behind(line, heights[-1])
+            partial(self._filters_from, heights), lambda peer: self._is_behind(peer, heights[-1])
         )
 
-    def _filters_from(self, heights: range, line: PeerConnection) -> list[bytes]:
-        line.send(GetCFilters(BlockFilterType.BASIC, heights[0], self._heads.hash_at(heights[-1])))
+    def _filters_from(self, heights: range, peer: PeerConnection) -> list[bytes]:
+        peer.send(GetCFilters(BlockFilterType.BASIC, heights[0], self._header_store.hash_at(heights[-1])))
         end, filters = time.monotonic() + _FILTERS_WAIT_S, []
         for height in heights:
-            message = line.receive("cfilter", wait_s=min(line.wait_s, end - time.monotonic()))
-            with believed(line.where):
+            message = peer.receive("cfilter", wait_s=min(peer.wait_s, end - time.monotonic()))
+            with parsing_reply(peer.where):
                 reply = CFilter.parse(message.payload)
-            before = self._heads.filter_head(height - 1) if height else bytes(32)
-            head = twice(twice(reply.filter_bytes) + (before or b"")[::-1])[::-1]
-            if reply.block_hash != self._heads.hash_at(height) or head != self._heads.filter_head(height):
-                raise ChainFault(f"{line.where}: not the filter of block {height}")
+            before = self._header_store.filter_header(height - 1) if height else bytes(32)
+            head = double_sha256(double_sha256(reply.filter_bytes) + (before or b"")[::-1])[::-1]
+            if reply.block_hash != self._header_store.hash_at(
+                height
+            ) or head != self._header_store.filter_header(height):
+                raise ChainFault(f"{peer.where}: not the filter of block {height}")
             filters.append(reply.filter_bytes)
         return filters
 
     def _fetch_blocks(self, heights: Sequence[int]) -> list[tuple[int, Sequence[Seen]]]:
-        def lacks(line: PeerConnection) -> str:
-            if line.is_pruned and self._heads.height - heights[0] >= _PRUNED_DEPTH:
+        def lacks(peer: PeerConnection) -> str:
+            if peer.is_pruned and self._header_store.height - heights[0] >= _PRUNED_DEPTH:
                 return (
-                    f"{line.where} is pruned and no longer serves block {heights[0]}; name an unpruned node"
+                    f"{peer.where} is pruned and no longer serves block {heights[0]}; name an unpruned node"
                 )
-            return self._is_behind(line, heights[-1])
+            return self._is_behind(peer, heights[-1])
 
         return self._peers.first_answer(partial(self._blocks_from, heights), lacks)
 
-    def _blocks_from(self, heights: Sequence[int], line: PeerConnection) -> list[tuple[int, Sequence[Seen]]]:
-        hashes = [self._heads.hash_at(height) for height in heights]
-        line.send(GetData([Inventory(InventoryType.MSG_WITNESS_BLOCK, block_hash) for block_hash in hashes]))
+    def _blocks_from(self, heights: Sequence[int], peer: PeerConnection) -> list[tuple[int, Sequence[Seen]]]:
+        hashes = [self._header_store.hash_at(height) for height in heights]
+        peer.send(GetData([Inventory(InventoryType.MSG_WITNESS_BLOCK, block_hash) for block_hash in hashes]))
         blocks: list[tuple[int, Sequence[Seen]]] = []
         for height, block_hash in zip(heights, hashes, strict=True):
-            message = line.receive("block", "notfound", wait_s=_BLOCK_WAIT_S)
+            message = peer.receive("block", "notfound", wait_s=_BLOCK_WAIT_S)
             if message.command == "notfound":
-                raise ChainFault(f"{line.where}: it no longer has block {height} (a pruned node?)")
-            with believed(line.where):
+                raise ChainFault(f"{peer.where}: it no longer has block {height} (a pruned node?)")
+            with parsing_reply(peer.where):
                 blocks.append((height, transactions(message.payload, block_hash)))
         return blocks
 
-    def _is_behind(self, line: PeerConnection, height: int) -> str:
+    def _is_behind(self, peer: PeerConnection, height: int) -> str:
         return (
-            f"{line.where} does not have block {height} yet" if self._tips.get(line, height) < height else ""
+            f"{peer.where} does not have block {height} yet" if self._tips.get(peer, height) < height else ""
         )
 
     # Fees and broadcast.
 
     def rate(self) -> float:
         """Return the median of the newest blocks' average fee rates (sat/vB), raised to the peers' `feefilter`."""
-        tip = min(self._tips.values(), default=self._heads.height)
+        tip = min(self._tips.values(), default=self._header_store.height)
         heights, rates = range(max(self.first, tip - _FEE_SAMPLE_BLOCKS + 1), tip + 1), []
         for height, (coinbase, *others) in self._fetch_blocks(heights) if heights else ():
             if others:
@@ -306,7 +314,8 @@ class Nodes(Headed):
     def least_rate_kvb(self) -> int:
         """Return the lowest `feefilter` of the peers that take transactions: one peer is enough to relay."""
         return min(
-            (line.fee_filter_kvb for line in self._peers.lines if not line.takes_no_transactions), default=0
+            (peer.fee_filter_kvb for peer in self._peers.connections if not peer.takes_no_transactions),
+            default=0,
         )
 
     def send(self, raw: bytes) -> None:

@@ -27,21 +27,26 @@ class Peers:
     def __init__(
         self,
         network: Network,
-        places: Sequence[Address] | PublicPeers,
+        addresses: Sequence[Address] | PublicPeers,
         connector: Connector,
         reporter: Reporter,
     ) -> None:
-        self.lines: list[PeerConnection] = []
-        self._network, self._addresses, self._connector, self._reporter = network, places, connector, reporter
-        self._public = places if isinstance(places, PublicPeers) else None
-        self._needed = 2 if isinstance(places, PublicPeers) else max(1, min(2, len(set(places))))
+        self.connections: list[PeerConnection] = []
+        self._network, self._addresses, self._connector, self._reporter = (
+            network,
+            addresses,
+            connector,
+            reporter,
+        )
+        self._public = addresses if isinstance(addresses, PublicPeers) else None
+        self._needed = 2 if isinstance(addresses, PublicPeers) else max(1, min(2, len(set(addresses))))
         self._stored: set[Address] = set()
         self.new_round()
 
     def new_round(self) -> None:
         """Start a new round, in which every address may be tried again."""
         self._untried = iter(self._addresses)
-        self._tried = {line.address for line in self.lines}
+        self._tried = {peer.address for peer in self.connections}
         self._reconnected: set[Address] = set()
         self._faults: dict[Address, str] = {}
         self._unreported = ""
@@ -52,10 +57,10 @@ class Peers:
         Raises:
             ChainFault: too few peers respond.
         """
-        while len(self.lines) < self._needed:
+        while len(self.connections) < self._needed:
             if self.add() is None:
                 raise self._exhausted()
-        return list(self.lines)
+        return list(self.connections)
 
     def add(self) -> PeerConnection | None:
         """Connect to one more peer and return it, or None if no address is left."""
@@ -66,51 +71,53 @@ class Peers:
             if self._unreported:
                 self._reporter.warn(f"{self._unreported}; trying another peer")
             try:
-                line = self._connect(address)
+                peer = self._connect(address)
             except ChainFault as fault:
                 self._faults[address] = self._unreported = str(fault)
                 continue
             self._unreported = ""
-            self.lines.append(line)
-            return line
+            self.connections.append(peer)
+            return peer
         return None
 
     def _is_candidate(self, address: Address) -> bool:
         if self._public is None:
             return address not in self._tried
-        if any(line.address == address or same_netgroup(address[0], line.address[0]) for line in self.lines):
+        if any(
+            peer.address == address or same_netgroup(address[0], peer.address[0]) for peer in self.connections
+        ):
             return False
         return address not in self._tried or is_seed_name(
             address[0]
         )  # which the seeds yield only a few times
 
     def _connect(self, address: Address) -> PeerConnection:
-        line = PeerConnection(*address, self._network, connector=self._connector)
-        problem = "" if line.has_filters else f"{line.where}: {_NO_FILTERS}"
+        peer = PeerConnection(*address, self._network, connector=self._connector)
+        problem = "" if peer.has_filters else f"{peer.where}: {_NO_FILTERS}"
         if (
             self._public is not None
         ):  # accept a configured node's limits, but skip limited public nodes since there are plenty
-            problem = problem or (f"{line.where} is pruned" if line.is_pruned else line.takes_no_transactions)
+            problem = problem or (f"{peer.where} is pruned" if peer.is_pruned else peer.takes_no_transactions)
         if problem:
-            line.close()
+            peer.close()
             self._forget(address)
             raise ChainFault(problem)
-        return line
+        return peer
 
-    def drop(self, line: PeerConnection, fault: ChainFault) -> None:
+    def drop(self, peer: PeerConnection, fault: ChainFault) -> None:
         """Close a connection that failed. If it was only lost, its address is tried again after the others."""
-        line.close()
-        self.lines.remove(line)
-        text = self._faults[line.address] = (
-            str(fault) if line.where in str(fault) else f"{line.where}: {fault}"
+        peer.close()
+        self.connections.remove(peer)
+        text = self._faults[peer.address] = (
+            str(fault) if peer.where in str(fault) else f"{peer.where}: {fault}"
         )
-        if isinstance(fault, ConnectionLost) and line.address not in self._reconnected:
-            self._reconnected.add(line.address)
-            self._tried.discard(line.address)
-            self._untried = chain(self._untried, [line.address])
+        if isinstance(fault, ConnectionLost) and peer.address not in self._reconnected:
+            self._reconnected.add(peer.address)
+            self._tried.discard(peer.address)
+            self._untried = chain(self._untried, [peer.address])
         else:
             self._reporter.warn(f"{text}; leaving this peer")
-            self._forget(line.address)
+            self._forget(peer.address)
 
     def first_answer(
         self, ask: Callable[[PeerConnection], _Answer], lacks: Callable[[PeerConnection], str]
@@ -120,35 +127,37 @@ class Peers:
         Use it only for data that `ask` can verify. `lacks(peer)` returns why a peer cannot have the data, or
         "".
         """
-        while (line := self._next_capable(lacks)) is not None:
+        while (peer := self._next_capable(lacks)) is not None:
             try:
-                return ask(line)
+                return ask(peer)
             except ChainFault as fault:
-                self.drop(line, fault)
-        raise self._exhausted(*map(lacks, self.lines))
+                self.drop(peer, fault)
+        raise self._exhausted(*map(lacks, self.connections))
 
     def _next_capable(self, lacks: Callable[[PeerConnection], str]) -> PeerConnection | None:
-        return next((line for line in chain(list(self.lines), iter(self.add, None)) if not lacks(line)), None)
+        return next(
+            (peer for peer in chain(list(self.connections), iter(self.add, None)) if not lacks(peer)), None
+        )
 
     def addresses(self) -> Iterator[Address]:
         """Yield the connected peers' addresses, and then the others, each once."""
         seen = set[Address]()
-        for address in chain([line.address for line in self.lines], self._addresses):
+        for address in chain([peer.address for peer in self.connections], self._addresses):
             if address not in seen:
                 seen.add(address)
                 yield address
 
     def agreed(self) -> None:
         """Store the connected public peers as good ones, after they agreed about the chain."""
-        for line in self.lines:
-            if self._public is not None and line.address not in self._stored:
-                self._stored.add(line.address)
-                self._public.store(line.address)
+        for peer in self.connections:
+            if self._public is not None and peer.address not in self._stored:
+                self._stored.add(peer.address)
+                self._public.store(peer.address)
 
     def disagreed(self) -> None:
         """Remove the connected public peers from the store, since one of them lied and we cannot tell which."""
-        for line in self.lines:
-            self._forget(line.address)
+        for peer in self.connections:
+            self._forget(peer.address)
 
     def _forget(self, address: Address) -> None:
         if self._public is not None:
@@ -156,7 +165,7 @@ class Peers:
             self._public.forget(address)
 
     def _exhausted(self, *reasons: str) -> ChainFault:
-        connected = {line.address for line in self.lines}
+        connected = {peer.address for peer in self.connections}
         faults = [*reasons, *(text for address, text in self._faults.items() if address not in connected)]
         if self._public is None:
             return ChainFault("; ".join(faults[:3]) or "no Bitcoin node is named")
@@ -167,5 +176,5 @@ class Peers:
 
     def close(self) -> None:
         """Close all connections. Safe to call repeatedly."""
-        for line in self.lines:
-            line.close()
+        for peer in self.connections:
+            peer.close()

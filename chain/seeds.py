@@ -30,7 +30,7 @@ _WITH_FILTERS = "x49."
 _PER_SEED = 6
 
 
-def found(network: Network, connector: Connector = DIRECT) -> Iterator[Address]:
+def seed_addresses(network: Network, connector: Connector = DIRECT) -> Iterator[Address]:
     """Yield addresses of nodes that serve block filters, querying each DNS seed only when needed.
 
     Seeds are used in rotation, so that one operator does not choose both of the nodes that check each other.

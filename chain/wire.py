@@ -8,7 +8,7 @@ import ssl
 import time
 from hashlib import sha256
 
-from chain.connection import believed
+from chain.connection import parsing_reply
 from chain.connector import DIRECT, Connector, join_address
 from chain.source import ChainFault
 
@@ -28,7 +28,7 @@ class TextConnection:
             self._socket = connector.connect(host, port, self._wait_s)
         except OSError as error:
             raise ChainFault(f"no connection to {self.where}: {error.strerror or error}") from None
-        with believed(self.where):
+        with parsing_reply(self.where):
             if secure:
                 self._socket = self._start_tls(self._socket, host, pinned)
 
@@ -59,14 +59,14 @@ class TextConnection:
 
     def send(self, data: bytes) -> None:
         """Send all of `data`."""
-        with believed(self.where):
+        with parsing_reply(self.where):
             self._socket.settimeout(self._wait_s)
             self._socket.sendall(data)
 
     def is_quiet(self, for_s: float) -> bool:
         """Return True if no data arrives within `for_s` seconds."""
         pending = self._socket.pending() if isinstance(self._socket, ssl.SSLSocket) else 0
-        with believed(self.where):
+        with parsing_reply(self.where):
             return not (self._buffer or pending or select.select([self._socket], [], [], for_s)[0])
 
     def receive(self, end: float) -> bytes:
@@ -77,7 +77,7 @@ class TextConnection:
             left_s = end - time.monotonic()
             if left_s <= 0 or size > _MOST_BYTES:
                 raise ChainFault(f"{self.where}: no answer in time")
-            with believed(self.where):
+            with parsing_reply(self.where):
                 self._socket.settimeout(left_s)
                 parts.append(self._socket.recv(1 << 18))
             if not parts[-1]:

@@ -111,7 +111,7 @@ def test_a_wrong_filter_is_fetched_from_the_other_node(book: WalletDb) -> None:
 
 
 def test_a_long_sync_reports_each_step(book: WalletDb, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("chain.nodes.HEADS_AT_ONCE", 2)
+    monkeypatch.setattr("chain.nodes.HEADERS_PER_BATCH", 2)
     reports, blocks = Reports(), a_long_chain([OTHER] * 240)
     with CorePeer(blocks) as peer:
         peer.answers["getheaders"] = lambda asked: [Headers(peer._getheaders(asked)[0].headers[:2])]

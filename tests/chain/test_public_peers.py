@@ -21,7 +21,7 @@ def follow(tmp_path, monkeypatch):
     """Sync once, with seeds that name these addresses; return the ports of the peers that were used."""
 
     def follow(*seeded):
-        monkeypatch.setattr("chain.discovery.found", lambda *_: iter(seeded))
+        monkeypatch.setattr("chain.discovery.seed_addresses", lambda *_: iter(seeded))
         public = PublicPeers(tmp_path / "peers.sqlite3", Network.REGTEST, DIRECT)
         with closing(Nodes(tmp_path / "headers", Network.REGTEST, public)) as nodes:
             assert nodes.follow().height == 10

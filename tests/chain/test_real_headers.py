@@ -49,7 +49,7 @@ def test_mainnet_starts_at_the_end_of_a_period_with_the_difficulty_that_follows(
 def test_a_server_is_followed_from_the_start_of_mainnet(tmp_path: Path, mainnet) -> None:
     """The header before the data is not in it, so the first one is stored beforehand."""
     server = Server(tmp_path / "headers", Network.MAINNET, "data", SILENT)
-    server._heads.connect(mainnet[:1], int(time.time()))
+    server._header_store.connect(mainnet[:1], int(time.time()))
     raw = [header.serialize() for header in mainnet]
     tip = server._catch_up(lambda: 951_564, lambda first, count: raw[first - 951_552 :][:count])
     assert (tip.height, tip.hash) == (951_564, mainnet[-1].hash)
@@ -73,7 +73,9 @@ def test_nodes_are_followed_from_the_start_of_mainnet(tmp_path: Path, mainnet, m
         peer.answers |= {"getheaders": get_headers, "getcfheaders": get_filter_headers}
         with closing(Nodes(tmp_path / "headers", Network.MAINNET, [peer.place])) as nodes:
             assert nodes.follow().height == 951_564
-            assert nodes._heads.filter_head(951_551) == b"\x07" * 32, "the first filter can be verified"
+            assert nodes._header_store.filter_header(951_551) == b"\x07" * 32, (
+                "the first filter can be verified"
+            )
 
 
 def test_signet_from_its_genesis(tmp_path: Path) -> None:

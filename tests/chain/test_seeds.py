@@ -7,7 +7,7 @@ import pytest
 
 from chain.connector import Connector
 from chain.discovery import same_netgroup
-from chain.seeds import SEEDS, found
+from chain.seeds import SEEDS, seed_addresses
 from taproot import Network
 
 
@@ -28,27 +28,27 @@ def asked(monkeypatch):
 
 
 def test_the_first_nodes_come_from_different_seeds(asked):
-    places = list(found(Network.MAINNET))
+    places = list(seed_addresses(Network.MAINNET))
     assert len({host.partition(".")[0] for host, _ in places[:3]}) == 3
     assert {port for _, port in places} == {8333}
     assert sorted(asked) == sorted(f"x49.{seed}" for seed in SEEDS[Network.MAINNET])
-    assert list(found(Network.REGTEST)) == []
+    assert list(seed_addresses(Network.REGTEST)) == []
 
 
 def test_a_seed_is_asked_only_when_it_is_needed(asked):
-    list(islice(found(Network.MAINNET), 2))
+    list(islice(seed_addresses(Network.MAINNET), 2))
     assert len(asked) == 3
 
 
 def test_a_seed_cannot_point_into_the_local_network(asked, monkeypatch):
     monkeypatch.setattr("chain.seeds._PER_SEED", 50)
-    hosts = {host for host, _ in found(Network.SIGNET)}
+    hosts = {host for host, _ in seed_addresses(Network.SIGNET)}
     assert len(hosts) == 40
     assert "192.168.1.1" not in hosts
 
 
 def test_with_a_proxy_no_seed_reaches_the_resolver(asked):
-    places = set(found(Network.SIGNET, Connector("127.0.0.1:9")))
+    places = set(seed_addresses(Network.SIGNET, Connector("127.0.0.1:9")))
     assert places == {(f"x49.{seed}", 38333) for seed in SEEDS[Network.SIGNET]}
     assert asked == []
 

@@ -42,7 +42,7 @@ def served(answer: Callable[[socket], None], context: ssl.SSLContext | None = No
 
 @pytest.fixture
 def certified(tmp_path: Path) -> tuple[ssl.SSLContext, bytes]:
-    """A certificate that nobody vouches for, and its SHA-256."""
+    """A certificate that not signed by a trusted authority for, and its SHA-256."""
     key, name = (
         ec.generate_private_key(ec.SECP256R1()),
         x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "x")]),
@@ -69,7 +69,7 @@ def test_only_the_certificate_that_was_named_is_taken(certified: tuple[ssl.SSLCo
         line.close()
         with pytest.raises(ChainFault, match=pin.hex()):
             TextConnection("127.0.0.1", port, secure=True, pinned=bytes(32))
-        with pytest.raises(ChainFault, match="nobody vouches"):
+        with pytest.raises(ChainFault, match="not signed by a trusted authority"):
             TextConnection("127.0.0.1", port, secure=True)
 
 

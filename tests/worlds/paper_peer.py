@@ -37,7 +37,7 @@ from btclib.tx import OutPoint, Tx, TxIn, TxOut
 from btclib.var_int import serialize as var_int
 from siphash24 import siphash24
 
-from chain.headed import twice
+from chain.headed import double_sha256
 
 _MAGIC = magic_from_network("regtest")
 
@@ -89,7 +89,7 @@ class PaperPeer:
         for height, block in enumerate(blocks):
             scripts = [bytes(out.script_pub_key.script) for tx in block.transactions for out in tx.vout]
             self.filters.append(a_filter(block.header.hash, [] if height in hidden else scripts))
-            before = twice(twice(self.filters[-1]) + before[::-1])[::-1]
+            before = double_sha256(double_sha256(self.filters[-1]) + before[::-1])[::-1]
             self.heads.append(before)
         self._listening = socket.create_server(("127.0.0.1", 0))
         self.place = ("127.0.0.1", int(self._listening.getsockname()[1]))
@@ -158,7 +158,7 @@ class PaperPeer:
         asked = GetCFHeaders.parse(payload)
         last = self._at(asked.stop_hash)
         before = self.heads[asked.start_height - 1] if asked.start_height else bytes(32)
-        hashes = [twice(one)[::-1] for one in self.filters[asked.start_height : last + 1]]
+        hashes = [double_sha256(one)[::-1] for one in self.filters[asked.start_height : last + 1]]
         return (CFHeaders(0, asked.stop_hash, before, hashes),)
 
     def _getcfilters(self, payload: bytes) -> Sequence[Payload]:
