@@ -1,5 +1,5 @@
 """Benchmarks: `python -m bench [PART ...]` prints tables and writes bench/results.json.
 
-Every time stands beside a floor that was measured in the same run, turn by turn with it, and what counts is
-the ratio: a slow or busy machine slows both. No test depends on a time.
+Each time is compared with a baseline measured alternately in the same run. The ratio is what matters, because a
+slow or busy machine slows both. No test depends on timing.
 """

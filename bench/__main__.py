@@ -1,4 +1,4 @@
-"""`python -m bench`: all parts, or those that are named."""
+"""Run all benchmark parts, or those named on the command line."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ RESULTS = Path(__file__).resolve().parent / "results.json"
 
 
 def processor() -> str:
-    """The processor's name, where the system tells it."""
+    """Return the processor's model name, or "unknown"."""
     try:
         lines = Path("/proc/cpuinfo").read_text(encoding="utf-8").splitlines()
     except OSError:
@@ -41,7 +41,7 @@ def processor() -> str:
 
 
 def tables_of(part: str) -> Callable[[], Iterator[Table]]:
-    """Return what measures `PART` or `PART:ROW,ROW`; raise ValueError for an unknown name."""
+    """Return a function that measures `PART` or `PART:ROW,ROW`. Raise ValueError for an unknown name."""
     name, _, chosen = part.partition(":")
     if name not in PARTS:
         raise ValueError(f"no such part: {name} (there are {', '.join(PARTS)})")
@@ -66,7 +66,13 @@ def main() -> int:
         metavar="PART",
         help=f"any of {', '.join(PARTS)}; all if none is named. speed:ROW,ROW measures only those rows",
     )
-    parser.add_argument("--json", type=Path, default=RESULTS, metavar="FILE", help="where the numbers go")
+    parser.add_argument(
+        "--json",
+        type=Path,
+        default=RESULTS,
+        metavar="FILE",
+        help="the file to write the results to (default: bench/results.json)",
+    )
     arguments = parser.parse_args()
     try:
         parts = [(part, tables_of(part)) for part in arguments.parts or PARTS]

@@ -1,7 +1,8 @@
-"""Latency and throughput of a whole cluster on loopback, against a floor measured in the same run.
+"""Latency and throughput of a whole cluster on loopback, against a baseline measured in the same run.
 
-Three node processes and a coordinator, made and started by the commands, with durable writes, CURVE and policies that
-run every rule and approve. Cluster and floor take turns, piece by piece, so that a busy neighbour meets both.
+Three node processes and a coordinator are set up through the CLI, with durable writes, CURVE encryption, and
+policies that evaluate every rule and approve. Cluster and baseline run in alternating batches, so that
+background load affects both.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ N = len(NODES)
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """One row: what is asked, how much of it, and in how many pieces."""
+    """One row's workload: `pieces` batches of `count` requests with `inputs` inputs, `in_flight` at a time."""
 
     name: str
     inputs: int
@@ -42,7 +43,7 @@ LOADS = (
 
 
 class Row:
-    """One load on the cluster and on the floor, piece by piece."""
+    """The measurements of one workload, on the cluster and on the baseline."""
 
     def __init__(self, load: Load, asker: Asker, echo: Echo, ledger: Ledger, sizes: Sizes) -> None:
         self.load = load
@@ -56,7 +57,7 @@ class Row:
         echo.run(5)
 
     def piece(self) -> None:
-        """Some of the cluster, some of the floor."""
+        """Measure one batch on the cluster, then one on the baseline."""
         load = self.load
         taken, rate = self._asker.sign(
             self._asker.psbts(load.count, inputs=load.inputs), in_flight=load.in_flight
@@ -69,7 +70,10 @@ class Row:
         self.floor.add(messages, commits, crypto, seals)
 
     def _crypto_ms(self) -> tuple[float, float]:
-        """BIP 445 and Ed25519: alone, the nodes work side by side; with many at once, all of it on all cores."""
+        """Return the baseline's BIP 445 and Ed25519 milliseconds per request.
+
+        With one request in flight the nodes work in parallel. With many, all the work is spread over all cores.
+        """
         signer, closing = crypto_ms(self._rivals, inputs=self.load.inputs)
         client, coordinator, judging, signing = self._seals.run()
         if self.load.in_flight == 1:
@@ -80,7 +84,7 @@ class Row:
 
     @property
     def cells(self) -> tuple[Cell, ...]:
-        """The row as it is shown."""
+        """The row's table cells."""
         p50 = median(self.taken)
         return (
             self.load.name,
@@ -94,7 +98,7 @@ class Row:
 
 
 def tables() -> Iterator[Table]:
-    """One row a load."""
+    """Yield the cluster table, with one row per workload."""
     paths = {load.inputs: observed(inputs=load.inputs, t=THRESHOLD, n=N) for load in LOADS}
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
@@ -117,9 +121,9 @@ def tables() -> Iterator[Table]:
         ),
         rows=rows,
         notes=(
-            "floor: the letters that the client waits for, echoed over the same sockets; the commits in series;",
-            "the bare C calls of the path, for the partial signatures and for the letters. Nothing is read or judged.",
-            "With 16 in flight, 16 share each commit of the floor, and all cores share the crypto of all 16.",
+            "floor (baseline): the messages that the client waits for, echoed over the same sockets; serial commits;",
+            "the bare C calls for the partial signatures and the message signatures. No parsing and no policy.",
+            "With 16 in flight, 16 requests share each baseline commit, and their crypto is spread over all cores.",
         ),
     )
 

@@ -1,7 +1,7 @@
-"""CPU of one signature: a signer's nonce and round two, and the coordinator's part, against the bare C calls.
+"""CPU time of one FROST signature (signer's nonce, round two, coordinator), against bare C calls.
 
-A key of three tweaks (branch, index, Taproot), as every address of a wallet has; sessions with public shares.
-Beside ours and the floor stands `ecc.ecc.frost`, another implementation of the same BIP. MuSig2 is in `bench.musig`.
+The key has three tweaks (branch, index, Taproot) like every wallet address, and sessions have public shares.
+`ecc.ecc.frost`, another implementation of the same BIP, is measured too. MuSig2 is in `bench.musig`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ TURNS = 600
 
 @dataclass(frozen=True)
 class Case:
-    """One quorum with its key, dealt here."""
+    """A t-of-n key with its shares, created by a trusted dealer."""
 
     t: int
     n: int
@@ -43,7 +43,7 @@ class Case:
 
 
 def deal(t: int, n: int) -> Case:
-    """A polynomial of degree t-1 with f(-1) as the key, dealt to n participants."""
+    """Deal n shares of a polynomial of degree t-1, whose value at -1 is the secret key."""
     draw = Draw(f"{t} of {n}".encode())
     coefficients = [int.from_bytes(draw()) % N for _ in range(t)]
 
@@ -62,7 +62,7 @@ def deal(t: int, n: int) -> Case:
 
 @dataclass(frozen=True)
 class Round:
-    """The inputs of one turn: everybody's nonces and partial signatures, and the public numbers of it."""
+    """The inputs of one turn: all nonces and partial signatures, and the session's public values."""
 
     rand: bytes
     pubnonces: dict[int, bytes]
@@ -76,7 +76,7 @@ class Round:
 
 
 def play(case: Case, draw: Draw) -> Round:
-    """One whole signature by our code, and what the floor needs to repeat it."""
+    """Create one signature with our code, and return the values that the baseline needs to repeat it."""
     rands = [draw() for _ in case.ids]
     signers = case.shares[0].key.signers(case.ids)
     sessions = [open_session(case, i, rand) for i, rand in zip(case.ids, rands, strict=True)]
@@ -110,7 +110,7 @@ def play(case: Case, draw: Draw) -> Round:
 
 
 def points_of(aggnonce: bytes) -> Any:
-    """Both halves of an aggregate nonce, parsed."""
+    """Parse both halves of an aggregate nonce."""
     return read_aggnonce(aggnonce)
 
 
@@ -123,7 +123,7 @@ def open_session(case: Case, signer_id: int, rand: bytes) -> SignerSession:
 
 
 class Rivals:
-    """One turn of each contender: the method prepares (not timed) and returns what is timed."""
+    """The competing implementations. Each method does the untimed setup and returns the function to time."""
 
     def __init__(self, case: Case) -> None:
         self.case = case
@@ -138,14 +138,14 @@ class Rivals:
         self.psigs = [self.round.psigs[i] for i in case.ids]
 
     def check(self) -> None:
-        """The floor and the other implementation get the very bytes that we get, or nothing is compared."""
+        """Assert that the baseline and ecc produce exactly our bytes, so that the comparison is fair."""
         turn = self.round
         self.raw_nonce()()
-        assert self.signer.pubnonce == turn.pubnonces[0], "the floor's nonce is not ours"
+        assert self.signer.pubnonce == turn.pubnonces[0], "the baseline's nonce is not ours"
         self.raw_sign()()
-        assert self.signer.psig == turn.psigs[0], "the floor's partial signature is not ours"
-        assert self.signer.self_check(turn.b, turn.weight), "the floor's own check fails"
-        assert self.raw_coordinator()(), "the floor's signature does not verify"
+        assert self.signer.psig == turn.psigs[0], "the baseline's partial signature is not ours"
+        assert self.signer.self_check(turn.b, turn.weight), "the baseline's own check fails"
+        assert self.raw_coordinator()(), "the baseline's signature does not verify"
         assert self.other_nonce()()[1] == turn.pubnonces[0], "ecc's nonce is not ours"
         assert self.other_sign()() == turn.psigs[0], "ecc's partial signature is not ours"
         assert self.other_coordinator()(), "ecc's signature does not verify"
@@ -154,7 +154,7 @@ class Rivals:
 
     def our_nonce(self) -> Callable[[], object]:
         rand = self.round.rand
-        tweaked_key.cache_clear()  # every turn is about an address that was not used before
+        tweaked_key.cache_clear()  # every turn simulates a new address
         return lambda: open_session(self.case, 0, rand)
 
     def our_sign(self, self_check: bool = False) -> Callable[[], object]:
@@ -174,7 +174,7 @@ class Rivals:
 
         return close
 
-    # the floor
+    # the baseline
 
     def raw_nonce(self) -> Callable[[], object]:
         return lambda: self.signer.nonce(self.round.rand, self.round.preimages)
@@ -237,7 +237,7 @@ class Rivals:
 
 
 def rows(case: Case) -> Iterator[tuple[str | float | None, ...]]:
-    """The four rows of one quorum."""
+    """Yield the table rows for one quorum."""
     rivals = Rivals(case)
     rivals.check()
     turns = max(60, TURNS * 2 // case.t)
@@ -279,14 +279,14 @@ def rows(case: Case) -> Iterator[tuple[str | float | None, ...]]:
 
 
 def tables() -> Iterator[Table]:
-    """One table for all quorums."""
-    found: list[tuple[Cell, ...]] = [row for t, n in QUORUMS for row in rows(deal(t, n))]
-    found += [row for way in musig.WAYS for row in musig.rows(way)]
+    """Yield one table with the FROST and MuSig2 rows."""
+    all_rows: list[tuple[Cell, ...]] = [row for t, n in QUORUMS for row in rows(deal(t, n))]
+    all_rows += [row for way in musig.WAYS for row in musig.rows(way)]
     yield Table(
         name="crypto",
         title="CPU of one signature (median, microseconds)",
         columns=("quorum", "part", "raw C", "ours", "ratio", "ecc"),
-        rows=tuple(found),
+        rows=tuple(all_rows),
         notes=(
             "raw C: the libsecp256k1 calls that the part needs, bare; results are compared with ours first.",
             "ratio: ours / raw C, turn by turn in this run. Only the row so named includes the self-check.",

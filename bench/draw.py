@@ -1,4 +1,4 @@
-"""What all rows of the crypto table share: one message, one key path, and numbers that are the same in every run."""
+"""Inputs shared by all rows of the crypto table: a message, tweaks, and deterministic random bytes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ TWEAKS = tuple(
 
 
 class Draw:
-    """Numbers that look random and are the same in every run. For keys that hold nothing."""
+    """A deterministic source of random-looking bytes. Use it only for keys that hold no funds."""
 
     def __init__(self, seed: bytes) -> None:
         self.state = seed

@@ -1,7 +1,7 @@
-"""What a member that floods the coordinator costs the others: signatures with and without it, turn by turn.
+"""How much a member that floods the coordinator slows down signing for the others.
 
-One node of a 2-of-3 is stopped, and a process with its transport key sends letters as fast as it can. Times of quiet
-and of flood alternate in one run on one cluster, so that their ratio says something wherever it is measured.
+One node of a 2-of-3 cluster is stopped, and a process with its transport key sends messages as fast as it can.
+Quiet and flooded periods alternate on one cluster, so that their ratio is meaningful on any machine.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ MAX_RATIO = 2.0
 
 
 def flooder_words(cluster: LocalCluster, name: str, size: int) -> list[str]:
-    """What starts a flood over the line of a stopped node."""
+    """Return the command that floods the coordinator using a stopped node's transport key."""
     with opened(DataDir(cluster.datadir(name), "regtest"), "node") as party:
         secret = passphrase_bytes((cluster.root / f"{name}.passphrase").read_text(encoding="utf-8").strip())
         keys = party.keys(unseal_seed(party.datadir, secret))
         entry = party.need_roster().coordinators[0]
-        told = [entry.endpoint, entry.transport.hex(), keys.transport().secret.hex(), str(size)]
-    return [sys.executable, str(FLOODER), *told]
+        arguments = [entry.endpoint, entry.transport.hex(), keys.transport().secret.hex(), str(size)]
+    return [sys.executable, str(FLOODER), *arguments]
 
 
 @contextmanager
-def flood(words: list[str]) -> Iterator[subprocess.Popen[str]]:
-    """While the block runs, the flood does; it is under way when the block begins."""
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+def flood(command: list[str]) -> Iterator[subprocess.Popen[str]]:
+    """Run the flood for the duration of the `with` block, which starts once the flood is under way."""
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdin is not None
         assert process.stdout is not None
         process.stdout.readline()
@@ -52,21 +52,23 @@ def flood(words: list[str]) -> Iterator[subprocess.Popen[str]]:
 
 
 def tables() -> Iterator[Table]:
-    """One row for each size of letter."""
+    """Yield the flood table, with one row per message size."""
     rows = []
     with tempfile.TemporaryDirectory() as folder, living(Path(folder) / "cluster") as asker:
         cluster = asker.cluster
         cluster.stop(MAD)
         asker.sign(asker.psbts(5, inputs=1))
         for size in (200, 64 * 1024):
-            words = flooder_words(cluster, MAD, size)
+            command = flooder_words(cluster, MAD, size)
             quiet: list[float] = []
-            loud: list[float] = []
+            flooded: list[float] = []
             for _ in range(ROUNDS):
                 quiet += asker.sign(asker.psbts(AT_A_TIME, inputs=1))[0]
-                with flood(words):
-                    loud += asker.sign(asker.psbts(AT_A_TIME, inputs=1))[0]
-            rows.append((f"letters of {size} bytes", mean(quiet), mean(loud), mean(loud) / mean(quiet)))
+                with flood(command):
+                    flooded += asker.sign(asker.psbts(AT_A_TIME, inputs=1))[0]
+            rows.append(
+                (f"messages of {size} bytes", mean(quiet), mean(flooded), mean(flooded) / mean(quiet))
+            )
     yield Table(
         name="flood",
         title="One signature of 2-of-3 while the third node floods the coordinator (means, one input)",

@@ -1,14 +1,14 @@
-"""The floor of the cluster table: the same letters over the same kind of sockets, the same commits, the same crypto.
+"""The baseline for the cluster table: the same messages, sockets, commits and crypto, with no other work.
 
-Nothing is signed, read or judged here. A relay process stands for the coordinator (one ROUTER, CURVE), one process
-per node and one client dial in (DEALER, CURVE), and bytes of the sizes of real letters make the rounds that the
-client waits for: request, propose, verdict and nonces, order, partial signatures, final. What a cluster says beside
-(states for the client, the end for the nodes) is left out.
+Nothing is parsed or evaluated. A relay process stands in for the coordinator (one ROUTER socket, CURVE), and
+one process per node and a client connect to it (DEALER, CURVE). Dummy messages of real sizes make the round
+trips that the client waits for: request, propose, verdict and nonces, order, partial signatures, final. Other
+traffic (status updates for the client, the result for the nodes) is omitted.
 
-The commits of the path stand one after the other, as they must: the coordinator's request, a node's judgement, its
-partial signature, the coordinator's end. The crypto is the bare C calls of one signer (the others work at the same
-time) and of the coordinator: BIP 445, and Ed25519 over the letters that the client waits for. Sizes and commits are
-those of a real signature (`bench.observed`).
+The four commits on the critical path run in series: the coordinator's request, a node's verdict, its partial
+signature, and the coordinator's result. The crypto is the bare C calls of the coordinator and of one signer
+(the others run in parallel): BIP 445, and Ed25519 over those messages. Message and commit sizes come from a
+real signature (`bench.observed`).
 """
 
 from __future__ import annotations
@@ -33,30 +33,30 @@ from cluster.storage.store import LOG_PAGES
 from cluster.transport.profile import DEALER_OPTIONS, ROUTER_OPTIONS
 
 ROOT = Path(__file__).resolve().parent.parent
-TAIL = bytes(64)  # in the place of a letter's signature
-ID_BYTES = 4  # at the head of a letter here: which request it is about
+TAIL = bytes(64)  # stands in for a message's signature
+ID_BYTES = 4  # each dummy message starts with its request id
 
 Socket = zmq.Socket[bytes]
 
 
 def message(request: bytes, size: int) -> list[bytes]:
-    """The two frames of a letter of this size about a request."""
+    """Return the two frames of a dummy message of `size` bytes for `request`."""
     return [request + bytes(size - ID_BYTES), TAIL]
 
 
 def bind(context: zmq.Context[Socket], secret: bytes) -> Socket:
-    """The listening end, with the coordinator's options but for its door-keeper (asked once a connection)."""
+    """Return a ROUTER socket with the coordinator's options, except ZAP, which runs only once per connection."""
     socket = context.socket(zmq.ROUTER)
     socket.curve_secretkey = secret
-    keeper = (zmq.SocketOption.ZAP_DOMAIN, zmq.SocketOption.ZAP_ENFORCE_DOMAIN)
+    zap_options = (zmq.SocketOption.ZAP_DOMAIN, zmq.SocketOption.ZAP_ENFORCE_DOMAIN)
     for option, value in ROUTER_OPTIONS.items():
-        if option not in keeper:
+        if option not in zap_options:
             socket.setsockopt(option, value)
     return socket
 
 
 def connect(context: zmq.Context[Socket], name: str, endpoint: str, server: bytes) -> Socket:
-    """A dialling end, with a node's options."""
+    """Return a DEALER socket with a node's options, connected to `endpoint`."""
     socket = context.socket(zmq.DEALER)
     socket.curve_publickey, socket.curve_secretkey = zmq.curve_keypair()
     socket.curve_serverkey = server
@@ -68,7 +68,7 @@ def connect(context: zmq.Context[Socket], name: str, endpoint: str, server: byte
 
 
 def relay(secret: bytes, sizes: Sizes, t: int, n: int) -> None:
-    """The coordinator's place: carries the rounds of any number of signatures."""
+    """Act as the coordinator: relay the rounds of any number of signatures."""
     socket = bind(zmq.Context(), secret)
     print(socket.bind_to_random_port("tcp://127.0.0.1"), flush=True)
     nodes = [f"node-{i}".encode() for i in range(n)]
@@ -98,7 +98,7 @@ def relay(secret: bytes, sizes: Sizes, t: int, n: int) -> None:
 
 
 def answer(name: str, endpoint: str, server: bytes, sizes: Sizes) -> None:
-    """A node's place: two letters for a proposal, one for an order."""
+    """Act as a node: reply with two messages to a proposal, and one to an order."""
     socket = connect(zmq.Context(), name, endpoint, server)
     socket.send_multipart([b"here", TAIL])
     while True:
@@ -112,7 +112,7 @@ def answer(name: str, endpoint: str, server: bytes, sizes: Sizes) -> None:
 
 
 class Echo:
-    """The client of a relay and its nodes."""
+    """The baseline's client, which times round trips through the relay and its nodes."""
 
     def __init__(self, socket: Socket, sizes: Sizes) -> None:
         self._socket = socket
@@ -120,7 +120,7 @@ class Echo:
         self._number = 0
 
     def run(self, count: int, *, in_flight: int = 1) -> list[float]:
-        """Milliseconds of each of so many rounds of letters, so many at a time."""
+        """Run `count` dummy requests, `in_flight` at a time, and return each one's latency in milliseconds."""
         taken: list[float] = []
         began: dict[bytes, float] = {}
         asked = 0
@@ -138,7 +138,7 @@ class Echo:
 
 @contextmanager
 def echoing(sizes: Sizes, *, t: int, n: int) -> Iterator[Echo]:
-    """The relay and the nodes as processes, and their client; all are ended afterwards."""
+    """Start the relay and node processes and yield their client. The processes are killed on exit."""
     public, secret = zmq.curve_keypair()
     what = json.dumps({"sizes": asdict(sizes), "t": t, "n": n})
     command = [sys.executable, "-m", "bench.floor"]
@@ -165,7 +165,7 @@ def echoing(sizes: Sizes, *, t: int, n: int) -> Iterator[Echo]:
 
 
 class Ledger:
-    """A bare database that takes the commits of a signature, each durable (WAL, synchronous=FULL)."""
+    """A bare SQLite database that replays a signature's durable commits (WAL, synchronous=FULL)."""
 
     def __init__(self, path: Path, commits: Commits) -> None:
         self._series = [[(bytes(size),) for size in sizes] for sizes in commits.series]
@@ -176,7 +176,7 @@ class Ledger:
         self._database.execute("CREATE TABLE record (height INTEGER PRIMARY KEY, body BLOB)")
 
     def run(self, count: int, *, shared_by: int = 1) -> list[float]:
-        """Milliseconds of the four commits in series, each shared by so many signatures; that many times."""
+        """Return `count` timings (ms) of the four commits in series, each batching `shared_by` signatures."""
         taken = []
         for _ in range(count):
             started = time.perf_counter()
@@ -188,15 +188,15 @@ class Ledger:
         return taken
 
     def close(self) -> None:
-        """Let go of it."""
+        """Close the database."""
         self._database.close()
 
 
 def crypto_ms(rivals: Rivals, *, inputs: int) -> tuple[float, float]:
-    """Milliseconds of bare C calls, by the clock on the wall as everything else here.
+    """Return the wall-clock milliseconds of the bare C calls to sign `inputs` inputs.
 
     Returns:
-        What one signer needs for so many inputs (its own check included), and what the coordinator needs.
+        The time for one signer (including its self-check), and the time for the coordinator.
     """
     signer = coordinator = 0.0
     for _ in range(inputs):
@@ -212,7 +212,7 @@ def crypto_ms(rivals: Rivals, *, inputs: int) -> tuple[float, float]:
 
 
 class Seals:
-    """Ed25519 over letters of these sizes: by whom, how often, and what that takes."""
+    """Times the Ed25519 signing and verification that each party does for messages of the given sizes."""
 
     def __init__(self, sizes: Sizes, *, t: int, n: int) -> None:
         self._public, self._secret = crypto_sign_seed_keypair(bytes(32))
@@ -220,7 +220,7 @@ class Seals:
         self._sizes, self._t, self._n = sizes, t, n
 
     def run(self) -> tuple[float, float, float, float]:
-        """Milliseconds of all letters: of client, coordinator, a node's judgement, and a node's partial signature."""
+        """Return the Ed25519 milliseconds of the client, the coordinator, a node's verdict and its signing round."""
         sizes, t, n = self._sizes, self._t, self._n
         client = self._ms(signs=[sizes.request], verifies=[sizes.final])
         coordinator = self._ms(
@@ -241,7 +241,7 @@ class Seals:
 
 
 class Floor:
-    """Everything the floor is made of, measured piece by piece; `ms` is the sum of the medians."""
+    """The baseline's measurements by component. `ms` is the sum of their medians."""
 
     def __init__(self) -> None:
         self.letters: list[float] = []
@@ -256,7 +256,7 @@ class Floor:
         crypto: Sequence[float],
         seals: Sequence[float],
     ) -> None:
-        """Take one piece of the run into account."""
+        """Add the measurements of one batch."""
         self.letters += messages
         self.commits += commits
         self.crypto += crypto
@@ -264,17 +264,17 @@ class Floor:
 
     @property
     def parts(self) -> tuple[float, float, float, float]:
-        """Letters, commits, BIP 445 and Ed25519, in milliseconds (medians)."""
+        """The median milliseconds for messages, commits, BIP 445 and Ed25519."""
         return median(self.letters), median(self.commits), median(self.crypto), median(self.seals)
 
     @property
     def ms(self) -> float:
-        """What no cluster of this shape can go below on this machine."""
+        """The lower bound on the latency of a cluster of this shape on this machine."""
         return sum(self.parts)
 
 
 def main() -> None:
-    """A process of the floor: `relay` or a node, with its sizes as JSON."""
+    """Run one baseline process, `relay` or a node, with the message sizes given as JSON."""
     role, what, *rest = sys.argv[1:]
     data = json.loads(what)
     sizes = Sizes(**data["sizes"])

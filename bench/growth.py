@@ -1,8 +1,8 @@
-"""How a start grows with what was signed: a node after a thousand signatures and after many, and a client's command.
+"""How the start-up cost of a node, and of a client command, grows with the number of past signatures.
 
-One payment is signed by a living cluster. Its records are then written again and again with other ids, coins and times,
-spread over ten years, and each machine takes its snapshots in between as it does by itself.
-`ASSENT_BENCH_SIGNATURES=1000000` takes a quarter of an hour.
+A live cluster signs one payment. Its records are then copied with different ids, coins and times spread over
+ten years, and each node takes snapshots along the way as it normally would. `ASSENT_BENCH_SIGNATURES=1000000`
+takes about 15 minutes.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ OF_REQUESTS = {"request", "judged", "signed", "final"}
 
 
 class Template:
-    """The records of one signed payment, to be written again as those of others."""
+    """The records of one signed payment, used as a template for synthetic ones."""
 
     def __init__(self, records: Sequence[Record]) -> None:
         entries = [(read(record), record.wallet_id) for record in records if record.kind in OF_REQUESTS]
@@ -59,7 +59,7 @@ class Template:
         self.at_ms = entries[0][0].at_ms
 
     def copy(self, number: int, at_ms: int) -> list[Record]:
-        """The records of another payment, made at this time."""
+        """Return the records of synthetic payment `number`, dated `at_ms`."""
         moved_ms = at_ms - self.at_ms
         return [note(self._moved(entry, number, moved_ms), wallet_id) for entry, wallet_id in self.entries]
 
@@ -80,48 +80,48 @@ class Template:
 
 
 def _packed(value: int) -> bytes:
-    """As MessagePack writes a time."""
+    """Return the MessagePack uint64 encoding of a timestamp."""
     return b"\xcf" + value.to_bytes(8)
 
 
 def _times(message: bytes, near_ms: int) -> list[int]:
-    """The times in a letter, which lie near that of its request."""
-    places = (at for at in range(len(message) - 9) if message[at] == 0xCF)
-    values = (int.from_bytes(message[at + 1 : at + 9]) for at in places)
+    """Return the timestamps in a message that are within a week of `near_ms`."""
+    offsets = (at for at in range(len(message) - 9) if message[at] == 0xCF)
+    values = (int.from_bytes(message[at + 1 : at + 9]) for at in offsets)
     return [value for value in values if abs(value - near_ms) <= WEEK_MS]
 
 
 def records_of(datadir: DataDir) -> list[Record]:
-    """Everything on the disk of a party that does not run."""
+    """Return all records in the data directory of a stopped party."""
     with opened(datadir) as party:
         return list(party.records)
 
 
 def grow(datadir: DataDir, secret: bytes, template: Template, count: int) -> None:
-    """Let the records of a party become those of so many signatures."""
+    """Replace a party's request records with those of `count` synthetic signatures."""
     others = [record for record in records_of(datadir) if record.kind not in OF_REQUESTS]
     for file in datadir.path.glob("records.sqlite3*"):
         file.unlink()
     with Store.create(datadir.database) as store:
         store.append(others)
     first_ms = template.at_ms - YEARS_MS
-    for begun in range(0, count, AT_ONCE):
-        done = min(count, begun + AT_ONCE)
+    for batch_start in range(0, count, AT_ONCE):
+        batch_end = min(count, batch_start + AT_ONCE)
         with opened(datadir) as party:
-            for first in range(begun, done, 500):
-                numbers = range(first, min(done, first + 500))
+            for first in range(batch_start, batch_end, 500):
+                numbers = range(first, min(batch_end, first + 500))
                 copies = (template.copy(i, first_ms + YEARS_MS * i // count) for i in numbers)
                 party.store.append([record for copy in copies for record in copy])
             if party.config.role == "node":
-                _put_away(
-                    party, party.keys(unseal_seed(datadir, secret)), first_ms + YEARS_MS * done // count
+                _archive(
+                    party, party.keys(unseal_seed(datadir, secret)), first_ms + YEARS_MS * batch_end // count
                 )
-        print(f"\r{done:,} signatures on record", end="", file=sys.stderr, flush=True)
+        print(f"\r{batch_end:,} signatures on record", end="", file=sys.stderr, flush=True)
     print(file=sys.stderr)
 
 
-def _put_away(party: Party, keys: Keys, at_ms: int) -> None:
-    """What a node does in idle time."""
+def _archive(party: Party, keys: Keys, at_ms: int) -> None:
+    """Archive old records and take a snapshot, as a node does when idle."""
     with closing(Archive(party.store)) as archive:
         while archive.mark_more():
             pass
@@ -140,7 +140,7 @@ def _put_away(party: Party, keys: Keys, at_ms: int) -> None:
 
 
 def started(cluster: LocalCluster, name: str) -> tuple[float, float]:
-    """Seconds of a node's CPU until its ready line, and resident MiB."""
+    """Start and stop a node. Return its CPU seconds until it is ready, and its resident MiB."""
     cluster.start(name)
     pid = cluster.running[name].pid
     fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rsplit(")", 1)[1].split()
@@ -151,7 +151,7 @@ def started(cluster: LocalCluster, name: str) -> tuple[float, float]:
 
 
 def listed(cluster: LocalCluster, name: str) -> tuple[float, None]:
-    """Seconds of CPU of `assent wallets`."""
+    """Return the CPU seconds of `assent wallets`, and None for the memory column."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     cluster.run(name, "wallets").need()
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
@@ -159,7 +159,7 @@ def listed(cluster: LocalCluster, name: str) -> tuple[float, None]:
 
 
 def tables() -> Iterator[Table]:
-    """A start after few signatures and after many, by turns."""
+    """Yield the table of start-up costs after few and after many signatures."""
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder) / "cluster"
         with living(root) as asker:
@@ -169,7 +169,7 @@ def tables() -> Iterator[Table]:
             rows = tuple(_rows(cluster, root))
     yield Table(
         name="growth",
-        title="What a start costs after so many signatures in ten years (medians of whole processes)",
+        title="Start-up cost by the number of signatures over ten years (medians of whole processes)",
         columns=("start", "s of CPU", "MiB resident"),
         rows=rows,
         notes=(
@@ -179,15 +179,15 @@ def tables() -> Iterator[Table]:
 
 
 def _rows(cluster: LocalCluster, root: Path) -> Iterator[tuple[Cell, ...]]:
-    places = {name: DataDir(cluster.datadir(name), "regtest") for name in (*cluster.nodes, CLIENT)}
-    disks = [records_of(places[name]) for name in cluster.nodes]
+    datadirs = {name: DataDir(cluster.datadir(name), "regtest") for name in (*cluster.nodes, CLIENT)}
+    disks = [records_of(datadirs[name]) for name in cluster.nodes]
     # Two of the three have signed it.
     of_node = Template(next(disk for disk in disks if any(record.kind == "signed" for record in disk)))
     few, many = cluster.nodes[:2]
     sizes = {few: FEW, many: MANY}
     for name, count in sizes.items():
         secret = passphrase_bytes((root / f"{name}.passphrase").read_text(encoding="utf-8").strip())
-        grow(places[name], secret, of_node, count)
+        grow(datadirs[name], secret, of_node, count)
     yield from _by_turns(
         {
             f"a node, {count:,} signatures": lambda name=name: started(cluster, name)
@@ -195,7 +195,9 @@ def _rows(cluster: LocalCluster, root: Path) -> Iterator[tuple[Cell, ...]]:
         }
     )
     shutil.copytree(cluster.datadir(CLIENT), cluster.datadir(OLD_CLIENT))
-    grow(DataDir(cluster.datadir(OLD_CLIENT), "regtest"), b"", Template(records_of(places[CLIENT])), PAYMENTS)
+    grow(
+        DataDir(cluster.datadir(OLD_CLIENT), "regtest"), b"", Template(records_of(datadirs[CLIENT])), PAYMENTS
+    )
     yield from _by_turns(
         {
             "assent wallets, 1 payment": lambda: listed(cluster, CLIENT),

@@ -1,4 +1,4 @@
-"""From nothing to a first address: one command a device, and the long way by single commands, by turns."""
+"""Time from empty directories to a first address: guided pairing against manual setup."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ tiers: [{{name: all, when: {{pays_only: anyone}}, then: ask}}]
 
 
 class Counted(LocalCluster):
-    """Counts the commands, and gives them one after the other, as one person does."""
+    """A cluster that counts its commands and runs them one at a time, as a single user would."""
 
     commands = 0
 
@@ -41,7 +41,7 @@ class Counted(LocalCluster):
 
 
 def joined(root: Path) -> int:
-    """`assent start` and `assent join`; how many commands that takes."""
+    """Set up a wallet with `assent start` and `assent join`, and return the number of commands."""
     devices = Devices(root, cost=())
     try:
         assert devices.all_the_way().startswith("bcrt1p")
@@ -51,7 +51,7 @@ def joined(root: Path) -> int:
 
 
 def by_hand(root: Path) -> int:
-    """The long way, with passphrases in files and nothing compared."""
+    """Set up a wallet manually, with passphrase files and no fingerprint checks. Return the number of commands."""
     Counted.commands = 0
     with Counted(root, {name: POLICY.format(name=name) for name in NAMES}) as cluster:
         cluster.create()
@@ -63,16 +63,16 @@ def by_hand(root: Path) -> int:
 
 
 def tables() -> tuple[Table, ...]:
-    """Measure both."""
+    """Return the table that compares both ways."""
     ways: dict[str, Callable[[Path], int]] = {"start and join": joined, "the long way": by_hand}
     took: dict[str, list[float]] = {name: [] for name in ways}
     typed = {}
     for _ in range(TURNS):
         for name, way in ways.items():
             with TemporaryDirectory(prefix="assent-joining-") as root:
-                begun = time.monotonic()
+                started = time.monotonic()
                 typed[name] = way(Path(root))
-                took[name].append(time.monotonic() - begun)
+                took[name].append(time.monotonic() - started)
     rows = tuple((name, typed[name], median(took[name])) for name in ways)
     return (
         Table(

@@ -1,4 +1,4 @@
-"""A living cluster for the benchmark: real processes made by the commands, and a client in this process."""
+"""A live cluster for benchmarks: real processes set up through the CLI, and a client in this process."""
 
 from __future__ import annotations
 
@@ -39,12 +39,12 @@ limits:
 tiers:
   - {{name: everyday, when: {{pays_only: [friends, own]}}, then: approve}}
 """
-"""Every rule runs on every spend, and none has a reason to refuse."""
+"""A profile in which every rule is evaluated for every spend, and none refuses."""
 
 
 @dataclass
 class Asker:
-    """A client with one open line to a running cluster."""
+    """A client with one open connection to a running cluster."""
 
     line: ClientConnection
     wallet: Wallet
@@ -52,20 +52,20 @@ class Asker:
     number: int = 0
 
     def psbts(self, count: int, *, inputs: int) -> list[bytes]:
-        """So many different payments with change, of so many inputs each."""
+        """Return `count` distinct PSBTs, each with `inputs` inputs, one payment and change."""
         self.number += count
         return [spend(self.wallet, inputs=inputs, number=self.number - i) for i in range(count)]
 
     def sign(self, psbts: Sequence[bytes], *, in_flight: int = 1) -> tuple[list[float], float]:
-        """Ask for these signatures, so many at a time.
+        """Request signatures for `psbts`, `in_flight` at a time.
 
-        Returns the milliseconds from asking to the verified transaction of each, and how many were finished in a
-        second. The time to read and check the PSBT here, before the request leaves, is part of it.
+        Returns each request's milliseconds until the verified transaction, including the client's own
+        validation of the PSBT, and the throughput in signatures per second.
         """
         waiting = list(reversed(psbts))
         asked: list[tuple[float, SigningView]] = []
         taken: list[float] = []
-        begun = time.perf_counter()
+        started = time.perf_counter()
 
         def turn() -> bool:
             for pair in [pair for pair in asked if pair[1].final is not None]:
@@ -81,7 +81,7 @@ class Asker:
 
         if not self.line.wait(turn, PATIENCE_S):
             raise RuntimeError(f"{len(asked)} requests got no signature ({self.line.client.trouble})")
-        return taken, len(psbts) / (time.perf_counter() - begun)
+        return taken, len(psbts) / (time.perf_counter() - started)
 
     def _ask(self, psbt: bytes) -> tuple[float, SigningView]:
         started = time.perf_counter()
@@ -91,7 +91,7 @@ class Asker:
 
 
 def spend(wallet: Wallet, *, inputs: int, number: int) -> bytes:
-    """A PSBT of so many inputs to a friend and change, different for each number."""
+    """Return a PSBT with `inputs` inputs that pays `FRIEND` and change, distinct for each `number`."""
     coins = [
         Coin(OutPoint(number.to_bytes(4) + i.to_bytes(4) + bytes(24), 0), 100_000, WalletPath(0, i % 20))
         for i in range(inputs)
@@ -103,9 +103,9 @@ def spend(wallet: Wallet, *, inputs: int, number: int) -> bytes:
 
 
 def made(root: Path, *, names: Sequence[str] = NODES, kdf_memory_mib: int | None = None) -> LocalCluster:
-    """The directories of a cluster with its roster accepted; nothing runs yet.
+    """Create a cluster's data directories and accept its roster, without starting it.
 
-    Its key derivation is the cheapest that is allowed unless another is named: what it costs is measured apart.
+    By default it uses the cheapest allowed key derivation, whose cost is measured separately.
     """
     memory = MINIMUM_COST.memory_kib // 1024 if kdf_memory_mib is None else kdf_memory_mib
     profiles = {name: PROFILE.replace("NAME", name) for name in names}
@@ -117,7 +117,7 @@ def made(root: Path, *, names: Sequence[str] = NODES, kdf_memory_mib: int | None
 
 @contextmanager
 def living(root: Path) -> Iterator[Asker]:
-    """Three nodes and a coordinator with a 2-of-3 wallet, and a client that has a line to them."""
+    """Run three nodes and a coordinator with a 2-of-3 wallet, and yield a connected client."""
     with made(root) as cluster:
         cluster.start(COORDINATOR, *cluster.nodes)
         cluster.make_wallet("bench", THRESHOLD)
@@ -127,14 +127,14 @@ def living(root: Path) -> Iterator[Asker]:
             book = WalletBook.of(party.records)
             wallet = book.wallets["bench"].wallet
             assert wallet is not None  # keygen ended
-            with ClientConnection(party, keys, book) as line:
-                yield Asker(line, wallet, cluster)
+            with ClientConnection(party, keys, book) as connection:
+                yield Asker(connection, wallet, cluster)
     audited(cluster)
 
 
 def audited(cluster: LocalCluster) -> None:
-    """No figure counts unless the records of its run break no rule; without transcripts not all can be proven."""
-    places = [str(cluster.datadir(name) / "regtest") for name in (COORDINATOR, *cluster.nodes)]
-    done = subprocess.run([*program(), "audit", *places], capture_output=True, text=True, check=False)
+    """Raise RuntimeError if the run's records fail the audit. Rules that need transcripts may stay unproven."""
+    datadirs = [str(cluster.datadir(name) / "regtest") for name in (COORDINATOR, *cluster.nodes)]
+    done = subprocess.run([*program(), "audit", *datadirs], capture_output=True, text=True, check=False)
     if done.returncode not in {0, 3} or "policies allow: holds" not in done.stdout:
         raise RuntimeError(f"the audit of this run failed: {done.stdout}{done.stderr}")

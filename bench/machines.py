@@ -1,7 +1,7 @@
-"""CPU of one signature in each pure machine: a whole 2-of-3 cluster in memory, no sockets, no disk, no policy.
+"""CPU time of one signature in each state machine: a 2-of-3 cluster in memory, without sockets, disk or policy.
 
-What a machine spends beyond its crypto goes into reading the PSBT with two libraries, letters, and checks. Uses the
-tests' world, so it needs `tests` on the path, as in `make bench`.
+Time beyond the crypto goes into parsing the PSBT with two libraries, messages and validation. This uses the
+tests' `World`, so `tests` must be on the path, as in `make bench`.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ TURNS = {1: 40, 100: 3}
 
 
 class TimedWorld(World):
-    """A world that counts the CPU time of every delivery for the party that gets the letter, in milliseconds."""
+    """A test world that charges the CPU time of each delivery (ms) to the message's recipient."""
 
     def __init__(self) -> None:
         self.spent_ms: dict[str, float] = {}
         super().__init__(2, 3)
 
     def deliver(self, envelope: Envelope) -> None:
-        """Hand over a letter and charge its addressee, who knows nothing of what the others checked."""
+        """Deliver a message and charge its recipient, clearing first the caches that other parties filled."""
         clear_signature_cache()
         tweaked_key.cache_clear()
         started = time.thread_time()
@@ -39,12 +39,12 @@ class TimedWorld(World):
         self.charge(envelope.addressee, started)
 
     def charge(self, name: str, started: float) -> None:
-        """Add what has passed since `started`."""
+        """Add the CPU time since `started` to the total of party `name`."""
         self.spent_ms[name] = self.spent_ms.get(name, 0) + (time.thread_time() - started) * 1000
 
 
 def spend(wallet: Wallet, *, inputs: int, number: int) -> bytes:
-    """A PSBT of so many inputs to one payment and change, different for each number."""
+    """Return a PSBT with `inputs` inputs, one payment and change, distinct for each `number`."""
     coins = [
         Coin(OutPoint(number.to_bytes(4) + i.to_bytes(4) + bytes(24), 0), 100_000, WalletPath(0, i % 20))
         for i in range(inputs)
@@ -56,7 +56,7 @@ def spend(wallet: Wallet, *, inputs: int, number: int) -> bytes:
 
 
 def sign(world: TimedWorld, wallet: Wallet, psbt: bytes) -> None:
-    """One request from the client's word to everybody's end."""
+    """Run one request from the client's submission until every party has finished."""
     started = time.thread_time()
     view = world.request(wallet, psbt)
     world.charge("client", started)
@@ -66,7 +66,7 @@ def sign(world: TimedWorld, wallet: Wallet, psbt: bytes) -> None:
 
 
 def crypto_ms() -> tuple[float, float]:
-    """Our signer's (nonce, checked round two) and coordinator's crypto for one input, in milliseconds."""
+    """Return the crypto milliseconds for one input: the signer's (with self-check) and the coordinator's."""
     rivals = Rivals(deal(2, 3))
     taken = interleaved(
         {
@@ -80,7 +80,7 @@ def crypto_ms() -> tuple[float, float]:
 
 
 def tables() -> Iterator[Table]:
-    """One row per machine and size."""
+    """Yield the table, with one row per party and input count."""
     world = TimedWorld()
     wallet = world.make_wallet()
     sign(world, wallet, spend(wallet, inputs=1, number=0))

@@ -1,4 +1,4 @@
-"""Measuring turn by turn: the rivals of one row take turns, again and again, and medians are compared."""
+"""Interleaved timing: the implementations being compared take turns, and their medians are reported."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from statistics import median
 
 
 def interleaved(rivals: Mapping[str, Callable[[], Callable[[], object]]], *, turns: int) -> dict[str, float]:
-    """The median CPU time of each rival, in microseconds.
+    """Return the median CPU time of each rival, in microseconds.
 
-    A rival is a function that prepares one turn (not timed) and returns what is timed. In every turn each
-    rival runs once, in rotating order, so that a change of clock speed or a busy neighbour meets all alike.
+    A rival is a function that does one turn's untimed setup and returns the function to time. Every rival runs
+    once per turn, in rotating order, so that clock speed changes and background load affect all alike.
     """
     names = list(rivals)
     taken: dict[str, list[int]] = {name: [] for name in names}
@@ -28,6 +28,6 @@ def interleaved(rivals: Mapping[str, Callable[[], Callable[[], object]]], *, tur
 
 
 def percentile(values: list[float], share: float) -> float:
-    """The value below which this share of all values lies (nearest rank)."""
+    """Return the nearest-rank percentile of `values`, for `share` from 0 to 1."""
     ordered = sorted(values)
     return ordered[min(len(ordered) - 1, int(share * len(ordered)))]

@@ -1,7 +1,8 @@
-"""CPU of one MuSig2 signature, beside FROST's: a signer's nonce and round two, and the coordinator's part.
+"""CPU time of one MuSig2 signature (signer's nonce, round two, coordinator), for comparison with FROST.
 
-On the key path the key has three tweaks (branch, index, Taproot) and the nonce is bound to key and message. By a leaf
-of a quorum tree there are two, and the nonce is bound to neither: who signs is known only after it.
+On the key path the key has three tweaks (branch, index, Taproot) and the nonce is bound to the key and message.
+In a quorum tree leaf it has two tweaks and the nonce is unbound, because the signers are chosen after the nonce
+round.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ TURNS = 600
 
 @dataclass(frozen=True)
 class Way:
-    """How many sign, and whether the quorum is known before the nonces are."""
+    """A signing configuration: `u` signers, on the key path or in a quorum tree leaf."""
 
     name: str
     u: int
@@ -42,7 +43,7 @@ WAYS = (
 
 
 class Rivals:
-    """One turn of each contender: the method prepares (not timed) and returns what is timed."""
+    """The competing implementations. Each method does the untimed setup and returns the function to time."""
 
     def __init__(self, way: Way) -> None:
         self.way = way
@@ -57,31 +58,31 @@ class Rivals:
         self.told = ([tweak.tweak for tweak in self.tweaks], [tweak.is_xonly for tweak in self.tweaks])
         self.floor = Floor(self.pubkeys, self.raws[0], list(zip(*self.told, strict=True)))
         self.rands = [draw() for _ in self.shares]
-        sessions = [self._open(place) for place in range(way.u)]
+        sessions = [self._open(index) for index in range(way.u)]
         self.pubnonces = [session.pubnonce for session in sessions]
         self.psigs = [
             session.sign(self.key, self.pubnonces, tweaks=self.tweaks, msg=MSG, self_check=False)
             for session in sessions
         ]
 
-    def _open(self, place: int) -> SignerSession:
-        share, rand = self.shares[place], self.rands[place]
+    def _open(self, index: int) -> SignerSession:
+        share, rand = self.shares[index], self.rands[index]
         if self.way.is_leaf:
             return SignerSession.open(share, rand=rand)
         return SignerSession.open(share, rand=rand, key=self.key, tweaks=self.tweaks, msg=MSG)
 
-    def _forget(self) -> None:
-        """Every turn is about an address that was not used before."""
+    def _clear_tweak_cache(self) -> None:
+        """Clear the tweak cache, so that every turn simulates a new address."""
         self.key._tweaked.clear()
 
     def check(self) -> None:
-        """The floor and the other implementation get the very bytes that we get, or nothing is compared."""
+        """Assert that the baseline and ecc produce exactly our bytes, so that the comparison is fair."""
         self.raw_nonce()()
-        assert bytes(self.floor.own_bytes) == self.pubnonces[0], "the floor's nonce is not ours"
+        assert bytes(self.floor.own_bytes) == self.pubnonces[0], "the baseline's nonce is not ours"
         self.raw_sign()()
-        assert bytes(self.floor.psig_bytes) == self.psigs[0], "the floor's partial signature is not ours"
-        assert self.floor.self_check(), "the floor's own check fails"
-        assert self.raw_coordinator()(), "the floor's signature does not verify"
+        assert bytes(self.floor.psig_bytes) == self.psigs[0], "the baseline's partial signature is not ours"
+        assert self.floor.self_check(), "the baseline's own check fails"
+        assert self.raw_coordinator()(), "the baseline's signature does not verify"
         assert self.other_nonce()()[1] == self.pubnonces[0], "ecc's nonce is not ours"
         assert self.other_sign()() == self.psigs[0], "ecc's partial signature is not ours"
         assert self.other_coordinator()(), "ecc's signature does not verify"
@@ -89,29 +90,29 @@ class Rivals:
     # ours
 
     def our_nonce(self) -> Callable[[], object]:
-        self._forget()
+        self._clear_tweak_cache()
         return lambda: self._open(0)
 
     def our_sign(self, self_check: bool = False) -> Callable[[], object]:
         session = self._open(0)
         if self.way.is_leaf:
-            self._forget()
+            self._clear_tweak_cache()
         return lambda: session.sign(
             self.key, self.pubnonces, tweaks=self.tweaks, msg=MSG, self_check=self_check
         )
 
     def our_coordinator(self) -> Callable[[], object]:
-        self._forget()
+        self._clear_tweak_cache()
 
         def close() -> bytes:
             session = CoordinatorSession.open(self.key, tweaks=self.tweaks, msg=MSG, pubnonces=self.pubnonces)
-            for place, psig in enumerate(self.psigs):
-                session.add(place, psig)
+            for index, psig in enumerate(self.psigs):
+                session.add(index, psig)
             return session.aggregate()
 
         return close
 
-    # the floor
+    # the baseline
 
     def raw_nonce(self) -> Callable[[], object]:
         def nonce() -> None:
@@ -171,7 +172,7 @@ class Rivals:
 
 
 def rows(way: Way) -> Iterator[tuple[Cell, ...]]:
-    """The rows of one way to sign."""
+    """Yield the table rows for one signing configuration."""
     rivals = Rivals(way)
     rivals.check()
     turns = max(60, TURNS * 2 // way.u)

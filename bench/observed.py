@@ -1,6 +1,6 @@
-"""What one signature takes, seen in a cluster in memory: the size of each letter, and the commits in series.
+"""Records the message sizes and commits of one signature in an in-memory cluster.
 
-Uses the tests' world, so it needs `tests` on the path, as in `make bench`.
+This uses the tests' `World`, so `tests` must be on the path, as in `make bench`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from cluster.messages.kinds import Kind
 
 @dataclass(frozen=True, slots=True)
 class Sizes:
-    """How long each letter that the client waits for is, in bytes."""
+    """The size in bytes of each message that the client waits for."""
 
     request: int
     propose: int
@@ -39,7 +39,7 @@ class Commits:
 
     @property
     def series(self) -> tuple[tuple[int, ...], ...]:
-        """All four, in order."""
+        """The four commits, in order."""
         return (self.coordinator_request, self.node_judgement, self.node_signing, self.coordinator_final)
 
 
@@ -55,7 +55,7 @@ _NAMES = {
 
 
 class _Observed(World):
-    """Notes the first letter of each kind, and every commit, until somebody says Final."""
+    """A test world that records the size of the first message of each kind, and every commit."""
 
     def __init__(self, t: int, n: int) -> None:
         self.sizes: dict[str, int] = {}
@@ -68,7 +68,7 @@ class _Observed(World):
         return [envelope]
 
     def perform(self, name: str, step: Step) -> None:
-        """Note what is written, then let it happen."""
+        """Record the step's commit, then perform the step."""
         if step.store:
             kinds = tuple(record.kind for record in step.store)
             self.commits.append((name, kinds, tuple(len(record.body) for record in step.store)))
@@ -76,7 +76,7 @@ class _Observed(World):
 
 
 def observed(*, inputs: int, t: int, n: int) -> tuple[Sizes, Commits]:
-    """The letters and commits of one signature over so many inputs."""
+    """Return the message sizes and commits of one t-of-n signature with `inputs` inputs."""
     world = _Observed(t, n)
     wallet = world.make_wallet()
     world.commits.clear()
@@ -87,5 +87,5 @@ def observed(*, inputs: int, t: int, n: int) -> tuple[Sizes, Commits]:
     path = [(name, sizes) for name, _, sizes in world.commits if name in {"coord", signer}]
     before_final = [sizes for _, sizes in path[:4]]
     if [name for name, _ in path[:4]] != ["coord", signer, signer, "coord"]:
-        raise RuntimeError("a signature is not made of the four commits that the floor is made of")
+        raise RuntimeError("signing no longer takes the four commits that the baseline assumes")
     return Sizes(**world.sizes), Commits(*before_final)

@@ -1,4 +1,4 @@
-"""The phone's page in Chromium, beside two real devices: what it downloads, how long it takes, what memory it needs."""
+"""Download size, latency and memory of the phone's page in Chromium, paired with two real devices."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from taproot import Coin, Network, OutPoint, Payment, WalletPath, build_psbt
 
 TURNS = 5
 SETTLES_S = 40
-"""A browser takes some time to give back what a start has left behind."""
+"""Seconds to wait for the browser to free the memory that start-up used."""
 
 ALONE = (
     "--headless",
@@ -52,7 +52,7 @@ NOTE_TAP = 'addEventListener("click", () => { window.tappedAt = Date.now(); }, {
 
 
 def below(pid: int) -> Iterator[int]:
-    """All processes that descend from one."""
+    """Yield the ids of all descendants of process `pid`."""
     for task in Path(f"/proc/{pid}/task").glob("*"):
         with suppress(OSError):
             for child in map(int, (task / "children").read_text().split()):
@@ -61,19 +61,19 @@ def below(pid: int) -> Iterator[int]:
 
 
 def pss_mib(pid: int) -> float:
-    """A process's own memory, and its part of what it shares."""
-    words = Path(f"/proc/{pid}/smaps_rollup").read_text().split()
-    return int(words[words.index("Pss:") + 1]) / 1024
+    """Return the proportional set size (PSS) of a process, in MiB."""
+    fields = Path(f"/proc/{pid}/smaps_rollup").read_text().split()
+    return int(fields[fields.index("Pss:") + 1]) / 1024
 
 
 def cpu_s(pid: int) -> float:
-    """User and system time of all threads, those that ended too."""
+    """Return a process's user and system CPU seconds, including threads that have exited."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def page_process() -> int:
-    """The renderer with the page and its workers: the busiest, as Chromium keeps idle ones too."""
+    """Return the pid of the renderer that runs the page: the busiest one, since Chromium also keeps idle ones."""
     used = {}
     for pid in below(os.getpid()):
         with suppress(OSError):
@@ -84,7 +84,7 @@ def page_process() -> int:
 
 @contextmanager
 def sampled() -> Iterator[list[float]]:
-    """The page's memory, ten times a second while the block runs."""
+    """Sample the page's memory (MiB) ten times a second during the `with` block."""
     seen: list[float] = []
     ended = threading.Event()
 
@@ -104,7 +104,7 @@ def sampled() -> Iterator[list[float]]:
 
 @contextmanager
 def hosted(folder: Path) -> Iterator[tuple[str, list[int]]]:
-    """A plain web host that compresses nothing: its address, and the size of each body that it sent."""
+    """Serve `folder` without compression. Yield the URL and a list that collects each response's body size."""
     sent: list[int] = []
 
     class Counting(SimpleHTTPRequestHandler):
@@ -123,19 +123,19 @@ def hosted(folder: Path) -> Iterator[tuple[str, list[int]]]:
 
 
 def downloads() -> list[Row]:
-    """Counted at the host, which also sees what the service worker fetches."""
+    """Return the download sizes, counted at the server so that the service worker's requests are included."""
     with hosted(page_folder()) as (url, sent), closing(Browser()) as browser:
         phone = browser.phone(url)
         phone.sees("Make this phone a signer", STARTS_S)
         first = sum(sent)
         phone.reload()
         phone.sees("Make this phone a signer", STARTS_S)
-        time.sleep(3)  # the browser asks late whether there is a newer release
+        time.sleep(3)  # the browser checks for a new release after a delay
         return [("first download, MB", first / 1e6, 8), ("next start, bytes", sum(sent) - first, 0)]
 
 
 def start(held: Held) -> float:
-    """CPU seconds until the page is connected, in a new process: after a reload its code would be compiled already."""
+    """Return the CPU seconds until the page connects, in a new process, since a reload reuses compiled code."""
     ended = page_process()
     with TemporaryDirectory() as empty, hosted(Path(empty)) as (url, _):
         held.phone.run(GO.format(url.replace("localhost", "127.0.0.1")))
@@ -151,7 +151,7 @@ def start(held: Held) -> float:
 
 
 def payment(held: Held, number: int) -> tuple[float, float]:
-    """From the tap until the asking device prints the transaction: seconds, and the page's CPU seconds."""
+    """Approve a payment. Return the seconds from the tap to the signed transaction, and the page's CPU seconds."""
     public = read_backup((root_of(held.devices, "home").backup_dir / "savings.json").read_bytes())[1].public
     coin = Coin(OutPoint(bytes([number + 1]) * 32, 0), 1_000_000, WalletPath(0, 0))
     paid = Payment.to_address(FRIEND, 500_000, Network.REGTEST)
@@ -169,7 +169,7 @@ def payment(held: Held, number: int) -> tuple[float, float]:
     assert agrees.end() == 0, agrees.screen
     held.phone.press("asks to pay")
     held.phone.sees("asks to pay")
-    time.sleep(3)  # its owner reads
+    time.sleep(3)  # the owner reads the request
     held.phone.run(NOTE_TAP)
     pid = page_process()
     before = cpu_s(pid)
@@ -187,7 +187,7 @@ def settled_mib() -> float:
 
 
 def life() -> list[Row]:
-    """A phone joins, is opened anew, pays and waits."""
+    """Return the measurements of a phone that pairs, restarts, idles and approves payments."""
     with ExitStack() as stack:
         root = Path(stack.enter_context(TemporaryDirectory(prefix="assent-phone-")))
         held = Held(root, stack.enter_context(closing(Browser())))
@@ -211,18 +211,18 @@ def life() -> list[Row]:
 
 
 def titles(profile: Path) -> str:
-    """What a Chromium's windows are called; asking does not attach to them."""
+    """Return Chromium's window titles, without attaching a debugger to the pages."""
     with suppress(OSError, IndexError):  # it is still starting
         port = int((profile / "DevToolsActivePort").read_text().split()[0])
-        with closing(HTTPConnection("127.0.0.1", port, timeout=10)) as line:
-            line.request("GET", "/json/list")
-            return " ".join(one["title"] for one in json.load(line.getresponse()))
+        with closing(HTTPConnection("127.0.0.1", port, timeout=10)) as connection:
+            connection.request("GET", "/json/list")
+            return " ".join(window["title"] for window in json.load(connection.getresponse()))
     return ""
 
 
 @contextmanager
 def opened(url: str, profile: Path) -> Iterator[None]:
-    """Chromium by itself, once the page has started in it."""
+    """Run Chromium without the test driver, and enter the `with` block once the page has started."""
     (profile / "DevToolsActivePort").unlink(missing_ok=True)
     as_root = ("--no-sandbox",) if os.geteuid() == 0 else ()
     command = [_chromium(), *ALONE, *as_root, f"--user-data-dir={profile}", url]
@@ -238,7 +238,7 @@ def opened(url: str, profile: Path) -> Iterator[None]:
 
 
 def undriven() -> list[Row]:
-    """The driver costs memory in the page's process. Without it there is no passkey, and so no wallet."""
+    """Return the idle memory without the test driver's overhead. No passkey, and so no wallet, is available then."""
     with hosted(page_folder()) as (url, _), TemporaryDirectory(ignore_cleanup_errors=True) as profile:
         with opened(url, Path(profile)):
             time.sleep(3)  # the release is written to disk
@@ -247,7 +247,7 @@ def undriven() -> list[Row]:
 
 
 def lacking() -> str:
-    """Why nothing can be measured here; "" where all is there."""
+    """Return the reason that the phone cannot be measured here, or "" if it can."""
     try:
         page_folder()
     except ConfigError:
@@ -256,13 +256,13 @@ def lacking() -> str:
 
 
 def tables() -> tuple[Table, ...]:
-    """Every figure beside its bar."""
-    if why := lacking():
-        print(f"the phone is not measured: {why}", file=sys.stderr)
+    """Return the phone table, with each measurement beside its target."""
+    if reason := lacking():
+        print(f"the phone is not measured: {reason}", file=sys.stderr)
         return ()
     rows = tuple(
-        (what, found, bar, None if bar is None else "yes" if found <= bar else "NO")
-        for what, found, bar in (*downloads(), *life(), *undriven())
+        (what, measured, bar, None if bar is None else "yes" if measured <= bar else "NO")
+        for what, measured, bar in (*downloads(), *life(), *undriven())
     )
     notes = (
         f"times are medians of {TURNS} turns; load {os.getloadavg()[0]:.1f}",

@@ -1,4 +1,4 @@
-"""The policy engine: one verdict over a long history, and loading a long file."""
+"""CPU time of the policy engine: one verdict with a long history, and loading a long profile."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ limits:
 
 
 def policy_text(denies: int, tiers: int) -> str:
-    """A profile of so many deny rules and tiers; the bench's spend fits the last tier only."""
+    """Return a profile with `denies` deny rules and `tiers` tiers, of which only the last matches the test spend."""
     lines = [HEAD, "deny:"]
     for i in range(denies):
         script = f"script:0014{i:040x}"
@@ -62,7 +62,7 @@ def policy_text(denies: int, tiers: int) -> str:
 
 
 def book(size: int) -> Book:
-    """A history of so many spends, one each ten minutes, none in conflict with another."""
+    """Return a history of `size` non-conflicting spends, ten minutes apart."""
 
     def bookings() -> Iterator[Booking]:
         for i in range(size):
@@ -82,13 +82,13 @@ def book(size: int) -> Book:
 
 
 def measured_facts(history: Book) -> Facts:
-    """A spend of two coins with two outputs, after this history."""
+    """Return the facts of a spend with two inputs and two outputs, following `history`."""
     two = spend(inputs=(coin(200), coin(201)), outputs=(output(), change_output(amount=1_499_000)))
     return replace(facts(two), book=history)
 
 
 def verdicts() -> Table:
-    """One judgement after histories of different length, side by side."""
+    """Return the table of verdict times for histories of different lengths."""
     profile = profile_of_text(policy_text(15, 15))
     histories = {size: measured_facts(book(size)) for size in HISTORIES}
 
@@ -109,7 +109,7 @@ def verdicts() -> Table:
 
 
 def loading() -> Table:
-    """A file of 200 rules: the tree alone, and the whole profile."""
+    """Return the table of profile loading times, for YAML parsing alone and for the whole profile."""
     texts = {rules: policy_text(rules // 2, rules - rules // 2) for rules in (30, 200)}
 
     def tree(text: str) -> Callable[[], Callable[[], object]]:
@@ -137,6 +137,6 @@ def loading() -> Table:
 
 
 def tables() -> Iterator[Table]:
-    """Both tables."""
+    """Yield the verdict and loading tables."""
     yield verdicts()
     yield loading()

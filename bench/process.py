@@ -1,7 +1,7 @@
-"""What a signer process costs before its first letter: resident memory, and the time until it is ready.
+"""Start-up cost of a signer process: resident memory, and the time until it is ready.
 
-`assent node run` is timed as a whole, from before its start to its ready line, and the key derivation of the same
-cost is timed beside it in a process of its own, turn by turn; their difference is the start without the derivation.
+`assent node run` is timed from launch to its ready line. The same key derivation is timed alternately in a
+separate process, and the difference is the start-up time without key derivation.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ ROOT = Path(__file__).resolve().parent.parent
 TURNS = 5
 MAX_MIB, MAX_MS = 62, 1500
 
-# Each step loads one floor more; the difference is what that floor costs.
+# Each step imports one more layer. The difference between steps is that layer's cost.
 SIGNER = "import curve, frost, taproot; taproot.require_c_backend()"
 STEPS = (
     ("Python alone", "pass"),
@@ -50,32 +50,32 @@ print((time.perf_counter() - started) * 1000)
 
 
 def printed(code: str) -> str:
-    """What a fresh Python process prints that runs this."""
+    """Run `code` in a fresh Python process and return its stdout."""
     done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)
     return done.stdout
 
 
 def imported(code: str) -> tuple[float, float]:
-    """Milliseconds of wall clock and resident MiB of a process that imports this and ends."""
+    """Return the wall-clock milliseconds and resident MiB of a process that runs `code` and exits."""
     started = time.perf_counter()
     resident = int(printed(f"{code}\n{PROBE}")) / 1024
     return (time.perf_counter() - started) * 1000, resident
 
 
 def derivation_ms(cost: KdfCost) -> float:
-    """One key derivation in a fresh process, without that process's own start."""
+    """Return the milliseconds of one key derivation in a fresh process, excluding its start-up."""
     return float(printed(DERIVE.format(passes=cost.passes, memory_kib=cost.memory_kib)))
 
 
 def resident_mib(pid: int) -> float:
-    """What a running process holds in memory now."""
-    found = re.search(r"VmRSS:\s+(\d+)", Path(f"/proc/{pid}/status").read_text(encoding="ascii"))
-    assert found is not None
-    return int(found[1]) / 1024
+    """Return the resident memory of a running process, in MiB."""
+    match = re.search(r"VmRSS:\s+(\d+)", Path(f"/proc/{pid}/status").read_text(encoding="ascii"))
+    assert match is not None
+    return int(match[1]) / 1024
 
 
 def started(cluster: LocalCluster, name: str) -> tuple[float, float]:
-    """Milliseconds from the start of a party to its ready line, and resident MiB a moment later."""
+    """Start and stop a party. Return the milliseconds until its ready line, and its resident MiB just after."""
     began = time.perf_counter()
     cluster.start(name)
     taken = (time.perf_counter() - began) * 1000
@@ -86,7 +86,7 @@ def started(cluster: LocalCluster, name: str) -> tuple[float, float]:
 
 
 def run_rows(cost: KdfCost) -> Iterator[tuple[Cell, ...]]:
-    """One node, started again and again, with this cost of the key derivation."""
+    """Yield the row for a node that is started repeatedly with this key derivation cost."""
     memory_mib = cost.memory_kib // 1024
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -100,7 +100,7 @@ def run_rows(cost: KdfCost) -> Iterator[tuple[Cell, ...]]:
 
 
 def tables() -> Iterator[Table]:
-    """Memory and time of a node, and after importing each floor."""
+    """Yield the table of time and memory for each import layer and for a whole node."""
     rows: list[tuple[Cell, ...]] = []
     for name, code in STEPS:
         runs = [imported(code) for _ in range(TURNS)]
@@ -114,6 +114,6 @@ def tables() -> Iterator[Table]:
         rows=tuple(rows),
         notes=(
             f"Bars: under {MAX_MIB} MiB resident after the start, ready in under {MAX_MS} ms without the derivation.",
-            "The upper rows are processes that import one floor more, and end.",
+            "The upper rows are processes that each import one more layer and exit.",
         ),
     )

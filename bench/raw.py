@@ -1,8 +1,8 @@
-"""The floor of the crypto table: the same signature by bare calls of libsecp256k1, nothing wrapped.
+"""The baseline for the crypto table: the same FROST signature with bare libsecp256k1 calls.
 
-Buffers are made beforehand, results of Python arithmetic on public numbers are given, and nothing is parsed
-twice. What remains are the C calls that any implementation of BIP 445 over this library must make, and the
-cost of calling them. `bench.crypto` compares the results with ours byte for byte: it does the whole job.
+Buffers are preallocated, public values are precomputed, and nothing is parsed twice. What remains is the C
+calls that any BIP 445 implementation on this library must make, plus the cost of calling them. `bench.crypto`
+checks that the results equal ours byte for byte.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ COMPRESSED = 258
 
 
 class Signer:
-    """One signer of a session of u: nonce, round two, and the check of its own partial signature."""
+    """One of u signers: nonce generation, round two, and the self-check of its partial signature."""
 
     def __init__(self, *, thresh_pk: bytes, share: bytes, tweaks: list[tuple[bytes, bool]], u: int) -> None:
         self.context = lib.secp256k1_context_create(1)
@@ -56,7 +56,7 @@ class Signer:
         lib.secp256k1_ec_pubkey_serialize(self.context, out, self.size, key, COMPRESSED)
 
     def tweak(self) -> None:
-        """The output key of one address: one addition and one serialisation per tweak."""
+        """Compute an address's output key, with one addition and one serialisation per tweak."""
         ffi.memmove(self.tweaked, self.key, 64)
         for number, is_xonly in self.tweaks:
             if is_xonly and self.R_bytes[0] == 3:
@@ -65,7 +65,7 @@ class Signer:
             self.serialise(self.R_bytes, self.tweaked)
 
     def nonce(self, rand: bytes, preimages: tuple[bytes, bytes]) -> None:
-        """Three hashes, two secret multiplications of the generator, two serialisations."""
+        """Generate a nonce: three hashes, two secret generator multiplications and two serialisations."""
         self.tweak()
         lib.secp256k1_tagged_sha256(self.context, self.hash, b"BIP0445/aux", 11, rand, 32)
         for i in (0, 1):
@@ -76,7 +76,7 @@ class Signer:
             self.serialise(self.own_bytes[i], self.own[i])
 
     def aggregate(self, others: list[bytes], skip: int) -> None:
-        """Parse the others' public nonces and add all up."""
+        """Parse the other signers' public nonces and sum all nonces."""
         for j, nonce in enumerate(others, start=skip):
             lib.secp256k1_ec_pubkey_parse(self.context, self.points[2 * j], nonce[:33], 33)
             lib.secp256k1_ec_pubkey_parse(self.context, self.points[2 * j + 1], nonce[33:], 33)
@@ -87,7 +87,7 @@ class Signer:
             self.serialise(self.sum_bytes[i], self.sums[i])
 
     def final_nonce(self, coefficient: bytes, challenge: bytes, b: bytes) -> None:
-        """Two hashes, R = R1 + b * R2."""
+        """Compute the two session hashes and R = R1 + b * R2."""
         lib.secp256k1_tagged_sha256(
             self.context, self.hash, b"BIP0445/noncecoef", 17, coefficient, len(coefficient)
         )
@@ -103,7 +103,7 @@ class Signer:
     def sign(
         self, others: list[bytes], coefficient: bytes, challenge: bytes, b: bytes, weight: bytes
     ) -> None:
-        """Round two: s = k1 + b * k2 + weight * share, the nonce negated where R has odd y."""
+        """Compute s = k1 + b * k2 + weight * share, negating the nonce if R has odd y."""
         self.aggregate(others, 1)
         self.final_nonce(coefficient, challenge, b)
         ffi.memmove(self.s, self.k[1], 32)
@@ -116,7 +116,7 @@ class Signer:
         lib.secp256k1_ec_seckey_tweak_add(self.context, self.s, self.term)
 
     def self_check(self, b: bytes, weight: bytes) -> bool:
-        """s * G = +-(R1 + b * R2) + weight * pubshare, for this signer's own halves."""
+        """Return True if s * G = +-(R1 + b * R2) + weight * pubshare for this signer's own nonce."""
         lib.secp256k1_ec_pubkey_create(self.context, self.left, self.s)
         ffi.memmove(self.right, self.own[1], 64)
         lib.secp256k1_ec_pubkey_tweak_mul(self.context, self.right, b)
@@ -140,7 +140,7 @@ class Signer:
 
 
 class Coordinator(Signer):
-    """Aggregation of u nonces and u partial signatures, and the check of the result."""
+    """A coordinator that aggregates u nonces and u partial signatures and verifies the result."""
 
     def close(
         self,

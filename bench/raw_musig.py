@@ -1,7 +1,7 @@
-"""The floor of the MuSig2 rows: the same signature by bare calls of libsecp256k1's musig module, nothing wrapped.
+"""The baseline for the MuSig2 rows: the same signature with bare calls to libsecp256k1's musig module.
 
-Buffers are made beforehand and the aggregate key is known, as it is of a wallet; each turn tweaks it to one address.
-`bench.musig` compares the results with ours byte for byte.
+Buffers are preallocated and the aggregate key is precomputed, as in a wallet. Each turn tweaks it for one
+address. `bench.musig` checks that the results equal ours byte for byte.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from curve.context import ffi, lib
 
 
 class Floor:
-    """One signer (the first of the key), and the party that joins the parts."""
+    """The first signer of an aggregate key, and the coordinator, as bare C calls."""
 
     def __init__(self, pubkeys: Sequence[bytes], secret: bytes, tweaks: Sequence[tuple[bytes, bool]]) -> None:
         self.context = lib.secp256k1_context_create(1)
@@ -43,7 +43,7 @@ class Floor:
         self.tweak()
 
     def tweak(self) -> None:
-        """The aggregate key to one address: a copy, and one addition for each tweak."""
+        """Tweak a copy of the aggregate key for one address, with one addition per tweak."""
         ffi.memmove(self.tweaked, self.cache, ffi.sizeof("secp256k1_musig_keyagg_cache"))
         for number, is_xonly in self.tweaks:
             if is_xonly:
@@ -52,7 +52,7 @@ class Floor:
                 lib.secp256k1_musig_pubkey_ec_tweak_add(self.context, ffi.NULL, self.tweaked, number)
 
     def nonce(self, rand: bytes, msg: bytes | None) -> None:
-        """A nonce, bound to key and message where both are known already."""
+        """Generate a nonce, bound to the key and message if `msg` is given."""
         bound = ffi.NULL if msg is None else self.tweaked
         ffi.memmove(self.rand, rand, 32)
         lib.secp256k1_musig_nonce_gen(
@@ -69,10 +69,10 @@ class Floor:
         lib.secp256k1_musig_pubnonce_serialize(self.context, self.own_bytes, self.own)
 
     def sign(self, others: Sequence[bytes], msg: bytes) -> None:
-        """Everybody's nonces into a session, and this signer's part of it."""
+        """Build the session from all public nonces and create this signer's partial signature."""
         ffi.memmove(self.nonces[0], self.own, ffi.sizeof("secp256k1_musig_pubnonce"))
-        for place, data in enumerate(others, 1):
-            lib.secp256k1_musig_pubnonce_parse(self.context, self.nonces[place], data)
+        for index, data in enumerate(others, 1):
+            lib.secp256k1_musig_pubnonce_parse(self.context, self.nonces[index], data)
         self.process(msg)
         lib.secp256k1_keypair_create(self.context, self.keypair, self.secret)
         lib.secp256k1_musig_partial_sign(
@@ -81,28 +81,28 @@ class Floor:
         lib.secp256k1_musig_partial_sig_serialize(self.context, self.psig_bytes, self.psig)
 
     def process(self, msg: bytes) -> None:
-        """The nonces that have been parsed, into a session."""
+        """Aggregate the parsed nonces and create the session."""
         lib.secp256k1_musig_nonce_agg(self.context, self.total, self.nonce_list, self.u)
         lib.secp256k1_musig_nonce_process(self.context, self.session, self.total, msg, self.tweaked)
 
     def self_check(self) -> bool:
-        """Verify the part that was just made."""
-        found = lib.secp256k1_musig_partial_sig_verify(
+        """Return True if the partial signature just created is valid."""
+        status = lib.secp256k1_musig_partial_sig_verify(
             self.context, self.psig, self.own, self.keys[0], self.tweaked, self.session
         )
-        return bool(found)
+        return bool(status)
 
     def close(self, nonces: Sequence[bytes], psigs: Sequence[bytes], msg: bytes) -> bool:
-        """Join all parts, and verify the signature."""
-        for place, data in enumerate(nonces):
-            lib.secp256k1_musig_pubnonce_parse(self.context, self.nonces[place], data)
+        """Aggregate the partial signatures and return True if the result verifies."""
+        for index, data in enumerate(nonces):
+            lib.secp256k1_musig_pubnonce_parse(self.context, self.nonces[index], data)
         self.process(msg)
-        for place, data in enumerate(psigs):
-            lib.secp256k1_musig_partial_sig_parse(self.context, self.psigs[place], data)
+        for index, data in enumerate(psigs):
+            lib.secp256k1_musig_partial_sig_parse(self.context, self.psigs[index], data)
         lib.secp256k1_musig_partial_sig_agg(
             self.context, self.signature, self.session, self.psig_list, self.u
         )
         lib.secp256k1_musig_pubkey_get(self.context, self.key, self.tweaked)
         lib.secp256k1_xonly_pubkey_from_pubkey(self.context, self.xonly, ffi.NULL, self.key)
-        found = lib.secp256k1_schnorrsig_verify(self.context, self.signature, msg, 32, self.xonly)
-        return bool(found)
+        status = lib.secp256k1_schnorrsig_verify(self.context, self.signature, msg, 32, self.xonly)
+        return bool(status)

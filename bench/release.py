@@ -1,6 +1,6 @@
-"""Today's cluster against that of an earlier commit: both live side by side, and sign by turns.
+"""Compares this checkout's cluster with that of an earlier commit. Both run at once and sign alternately.
 
-`ASSENT_BENCH_AGAINST` names the commit (default: the first release), which gets an environment of its own in the cache.
+`ASSENT_BENCH_AGAINST` names the commit (default: the first release), which gets its own cached environment.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from bench.table import Table
 
 ROOT = Path(__file__).resolve().parents[1]
 PAIRS, TURNS = 6, 8
-"""So many pairs of clusters take so many turns: two clusters of one program may differ by 8 % as long as they live."""
+"""Several pairs of clusters are needed, because two clusters of the same code can differ by a steady 8 %."""
 
 ROWS = (
     ("1 input: CPU of all processes, ms", "sign 1 1 30", "cpu_ms"),
@@ -29,17 +29,19 @@ ROWS = (
     ("assent wallets at a client: CPU, ms", "wallets", "client_ms"),
     ("assent wallets at a node: CPU, ms", "wallets", "node_ms"),
 )
-"""What is shown, the turn of `bench/rival.py` that measures it, and what it is called there."""
+"""Each row's label, the `bench/rival.py` command that measures it, and its key in the reply."""
 
 
 def checked_out(commit: str) -> Path:
-    """That commit's tree, with an environment on this very interpreter: builds of one Python differ much in speed."""
+    """Return a checkout of `commit` whose environment uses this same interpreter, since builds differ in speed."""
     python = Path(sys.executable).resolve()
-    whole = subprocess.check_output(["git", "rev-parse", commit], cwd=ROOT, text=True).strip()
-    tree = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "assent" / "releases" / whole
+    full_hash = subprocess.check_output(["git", "rev-parse", commit], cwd=ROOT, text=True).strip()
+    tree = (
+        Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "assent" / "releases" / full_hash
+    )
     if not tree.exists():
         subprocess.run(["git", "clone", "--quiet", "--no-checkout", ROOT, tree], check=True)
-    subprocess.run(["git", "checkout", "--quiet", whole], cwd=tree, check=True)
+    subprocess.run(["git", "checkout", "--quiet", full_hash], cwd=tree, check=True)
     if (tree / ".venv/bin/python").resolve() != python:
         subprocess.run(["make", "--silent", "distclean"], cwd=tree, check=True)
     subprocess.run(["make", "--silent", "env", f"PYTHON={python}"], cwd=tree, check=True)
@@ -47,9 +49,9 @@ def checked_out(commit: str) -> Path:
 
 
 def begun(tree: Path) -> subprocess.Popen[str]:
-    words = [tree / ".venv/bin/python", "-P", ROOT / "bench/rival.py"]
+    command = [tree / ".venv/bin/python", "-P", ROOT / "bench/rival.py"]
     env = {**os.environ, "PYTHONPATH": str(tree), "PYTHONDONTWRITEBYTECODE": ""}
-    return subprocess.Popen(words, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    return subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
 
 def turn(rival: subprocess.Popen[str], load: str) -> dict[str, float]:
@@ -58,27 +60,27 @@ def turn(rival: subprocess.Popen[str], load: str) -> dict[str, float]:
 
 
 def one_pair(trees: tuple[Path, Path]) -> dict[str, list[list[dict[str, float]]]]:
-    """For each load, the figures of two new clusters in each turn; the first two turns only warm them."""
-    seen = {}
+    """Return each load's per-turn measurements for a new pair of clusters, after two warm-up turns."""
+    results = {}
     with ExitStack() as stack:
         rivals = [stack.enter_context(begun(tree)) for tree in trees]
         for load in dict.fromkeys(load for _, load, _ in ROWS):
             print(f"  {load}", file=sys.stderr, flush=True)
-            seen[load] = [[turn(rival, load) for rival in rivals] for _ in range(TURNS + 2)][2:]
+            results[load] = [[turn(rival, load) for rival in rivals] for _ in range(TURNS + 2)][2:]
     if any(rival.returncode for rival in rivals):
-        raise RuntimeError("a cluster did not end well")
-    return seen
+        raise RuntimeError("a cluster exited with an error")
+    return results
 
 
 def tables() -> Iterator[Table]:
-    """One row a figure."""
+    """Yield the comparison table, with one row per measurement."""
     commit = os.environ.get("ASSENT_BENCH_AGAINST", "b1f5fbc")
     trees = (checked_out(commit), ROOT)
-    lives = [one_pair(trees) for _ in range(PAIRS)]
+    pairs = [one_pair(trees) for _ in range(PAIRS)]
     rows = []
     for name, load, key in ROWS:
-        turns = [(then[key], today[key]) for seen in lives for then, today in seen[load]]
-        each = [median(today[key] / then[key] for then, today in seen[load]) for seen in lives]
+        turns = [(then[key], today[key]) for results in pairs for then, today in results[load]]
+        each = [median(today[key] / then[key] for then, today in results[load]) for results in pairs]
         ratio = median(new / old for old, new in turns)
         rows.append((name, *map(median, zip(*turns, strict=True)), ratio, min(each), max(each)))
     yield Table(

@@ -1,6 +1,6 @@
-"""One side of `bench/release.py`: the living cluster of the tree that runs this takes a turn for each line read.
+"""One side of `bench/release.py`: runs a live cluster with this checkout's code, and one measurement per line.
 
-`sign INPUTS IN_FLIGHT COUNT` asks for signatures, and `wallets` runs that command.
+The stdin line `sign INPUTS IN_FLIGHT COUNT` requests signatures, and `wallets` runs `assent wallets`.
 """
 
 import json
@@ -15,16 +15,18 @@ from statistics import median
 from bench.living import CLIENT, living
 
 NEW_CLIENT = "new-client"
-"""A copy of the client before its first payment; this process holds the directory of the client itself."""
+"""A copy of the client's data directory from before its first payment. This process locks the original."""
 
 SETTLE_S = 0.4
-"""What the nodes do after the client has its transaction counts too."""
+"""Seconds to wait, so that the nodes' work after the client has its transaction is counted too."""
 
 
 def cpu_ms(cluster) -> float:
-    """Of all threads of all five processes; Linux tells it in nanoseconds."""
+    """Return the CPU milliseconds used so far by all threads of the cluster's processes and this one."""
     files = (
-        file for one in cluster.running.values() for file in Path(f"/proc/{one.pid}/task").glob("*/schedstat")
+        file
+        for process in cluster.running.values()
+        for file in Path(f"/proc/{process.pid}/task").glob("*/schedstat")
     )
     return (sum(int(file.read_text().split()[0]) for file in files) + time.process_time_ns()) / 1e6
 

@@ -38,7 +38,7 @@ FEW_SIGNATURES, MANY_SIGNATURES = 1_000, 4_000
 
 Row = tuple[Cell, ...]
 Turn = Callable[[], float]
-"""Does the work once, and returns its CPU time in milliseconds."""
+"""A function that does the work once and returns its CPU time in milliseconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ class Tree:
 
     @property
     def environment(self) -> dict[str, str]:
-        """Our own PYTHONPATH would make release 2 import today's code."""
+        """The environment for child processes, without our PYTHONPATH, which would make release 2 import our code."""
         return {**os.environ, "PYTHONPATH": "", "PYTHONDONTWRITEBYTECODE": ""}
 
     def run(self, *words: str | Path) -> subprocess.CompletedProcess[str]:
@@ -125,7 +125,7 @@ def filters(trees: Sequence[Tree], folder: Path) -> Iterator[Row]:
 
 
 def signed_records(release: Tree, count: int) -> list[Path]:
-    """Return the data directories of a cluster of release 2 that signed so many payments; they are cached."""
+    """Return the cached data directories of a release 2 cluster that has signed `count` payments."""
     cached = release.root.with_name(f"{release.root.name}-signed-{count}")
     if not cached.exists():
         print(f"  signing {count:,} payments, once", file=sys.stderr, flush=True)
@@ -137,7 +137,7 @@ def signed_records(release: Tree, count: int) -> list[Path]:
 
 
 def audit(trees: Sequence[Tree], folder: Path) -> Iterator[Row]:
-    """Release 2 takes minutes, so it runs once, between two runs of today's code."""
+    """Yield the audit rows. Release 2 takes minutes, so it runs only once, between two runs of the current code."""
     release, today = trees
     records = {count: signed_records(release, count) for count in (FEW_SIGNATURES, MANY_SIGNATURES)}
     reports: dict[int, object] = {}

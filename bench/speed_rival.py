@@ -53,7 +53,7 @@ def match_filter(file: str, count: int) -> float:
 
 
 def sign(folder: str, count: int) -> float:
-    """Leave the data directories of a 2-of-3 cluster that signed so many payments."""
+    """Create the data directories of a 2-of-3 cluster that has signed `count` payments."""
     from bench import living
 
     living.audited = lambda cluster: None  # the caller audits, and times it

@@ -1,4 +1,4 @@
-"""What the proof of a swap costs a node, beside the bare C calls that it needs."""
+"""CPU time for a node to verify a swap proof, against the bare C calls that it needs."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from taproot.swap_fields import proven
 
 
 def tables() -> Iterator[Table]:
-    """One row."""
+    """Yield the swap table, which has one row."""
     key, tweak, signature = SHOP.public_key, b"t" * 32, SHOP.sign(b"invoice")
     wallet = PublicWallet.of_key(Network.REGTEST, key.format(), bytes(32))
     psbt = locking(wallet, swap_for(invoice(1_800_000_000)))

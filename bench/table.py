@@ -1,4 +1,4 @@
-"""What a part of the benchmark hands back, and how it is printed."""
+"""The result table of a benchmark part, and its text rendering."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ Cell = str | int | float | None
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A title, columns, rows, and what a reader must know to read them."""
+    """A table of results, with notes that explain how to read it."""
 
     name: str
     title: str
@@ -18,14 +18,14 @@ class Table:
     notes: tuple[str, ...] = ()
 
     def as_json(self) -> dict[str, object]:
-        """Plain data with one object per row, keyed by column."""
+        """Return the table as JSON data, with one object per row keyed by column."""
         data = asdict(self)
         data["rows"] = [dict(zip(self.columns, row, strict=True)) for row in self.rows]
         return data
 
 
 def shown(cell: Cell) -> str:
-    """A number with the digits that mean something; a dash for what was not measured."""
+    """Format a cell with about three significant digits, or as a dash if it was not measured."""
     if cell is None:
         return "-"
     if isinstance(cell, float):
@@ -34,7 +34,7 @@ def shown(cell: Cell) -> str:
 
 
 def render(table: Table) -> str:
-    """The table as text, first column to the left, numbers to the right."""
+    """Return the table as text, with the first column left-aligned and the others right-aligned."""
     grid = [table.columns, *(tuple(shown(cell) for cell in row) for row in table.rows)]
     widths = [max(len(row[i]) for row in grid) for i in range(len(table.columns))]
     lines = [table.title, ""]

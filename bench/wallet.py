@@ -1,4 +1,4 @@
-"""What a wallet's answers cost with many coins, and one more block when much lies behind it."""
+"""CPU time of wallet queries with many UTXOs, and of syncing one more block after a long history."""
 
 from __future__ import annotations
 
@@ -33,16 +33,18 @@ def _ms(act: object) -> float:
     return median(taken)
 
 
-def _filled(book: WalletDb, chain: PaperChain, coins: int, scripts: list[bytes]) -> None:
-    """So many coins over all addresses, a thousand a block; every tenth was spent."""
+def _fund(book: WalletDb, chain: PaperChain, coins: int, scripts: list[bytes]) -> None:
+    """Fund the wallet with `coins` UTXOs spread over `scripts`, a thousand per block."""
     for start in range(0, coins, 1_000):
-        made = [chain.tx([], [(scripts[i % len(scripts)], 10_000 + i)]) for i in range(start, start + 1_000)]
-        chain.mine(made)
+        transactions = [
+            chain.tx([], [(scripts[i % len(scripts)], 10_000 + i)]) for i in range(start, start + 1_000)
+        ]
+        chain.mine(transactions)
     follow(book, chain, (0, 0), 0, lambda done, of: None)
 
 
 def tables() -> Iterator[Table]:
-    """One row a size."""
+    """Yield the wallet table, with one row per UTXO count."""
     wallet = PublicWallet.of_key(Network.REGTEST, PublicKey.from_secret(b"\x07" * 32).format(), bytes(32))
     scripts = [wallet.script(WalletPath(0, index)) for index in range(ADDRESSES)]
     terms, rows = Terms(wallet, 2_000, WalletPath(1, 0)), []
@@ -51,7 +53,7 @@ def tables() -> Iterator[Table]:
             chain = PaperChain()
             with closing(WalletDb(Path(folder) / f"{coins}.sqlite3", wallet)) as book:
                 book.watch([ADDRESSES, 1_000])
-                _filled(book, chain, coins, scripts)
+                _fund(book, chain, coins, scripts)
                 held = [one.coin for one in book.coins()]
                 balance = _ms(lambda book=book: book.totals())
                 choice = _ms(lambda held=held: pay(terms, held, [Payment(FRIEND, 500_000)]))
@@ -63,7 +65,7 @@ def tables() -> Iterator[Table]:
                 rows.append((f"{coins:,}", balance, choice, _ms(one_more)))
     yield Table(
         name="wallet",
-        title=f"CPU of a wallet's answers over {ADDRESSES:,} addresses (medians, milliseconds)",
+        title=f"CPU of wallet queries over {ADDRESSES:,} addresses (medians, milliseconds)",
         columns=("coins", "balance", "choosing coins", "one more block"),
         rows=tuple(rows),
         notes=(
