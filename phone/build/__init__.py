@@ -1,1 +1,1 @@
-"""Builds the phone's page from packages of the usual registries, each held to a hash."""
+"""Builds the phone's page from registry packages, each pinned by hash."""

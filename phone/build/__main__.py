@@ -1,4 +1,4 @@
-"""`python -m phone.build [FOLDER]`: makes the phone's page there."""
+"""`python -m phone.build [FOLDER]` builds the phone's page in FOLDER (default: build/phone)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from phone.build.page import build
 
 
 def main() -> None:
-    """Build, and say which release it became and how much a phone downloads."""
+    """Build the page, and print its release hash and download size."""
     page = Path(sys.argv[1]) if len(sys.argv) > 1 else ROOT / "build" / "phone"
     try:
         inputs = fetched()

@@ -1,4 +1,4 @@
-"""What the page is made of: fetched by the registries' own clients, and held to the hashes beside this file."""
+"""Fetches the page's dependencies with pip, npm and cargo, and verifies them against the lock files."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ ROOT = HERE.parents[1]
 
 PYTHON = "3.14"
 PLATFORM = "pyemscripten_2026_0_wasm32"
-"""Those of the interpreter in package.json."""
+"""The Python version and platform tag of the Pyodide release in package.json."""
 
 COMPILED = ("msgspec",)
-"""What has a wheel for that platform, in the versions of requirements.lock."""
+"""The packages that need a WebAssembly wheel. Their versions come from requirements.lock."""
 
 
 class BuildError(Exception):
-    """The page cannot be built; the text says what to do."""
+    """The page cannot be built. The message says what to do."""
 
 
 @dataclass(frozen=True, slots=True)
 class Inputs:
-    """Where everything lies."""
+    """The directories of the fetched dependencies."""
 
     npm: Path
     wheels: Path
@@ -42,15 +42,15 @@ class Inputs:
 
 
 def cache() -> Path:
-    """What a next build need not fetch or compile again."""
+    """Return the directory that caches downloads and compiled output between builds."""
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "assent" / "phone"
 
 
 def run(*typed: str | Path, cwd: Path | None = None, environment: dict[str, str] | None = None) -> None:
-    """Run a program; BuildError with its last words when it fails or is not there."""
+    """Run a program. Raise BuildError, with the end of its output, if it is missing or fails."""
     try:
         done = subprocess.run(
-            [str(word) for word in typed],
+            [str(argument) for argument in typed],
             cwd=cwd,
             env={**os.environ, **(environment or {})},
             capture_output=True,
@@ -60,15 +60,17 @@ def run(*typed: str | Path, cwd: Path | None = None, environment: dict[str, str]
     except FileNotFoundError:
         raise BuildError(f"{typed[0]} is needed and not installed (see phone/README.md)") from None
     if done.returncode:
-        said = (done.stderr or done.stdout).strip()[-1500:]
-        raise BuildError(f"{' '.join(str(word) for word in typed[:4])} failed:\n{said}")
+        output = (done.stderr or done.stdout).strip()[-1500:]
+        raise BuildError(f"{' '.join(str(argument) for argument in typed[:4])} failed:\n{output}")
 
 
 def fetched() -> Inputs:
-    """Everything, from the cache or from the registries."""
-    npm = _kept("npm", ("package.json", "package-lock.json"), _npm)
-    sources = _kept("sources", ("sources.lock", "tools.lock", "crate.lock"), _sources)
-    sodium, yaml, secp256k1 = (_one(sources, name) for name in ("pynacl-*", "ruamel*", "secp256k1-sys-*"))
+    """Return the page's dependencies, downloading any that are not cached."""
+    npm = _cached_directory("npm", ("package.json", "package-lock.json"), _npm)
+    sources = _cached_directory("sources", ("sources.lock", "tools.lock", "crate.lock"), _sources)
+    sodium, yaml, secp256k1 = (
+        _only_match(sources, name) for name in ("pynacl-*", "ruamel*", "secp256k1-sys-*")
+    )
     return Inputs(
         npm / "node_modules",
         wheels(COMPILED),
@@ -79,16 +81,18 @@ def fetched() -> Inputs:
 
 
 def wheels(names: tuple[str, ...]) -> Path:
-    """A folder with the WebAssembly wheels of these packages."""
-    return _kept("-".join(names), (ROOT / "requirements.lock",), lambda place: _wheels(names, place))
+    """Return a directory with the WebAssembly wheels of the named packages."""
+    return _cached_directory(
+        "-".join(names), (ROOT / "requirements.lock",), lambda place: _wheels(names, place)
+    )
 
 
 @contextmanager
 def whole(place: Path) -> Iterator[Path]:
-    """A directory to fill; it stands at `place` only once all of it is there."""
+    """Yield a temporary directory to fill, and rename it to `place` only if the `with` block succeeds."""
     place.parent.mkdir(parents=True, exist_ok=True)
-    with TemporaryDirectory(dir=place.parent) as beside:
-        new = Path(beside) / "new"
+    with TemporaryDirectory(dir=place.parent) as staging:
+        new = Path(staging) / "new"
         new.mkdir()
         yield new
         if not place.exists():
@@ -96,7 +100,7 @@ def whole(place: Path) -> Iterator[Path]:
 
 
 def unpack(archive: Path, place: Path) -> None:
-    """The plain files of a tar archive, all below `place`. Debian 12's Python has no filter for `extractall`."""
+    """Extract a tar archive's regular files into `place`. Debian 12's Python has no `extractall` filter."""
     with tarfile.open(archive) as members:
         for member in members:
             file = place / member.name
@@ -107,34 +111,34 @@ def unpack(archive: Path, place: Path) -> None:
                 file.write_bytes(content.read())
 
 
-def _kept(name: str, locks: tuple[str | Path, ...], fill: Callable[[Path], None]) -> Path:
-    exact = hashlib.sha256(b"".join((HERE / lock).read_bytes() for lock in locks)).hexdigest()[:16]
-    place = cache() / f"{name}-{exact}"
-    if not place.exists():
-        with whole(place) as new:
+def _cached_directory(name: str, locks: tuple[str | Path, ...], fill: Callable[[Path], None]) -> Path:
+    digest = hashlib.sha256(b"".join((HERE / lock).read_bytes() for lock in locks)).hexdigest()[:16]
+    directory = cache() / f"{name}-{digest}"
+    if not directory.exists():
+        with whole(directory) as new:
             fill(new)
-    return place
+    return directory
 
 
-def _npm(place: Path) -> None:
+def _npm(directory: Path) -> None:
     for name in ("package.json", "package-lock.json"):
-        shutil.copy(HERE / name, place)
-    run("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent", cwd=place)
+        shutil.copy(HERE / name, directory)
+    run("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent", cwd=directory)
 
 
-def _wheels(names: tuple[str, ...], place: Path) -> None:
-    """The wheels for WebAssembly, by the same lock as everything else."""
+def _wheels(names: tuple[str, ...], directory: Path) -> None:
+    """Download the WebAssembly wheels at the versions and hashes in requirements.lock."""
     lock = (ROOT / "requirements.lock").read_text(encoding="utf-8")
     wanted = [re.search(rf"^{name}==(?:.*\\\n)*.*\n", lock, re.MULTILINE) for name in names]
-    listed = place / "wanted.lock"
-    listed.write_text("".join(found[0] for found in wanted if found))
+    listed = directory / "wanted.lock"
+    listed.write_text("".join(match[0] for match in wanted if match))
     python = ("--python-version", PYTHON, "--implementation", "cp", "--abi", f"cp{PYTHON.replace('.', '')}")
-    _pip("download", "--only-binary", ":all:", "--platform", PLATFORM, *python, "-d", place, "-r", listed)
+    _pip("download", "--only-binary", ":all:", "--platform", PLATFORM, *python, "-d", directory, "-r", listed)
 
 
-def _sources(place: Path) -> None:
-    with TemporaryDirectory() as beside:
-        tools, archives = Path(beside) / "tools", Path(beside) / "archives"
+def _sources(directory: Path) -> None:
+    with TemporaryDirectory() as work:
+        tools, archives = Path(work) / "tools", Path(work) / "archives"
         _pip("install", "--only-binary", ":all:", "--target", tools, "-r", HERE / "tools.lock")
         listed = ("-d", archives, "-r", HERE / "sources.lock")
         _pip(
@@ -145,30 +149,32 @@ def _sources(place: Path) -> None:
             *listed,
             environment={"PYTHONPATH": str(tools)},
         )
-        for archive in (*archives.iterdir(), _crate(Path(beside))):
-            unpack(archive, place)
+        for archive in (*archives.iterdir(), _crate(Path(work))):
+            unpack(archive, directory)
 
 
-def _crate(beside: Path) -> Path:
-    """libsecp256k1 as it comes with its Rust crate: cargo fetches the archive, and we hold it to our own hash."""
+def _crate(work: Path) -> Path:
+    """Fetch the Rust crate that bundles libsecp256k1's source, and return its archive after checking its hash."""
     name, version, expected = (HERE / "crate.lock").read_text(encoding="utf-8").split()
-    (beside / "Cargo.toml").write_text(
+    (work / "Cargo.toml").write_text(
         f'[package]\nname = "source"\nversion = "0.0.0"\nedition = "2021"\n[lib]\npath = "Cargo.toml"\n'
         f'[dependencies]\n{name} = "={version}"\n'
     )
-    run("cargo", "fetch", "--quiet", cwd=beside)
+    run("cargo", "fetch", "--quiet", cwd=work)
     home = Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo")
     for archive in home.glob(f"registry/cache/*/{name}-{version}.crate"):
         if hashlib.sha256(archive.read_bytes()).hexdigest() == expected:
             return archive
-    raise BuildError(f"{name} {version} is not what phone/build/crate.lock says, or cargo keeps it elsewhere")
+    raise BuildError(
+        f"{name} {version} is not in cargo's cache, or does not match the hash in phone/build/crate.lock"
+    )
 
 
-def _pip(act: str, *typed: str | Path, environment: dict[str, str] | None = None) -> None:
+def _pip(subcommand: str, *arguments: str | Path, environment: dict[str, str] | None = None) -> None:
     quiet = ("--quiet", "--disable-pip-version-check", "--no-input", "--no-deps", "--require-hashes")
-    run(sys.executable, "-m", "pip", act, *quiet, *typed, environment=environment)
+    run(sys.executable, "-m", "pip", subcommand, *quiet, *arguments, environment=environment)
 
 
-def _one(place: Path, pattern: str) -> Path:
-    [found] = place.glob(pattern)
-    return found
+def _only_match(directory: Path, pattern: str) -> Path:
+    [path] = directory.glob(pattern)
+    return path

@@ -1,7 +1,7 @@
-"""The C libraries as one WebAssembly module that Python loads: libsecp256k1, libsodium, libyaml.
+"""Compiles libsecp256k1, libsodium and libyaml into one WebAssembly module for Python to load.
 
-WebAssembly has no product of 128 bits. Made of smaller ones it is three times slower, and WebKit now and then gave one
-wrong answer while it compiled such code anew; so both libraries of curves are built with 64-bit products only.
+WebAssembly has no 128-bit multiplication. Emulating it is three times slower, and WebKit occasionally gave a
+wrong result while recompiling such code, so both curve libraries are built with 64-bit multiplication only.
 """
 
 from __future__ import annotations
@@ -55,30 +55,33 @@ _SCANNER = (
     ),
     (r"(?<=','\)) \|\| CHECK\([^)]*':'\)\s+\|\| CHECK\([^)]*'\?'\)", ""),
 )
-"""This source is libyaml 0.1.7, which refuses `[07:00]`. Two changes make it read `:` and `?` between brackets as the
-libyaml of other nodes does; `make test-pyodide` compares the two."""
+"""Two patches for this source, libyaml 0.1.7, which rejects `[07:00]`.
+
+They make it parse `:` and `?` inside brackets like the libyaml of other nodes. `make test-pyodide` compares the
+two.
+"""
 
 
 def library(inputs: Inputs) -> Path:
-    """The compiled module, from the cache when nothing changed that it is made of."""
-    exact = hashlib.sha256(
+    """Return the compiled module, from the cache if its sources and flags are unchanged."""
+    digest = hashlib.sha256(
         repr((_FLAGS, _SECP256K1, _SODIUM, _SODIUM_USED.pattern, _LINKED, _SCANNER)).encode()
     )
     locks = [HERE / name for name in ("sources.lock", "crate.lock")]
     for file in (*locks, *sorted(NATIVE.iterdir())):
-        exact.update(hashlib.sha256(file.read_bytes()).digest())
-    kept = cache() / f"library-{exact.hexdigest()[:16]}.wasm"
-    if not kept.exists():
+        digest.update(hashlib.sha256(file.read_bytes()).digest())
+    cached = cache() / f"library-{digest.hexdigest()[:16]}.wasm"
+    if not cached.exists():
         with TemporaryDirectory() as work:
-            made = _compiled(inputs, Path(work))
-            shutil.copy(made, kept.with_suffix(".new"))
-        kept.with_suffix(".new").rename(kept)
-    return kept
+            module = _compiled(inputs, Path(work))
+            shutil.copy(module, cached.with_suffix(".new"))
+        cached.with_suffix(".new").rename(cached)
+    return cached
 
 
 def _compiled(inputs: Inputs, work: Path) -> Path:
-    _lay_out(inputs, work)
-    _mend_scanner(work / "yaml" / "scanner.c")
+    _copy_sources(inputs, work)
+    _patch_scanner(work / "yaml" / "scanner.c")
     units: list[tuple[str, tuple[str, ...]]] = [
         (f"secp256k1/src/{name}.c", _SECP256K1)
         for name in ("secp256k1", "precomputed_ecmult", "precomputed_ecmult_gen")
@@ -88,27 +91,27 @@ def _compiled(inputs: Inputs, work: Path) -> Path:
     units += [(f"yaml/{name}.c", ("-Iyaml",)) for name in ("api", "reader", "scanner", "parser")]
     units += [("native/glue.c", ()), ("native/yaml_events.c", ("-Iyaml",))]
     objects = [f"{index:03}.o" for index in range(len(units))]
-    for (source, flags), made in zip(units, objects, strict=True):
-        run("emcc", *_FLAGS, *flags, "-c", source, "-o", made, cwd=work)
+    for (source, flags), object_file in zip(units, objects, strict=True):
+        run("emcc", *_FLAGS, *flags, "-c", source, "-o", object_file, cwd=work)
     names = (NATIVE / "exports.txt").read_text(encoding="ascii").split()
     exported = "-sEXPORTED_FUNCTIONS=" + ",".join(f"_{name}" for name in names)
     run("emcc", *_LINKED, exported, "-o", "libassent.wasm", *objects, cwd=work)
     return work / "libassent.wasm"
 
 
-def _mend_scanner(file: Path) -> None:
+def _patch_scanner(file: Path) -> None:
     text = file.read_text(encoding="utf-8")
     for old, new in _SCANNER:
         text, times = re.subn(old, new, text)
         if times != 1:
             raise BuildError(
-                "libyaml's scanner has changed: see whether phone/build/library.py must still mend it"
+                "libyaml's scanner has changed; check whether phone/build/library.py still needs to patch it"
             )
     file.write_text(text, encoding="utf-8")
 
 
-def _lay_out(inputs: Inputs, work: Path) -> None:
-    """Copies in one place, under names that are the same on every machine."""
+def _copy_sources(inputs: Inputs, work: Path) -> None:
+    """Copy the sources into `work`, under names that are the same on every machine."""
     for name, source in (
         ("secp256k1", inputs.secp256k1),
         ("sodium", inputs.sodium),
@@ -116,11 +119,11 @@ def _lay_out(inputs: Inputs, work: Path) -> None:
         ("native", NATIVE),
     ):
         shutil.copytree(source, work / name)
-    for file in (work / "secp256k1").rglob("*.[ch]"):  # the crate gives every function a name of its own
+    for file in (work / "secp256k1").rglob("*.[ch]"):  # undo the crate's symbol prefix
         text = file.read_text(encoding="utf-8")
         file.write_text(re.sub(r"rustsecp256k1_v0_14(_1)?_", "secp256k1_", text), encoding="utf-8")
     header = work / "sodium" / "include" / "sodium" / "version.h"
     text = header.with_name("version.h.in").read_text(encoding="utf-8")
     header.write_text(
-        re.sub(r"@\w+@", lambda found: "0" if "MAJOR" in found[0] or "MINOR" in found[0] else "", text)
+        re.sub(r"@\w+@", lambda match: "0" if "MAJOR" in match[0] or "MINOR" in match[0] else "", text)
     )

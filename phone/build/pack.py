@@ -1,6 +1,6 @@
-"""Runs in the phone's own Python: copies from /app to /out what a phone needs, as byte code of this very interpreter.
+"""Runs inside Pyodide and copies the modules that the phone needs from /app to /out, compiled to bytecode.
 
-A module is needed when the phone's programs import it, at their start or later from inside one of our functions.
+A module is needed if the phone's code imports it, either at start-up or inside one of our functions.
 """
 
 import ast
@@ -22,7 +22,7 @@ APP, OUT = Path("/app"), Path("/out")
 LIBRARY = "/lib/python314.zip"
 
 AT_START: set[str]
-"""The modules that the interpreter imports by itself; pack.mjs says which."""
+"""The modules that the interpreter imports at start-up. pack.mjs sets this."""
 
 ROOTS = (
     "_btclib_secp256k1",
@@ -41,7 +41,7 @@ NOT_HERE = {
     "zmq",
     "click",
 }
-"""What only other machines have, though a line that no phone reaches may import it."""
+"""Modules that are never packed, even if code that the phone never runs imports them."""
 
 STDLIB = (
     *(
@@ -60,14 +60,14 @@ STDLIB = (
     *(f"importlib.resources.{name}" for name in ("abc", "readers", "_adapters", "_itertools")),
     *(f"encodings.{name}" for name in ("ascii", "cp437", "idna", "latin_1", "utf_8", "utf_8_sig")),
 )
-"""What of Python's own library may be imported late, beside all that is at the start."""
+"""Standard library modules that may be imported lazily, in addition to those loaded at start-up."""
 
 CODE = {".py", ".pyi", ".typed", ".pyc", ".so"}
 WORDS = "mnemonic/wordlist/english.txt"
 
 
 def main() -> None:
-    """Everything, in order."""
+    """Import everything that is needed, then pack it."""
     sys.path.insert(0, str(APP))
     import_all()
     pack_modules()
@@ -77,61 +77,61 @@ def main() -> None:
 
 
 def import_all() -> None:
-    """Import the roots, and what they name, until nothing new comes."""
+    """Import the root modules, and then everything that our modules import, recursively."""
     for name in (*ROOTS, *STDLIB):
         importlib.import_module(name)
     seen: set[str] = set()
     while new := [name for name in sorted(sys.modules) if name.split(".")[0] in OURS and name not in seen]:
         seen.update(new)
-        for wanted in (one for name in new for one in named_in(sys.modules[name])):
+        for wanted in (imported for name in new for imported in named_in(sys.modules[name])):
             parent, _, last = wanted.rpartition(".")
             is_known = wanted in sys.modules or hasattr(sys.modules.get(parent), last)
-            if not is_known and not any(f"{wanted}.".startswith(f"{no}.") for no in NOT_HERE):
+            if not is_known and not any(f"{wanted}.".startswith(f"{excluded}.") for excluded in NOT_HERE):
                 importlib.import_module(wanted)
 
 
 def named_in(module: ModuleType) -> Iterator[str]:
-    """What a module of ours imports anywhere, but for the type checker alone."""
+    """Yield every name that a module imports anywhere, except under `TYPE_CHECKING`."""
     tree = ast.parse(Path(str(module.__file__)).read_bytes())
     skipped = {
         id(inner)
-        for found in ast.walk(tree)
-        if isinstance(found, ast.If) and "TYPE_CHECKING" in ast.unparse(found.test)
-        for inner in ast.walk(found)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.If) and "TYPE_CHECKING" in ast.unparse(node.test)
+        for inner in ast.walk(node)
     }
-    for found in ast.walk(tree):
-        if isinstance(found, ast.Import) and id(found) not in skipped:
-            yield from (alias.name for alias in found.names)
-        elif isinstance(found, ast.ImportFrom) and id(found) not in skipped and found.module:
-            yield found.module
-            yield from (f"{found.module}.{alias.name}" for alias in found.names)
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import) and id(node) not in skipped:
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom) and id(node) not in skipped and node.module:
+            yield node.module
+            yield from (f"{node.module}.{alias.name}" for alias in node.names)
 
 
 def without_docstrings(source: bytes) -> ast.Module:
-    """Asserts stay; only what people read goes."""
+    """Return the parsed module with its docstrings emptied. Asserts are kept."""
     tree = ast.parse(source)
     kinds = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
-    for found in ast.walk(tree):
-        if isinstance(found, kinds) and ast.get_docstring(found, clean=False) is not None:
-            found.body[0].value.value = ""  # type: ignore[attr-defined]
+    for node in ast.walk(tree):
+        if isinstance(node, kinds) and ast.get_docstring(node, clean=False) is not None:
+            node.body[0].value.value = ""  # type: ignore[attr-defined]
     return tree
 
 
 def packed(source: bytes, name: str, to: Path) -> None:
-    """Write one module as byte code that is never compared with a source."""
+    """Compile a module to an unchecked hash-based .pyc file at `to`."""
     to.parent.mkdir(parents=True, exist_ok=True)
     code = compile(without_docstrings(source), name, "exec", dont_inherit=True)
     to.with_suffix(".pyc").write_bytes(_code_to_hash_pyc(code, source_hash(source), False))
 
 
 def files_of(modules: dict[str, ModuleType], under: str) -> list[str]:
-    """Where the imported modules came from, below a place."""
+    """Return the source paths of the `modules` that are in directory `under`, relative to it."""
     paths = {getattr(module, "__file__", None) or "" for module in modules.values()}
     return [path.removeprefix(f"{under}/") for path in sorted(paths) if path.startswith(f"{under}/")]
 
 
 def pack_modules() -> None:
-    """All that was imported from /app."""
+    """Pack every module that was imported from /app."""
     for name in files_of(sys.modules, str(APP)):
         if name.endswith(".py"):
             packed((APP / name).read_bytes(), name, OUT / "app" / name)
@@ -141,31 +141,31 @@ def pack_modules() -> None:
 
 
 def pack_data() -> None:
-    """Tables beside the modules, the words of seeds, and what the packages say of themselves."""
+    """Copy the packages' data files, the BIP 39 word list and the headers of each package's METADATA."""
     packages = {path.parent for path in (OUT / "app").rglob("__init__.pyc")}
     for folder, _, names in os.walk(APP):
         inside = Path(folder).relative_to(APP)
-        is_needed = any(OUT / "app" / place in packages for place in (inside, *inside.parents))
+        is_needed = any(OUT / "app" / directory in packages for directory in (inside, *inside.parents))
         for name in sorted(names):
             is_data = is_needed and Path(name).suffix not in CODE and inside.parts[:1] != ("mnemonic",)
             if is_data or name == "METADATA" or str(inside / name) == WORDS:
                 to = OUT / "app" / inside / name
                 to.parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(APP / inside / name, to)
-    for said in (OUT / "app").glob("*.dist-info/METADATA"):
-        said.write_text(said.read_text(encoding="utf-8").split("\n\n")[0], encoding="utf-8")
+    for metadata in (OUT / "app").glob("*.dist-info/METADATA"):
+        metadata.write_text(metadata.read_text(encoding="utf-8").split("\n\n")[0], encoding="utf-8")
 
 
 def pack_stdlib() -> None:
-    """What was imported of Python's own library: its sources would be compiled anew at each start.
+    """Pack the imported standard library modules as bytecode, to avoid compiling them at every start.
 
-    Only what is needed to open our archive stays outside it. A package is not split.
+    Only those needed to open our archive stay outside it. A package is never split between the two.
     """
     early = {name.partition(".")[0] for name in AT_START} | {"lzma", "compression", "zipfile"}  # noqa: F821
     not_built_in = {
-        name: one
-        for name, one in sys.modules.items()
-        if getattr(one, "__loader__", None) is not FrozenImporter
+        name: module
+        for name, module in sys.modules.items()
+        if getattr(module, "__loader__", None) is not FrozenImporter
     }
     with zipfile.ZipFile(LIBRARY) as library:
         for name in files_of(not_built_in, LIBRARY):
@@ -174,11 +174,13 @@ def pack_stdlib() -> None:
 
 
 def pack_archive() -> None:
-    """All files as one stream for `runtime/python.mjs`: LZMA over the whole is a third smaller than gzip."""
+    """Write all files as one LZMA stream for `runtime/python.mjs`, which is a third smaller than gzip."""
     files = sorted(file for file in (OUT / "app").rglob("*") if file.is_file())
-    how = {"id": lzma.FILTER_LZMA2, "preset": 9 | lzma.PRESET_EXTREME, "dict_size": 2**22, "pb": 0}
+    lzma_filter = {"id": lzma.FILTER_LZMA2, "preset": 9 | lzma.PRESET_EXTREME, "dict_size": 2**22, "pb": 0}
     (OUT / "archive").mkdir()
-    with lzma.open(OUT / "archive" / "files.xz", "wb", check=lzma.CHECK_NONE, filters=[how]) as stream:
+    with lzma.open(
+        OUT / "archive" / "files.xz", "wb", check=lzma.CHECK_NONE, filters=[lzma_filter]
+    ) as stream:
         for file in files:
             stream.write(marshal.dumps((str(file.relative_to(OUT / "app")), file.read_bytes()), 2))
 

@@ -1,4 +1,4 @@
-"""Puts the page together: the phone's Python, what it runs, what people see, and a list of it all by hash."""
+"""Assembles the phone's page: Pyodide, the Python code, the user interface, and a manifest of file hashes."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ PURE = (
     "typing-extensions",
     "tzdata",
 )
-"""Plain Python, as the environment has it from requirements.lock."""
+"""The pure Python dependencies, copied from the environment that requirements.lock installed."""
 
 PYODIDE = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm")
 WALLY = ("wallycore.js", "wallycore.wasm")
@@ -37,60 +37,60 @@ LIST = "files.json"
 
 ZIP_DATE = (1980, 1, 1, 0, 0, 0)
 PACKED_FROM = 4096
-"""From this size on a file also lies there compressed, since not every host does that."""
+"""Files of this size or more also get a gzipped copy, since not every web host compresses."""
 
 
 def build(inputs: Inputs, library: Path, page: Path) -> str:
-    """Make the folder of the page anew; the hash that names the release."""
+    """Build the page in directory `page`, replacing its contents, and return the release hash."""
     packed = _packed(inputs, library)
     with TemporaryDirectory() as folder:
-        made = Path(folder) / "page"
-        shutil.copytree(HERE.parent / "page", made, ignore=shutil.ignore_patterns("*.md"))
-        (made / "pyodide").mkdir()
-        (made / "wally").mkdir()
+        staging = Path(folder) / "page"
+        shutil.copytree(HERE.parent / "page", staging, ignore=shutil.ignore_patterns("*.md"))
+        (staging / "pyodide").mkdir()
+        (staging / "wally").mkdir()
         for file in PYODIDE:
-            shutil.copyfile(inputs.npm / "pyodide" / file, made / "pyodide" / file)
+            shutil.copyfile(inputs.npm / "pyodide" / file, staging / "pyodide" / file)
         for file in WALLY:
-            shutil.copyfile(inputs.npm / "wallycore" / "libwally_wasm" / file, made / "wally" / file)
-        (made / "qr").mkdir()
+            shutil.copyfile(inputs.npm / "wallycore" / "libwally_wasm" / file, staging / "wally" / file)
+        (staging / "qr").mkdir()
         for file in QR:
-            shutil.copyfile(inputs.npm / "qr" / file, made / "qr" / file)
+            shutil.copyfile(inputs.npm / "qr" / file, staging / "qr" / file)
         lock = json.loads((inputs.npm / "pyodide" / "pyodide-lock.json").read_text(encoding="utf-8"))
-        (made / "pyodide" / "pyodide-lock.json").write_text(
+        (staging / "pyodide" / "pyodide-lock.json").write_text(
             json.dumps({**lock, "packages": {}}), encoding="utf-8"
         )
-        shutil.copyfile(library, made / "libassent.wasm")
-        _zip(packed / "stdlib", made / "pyodide" / "python_stdlib.zip")
-        _zip(packed / "archive", made / "assent.zip")
-        release = _listed(made)
+        shutil.copyfile(library, staging / "libassent.wasm")
+        _zip(packed / "stdlib", staging / "pyodide" / "python_stdlib.zip")
+        _zip(packed / "archive", staging / "assent.zip")
+        release = _write_manifest(staging)
         shutil.rmtree(page, ignore_errors=True)
         page.parent.mkdir(parents=True, exist_ok=True)
-        shutil.move(made, page)
+        shutil.move(staging, page)
     return release
 
 
 def _packed(inputs: Inputs, library: Path) -> Path:
-    """What Python needs, as byte code; kept, so that a change of the page alone takes seconds."""
+    """Return a directory with the Python code as bytecode. Cached, so that a UI-only change builds in seconds."""
     with TemporaryDirectory() as folder:
         tree = Path(folder) / "tree"
         tree.mkdir()
         lay_out(inputs, tree)
-        exact = hashlib.sha256(library.name.encode() + inputs.npm.parent.name.encode())
+        digest = hashlib.sha256(library.name.encode() + inputs.npm.parent.name.encode())
         for file in sorted((*tree.rglob("*"), HERE / "pack.py", HERE / "pack.mjs", HERE / "interpreter.mjs")):
             if file.is_file():
-                exact.update(str(file.relative_to(tree if tree in file.parents else HERE)).encode())
-                exact.update(hashlib.sha256(file.read_bytes()).digest())
-        place = cache() / f"packed-{exact.hexdigest()[:16]}"
-        if not place.exists():
+                digest.update(str(file.relative_to(tree if tree in file.parents else HERE)).encode())
+                digest.update(hashlib.sha256(file.read_bytes()).digest())
+        cached = cache() / f"packed-{digest.hexdigest()[:16]}"
+        if not cached.exists():
             for older in cache().glob("packed-*"):
                 shutil.rmtree(older, ignore_errors=True)
-            with whole(place) as new:
+            with whole(cached) as new:
                 run("node", HERE / "pack.mjs", inputs.npm, library, tree, new)
-    return place
+    return cached
 
 
 def lay_out(inputs: Inputs, tree: Path) -> None:
-    """All that Python might import there, as sources: ours, plain packages, compiled ones, and the stand-ins."""
+    """Copy everything that Python might import into `tree`: our packages, the dependencies and the stand-ins."""
     for name in OURS:
         shutil.copytree(ROOT / name, tree / name, ignore=shutil.ignore_patterns("__pycache__", "shipped"))
     install(PURE, inputs.wheels, tree)
@@ -104,7 +104,7 @@ def lay_out(inputs: Inputs, tree: Path) -> None:
 
 
 def install(pure: tuple[str, ...], wheels: Path, tree: Path) -> None:
-    """Put plain packages of this environment into a tree, and every wheel of a folder."""
+    """Copy the installed packages named in `pure` into `tree`, and extract every wheel in `wheels` there."""
     for name in pure:
         _copy_installed(name, tree)
     for wheel in wheels.glob("*.whl"):
@@ -123,17 +123,17 @@ def _copy_installed(name: str, tree: Path) -> None:
 
 
 def _zip(folder: Path, to: Path) -> None:
-    """The same bytes for the same files. Whole it is compressed better, and Python starts sooner."""
-    with zipfile.ZipFile(to, "w") as whole:
+    """Zip `folder` reproducibly and uncompressed, since it compresses better as a whole and Python starts sooner."""
+    with zipfile.ZipFile(to, "w") as archive:
         for file in sorted(folder.rglob("*")):
             if file.is_file():
-                whole.writestr(
+                archive.writestr(
                     zipfile.ZipInfo(file.relative_to(folder).as_posix(), ZIP_DATE), file.read_bytes()
                 )
 
 
 def write_list(page: Path, *, compress: bool) -> str:
-    """Write the list of files with their hashes; its own hash, which names the release."""
+    """Write the manifest of files and their hashes. Return the manifest's own hash, which identifies the release."""
     files = [file for file in sorted(page.rglob("*")) if file.is_file() and file.name != SERVICE_WORKER]
     listed = {}
     for file in files:
@@ -148,12 +148,12 @@ def write_list(page: Path, *, compress: bool) -> str:
     return hashlib.sha256(text).hexdigest()
 
 
-def _listed(page: Path) -> str:
-    """Write the list, and its hash into the service worker, which checks every file."""
+def _write_manifest(page: Path) -> str:
+    """Write the manifest, embed its hash in the service worker (which verifies every file), and return the hash."""
     release = write_list(page, compress=True)
     worker = page / SERVICE_WORKER
     source = worker.read_text(encoding="utf-8")
     if source.count('"RELEASE"') != 1:
-        raise BuildError(f"phone/page/{SERVICE_WORKER} has no place for the release")
+        raise BuildError(f'phone/page/{SERVICE_WORKER} must contain the placeholder "RELEASE" exactly once')
     worker.write_text(source.replace('"RELEASE"', f'"{release}"'), encoding="utf-8")
     return release

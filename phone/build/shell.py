@@ -1,4 +1,4 @@
-"""`python -m phone.build.shell`: the built page as the app carries it, in phone/shell/www."""
+"""`python -m phone.build.shell` copies the built page into phone/shell/www for the native app."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ SHELL = ROOT / "phone" / "shell"
 
 
 def carried(page: Path, to: Path) -> str:
-    """Make the app's copy of the page anew, with the app's own modules; the hash that names its release."""
+    """Replace `to` with a copy of the page plus the app's own modules, and return its release hash."""
     shutil.rmtree(to, ignore_errors=True)
     shutil.copytree(page, to, ignore=shutil.ignore_patterns("*.gz", SERVICE_WORKER, LIST))
     shutil.copytree(SHELL / "page", to, dirs_exist_ok=True)

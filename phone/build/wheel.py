@@ -1,6 +1,7 @@
-"""`python -m phone.build.wheel`: the program's wheel in dist/, with the built page inside.
+"""`python -m phone.build.wheel` builds Assent's wheel in dist/, with the built page inside.
 
-It is built from the source archive in a folder of its own: a page left in the clone's package would hide newer ones.
+It builds from the sdist in a temporary directory, because a page left in the checkout's package would hide
+newer builds.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from phone.build.inputs import ROOT, BuildError, run, unpack
 
 
 def wheel(page: Path, into: Path) -> Path:
-    """Build the wheel into a folder; ConfigError when the page is not what its release says."""
+    """Build the wheel in `into` and return its path. Raise ConfigError if the page does not match its hashes."""
     with TemporaryDirectory() as folder:
         work = Path(folder)
         unpack(_built("sdist", ROOT, work), work / "source")
@@ -28,8 +29,8 @@ def wheel(page: Path, into: Path) -> Path:
 
 def _built(kind: str, source: Path, work: Path) -> Path:
     run(sys.executable, "-m", "hatchling", "build", "-t", kind, "-d", work / kind, cwd=source)
-    [made] = (work / kind).iterdir()
-    return made
+    [artifact] = (work / kind).iterdir()
+    return artifact
 
 
 if __name__ == "__main__":

@@ -2,7 +2,17 @@
 
 from __future__ import annotations
 
-from wallycore import _Handle, _made, _number, _Put, _put_text, _sized, _text, _wally, _written
+from wallycore import (
+    _call_for_written,
+    _call_with_size,
+    _Handle,
+    _new_handle,
+    _number,
+    _Put,
+    _put_text,
+    _text,
+    _wally,
+)
 
 BIP32_FLAG_KEY_PUBLIC = 1
 WALLY_PSBT_EXTRACT_FINAL = 0
@@ -16,12 +26,12 @@ def tx_get_vsize(tx: _Handle) -> int:
 
 
 def tx_to_bytes(tx: _Handle, flags: int) -> bytes:
-    return _written(_number("tx_get_length", tx.at, flags), "tx_to_bytes", tx.at, flags)
+    return _call_for_written(_number("tx_get_length", tx.at, flags), "tx_to_bytes", tx.at, flags)
 
 
 def descriptor_parse(text: str, _names: None, network: int, flags: int) -> _Handle:
     with _put_text(text) as at:
-        return _made(_wally._wally_descriptor_free, "descriptor_parse", at, 0, network, flags)
+        return _new_handle(_wally._wally_descriptor_free, "descriptor_parse", at, 0, network, flags)
 
 
 def descriptor_get_num_paths(descriptor: _Handle) -> int:
@@ -44,24 +54,26 @@ def _bip32(name: str) -> str:
 
 def bip32_key_from_base58(text: str) -> _Handle:
     with _put_text(text) as at:
-        return _made(_wally._bip32_key_free, _bip32("from_base58_alloc"), at)
+        return _new_handle(_wally._bip32_key_free, _bip32("from_base58_alloc"), at)
 
 
 def bip32_key_from_parent_path(key: _Handle, path: list[int], flags: int) -> _Handle:
     with _Put(b"".join(step.to_bytes(4, "little") for step in path)) as at:
-        return _made(_wally._bip32_key_free, _bip32("from_parent_path_alloc"), key.at, at, len(path), flags)
+        return _new_handle(
+            _wally._bip32_key_free, _bip32("from_parent_path_alloc"), key.at, at, len(path), flags
+        )
 
 
 def bip32_key_get_pub_key(key: _Handle) -> bytes:
-    return _sized(33, _bip32("get_pub_key"), key.at)
+    return _call_with_size(33, _bip32("get_pub_key"), key.at)
 
 
 def bip32_key_get_chain_code(key: _Handle) -> bytes:
-    return _sized(32, _bip32("get_chain_code"), key.at)
+    return _call_with_size(32, _bip32("get_chain_code"), key.at)
 
 
 def bip32_key_get_fingerprint(key: _Handle) -> bytes:
-    return _sized(4, _bip32("get_fingerprint"), key.at)
+    return _call_with_size(4, _bip32("get_fingerprint"), key.at)
 
 
 def bip32_key_get_depth(key: _Handle) -> int:

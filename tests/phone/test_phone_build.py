@@ -12,7 +12,7 @@ import pytest
 from assent._device.page_files import page_folder, publish_page
 from cluster.errors import ConfigError
 from phone.build.inputs import ROOT, BuildError, unpack
-from phone.build.page import OURS, _listed
+from phone.build.page import OURS, _write_manifest
 from phone.build.wheel import _built, wheel
 
 
@@ -52,7 +52,7 @@ def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
     page.mkdir()
     (page / "index.html").write_text("x" * 5_000)
     (page / "sw.js").write_text('"RELEASE"')
-    release = _listed(page)
+    release = _write_manifest(page)
     with zipfile.ZipFile(wheel(page, tmp_path / "dist")) as made:
         made.extractall(tmp_path / "installed")
     assert publish_page(page_folder(tmp_path / "installed"), tmp_path / "host") == (release, 4)

@@ -37,7 +37,7 @@ _sign.argtypes = [c_void_p, c_void_p, c_char_p, c_ulonglong, c_char_p]
 
 
 def crypto_sign_open(signed, key):
-    """The message of a signed message; BadSignatureError."""
+    """Verify a signed message and return the message. Raise BadSignatureError if it is invalid."""
     if len(signed) < 64 or len(key) != 32:
         raise BadSignatureError("Signature was forged or corrupt")
     message = bytes(signed[64:])
@@ -47,16 +47,16 @@ def crypto_sign_open(signed, key):
 
 
 def crypto_scalarmult_base(secret):
-    """The X25519 public key of 32 secret bytes."""
+    """Return the X25519 public key for a 32-byte secret key."""
     out = create_string_buffer(32)
     lib.crypto_scalarmult_curve25519_base(out, bytes(secret))
     return out.raw
 
 
 def crypto_aead_xchacha20poly1305_ietf_encrypt(message, aad, nonce, key):
-    """Ciphertext and tag."""
+    """Encrypt `message` and return the ciphertext followed by its authentication tag."""
     if len(nonce) != 24 or len(key) != 32:
-        raise ValueError("nonce is 24 bytes and key 32")
+        raise ValueError("the nonce must be 24 bytes and the key 32 bytes")
     aad = aad or b""
     out = create_string_buffer(len(message) + 16)
     _encrypt(out, None, bytes(message), len(message), bytes(aad), len(aad), None, bytes(nonce), bytes(key))
@@ -64,9 +64,9 @@ def crypto_aead_xchacha20poly1305_ietf_encrypt(message, aad, nonce, key):
 
 
 def crypto_aead_xchacha20poly1305_ietf_decrypt(sealed, aad, nonce, key):
-    """The message; CryptoError when the tag does not fit."""
+    """Decrypt `sealed` and return the message. Raise CryptoError if authentication fails."""
     if len(nonce) != 24 or len(key) != 32:
-        raise ValueError("nonce is 24 bytes and key 32")
+        raise ValueError("the nonce must be 24 bytes and the key 32 bytes")
     aad = aad or b""
     if len(sealed) < 16:
         raise CryptoError("Decryption failed")
@@ -77,14 +77,14 @@ def crypto_aead_xchacha20poly1305_ietf_decrypt(sealed, aad, nonce, key):
 
 
 def sign_detached(message, secret64):
-    """The Ed25519 signature (64 bytes)."""
+    """Return the Ed25519 signature of `message` (64 bytes)."""
     out = create_string_buffer(64)
     _sign(out, None, bytes(message), len(message), secret64)
     return out.raw
 
 
 def seed_keypair(seed):
-    """Public key and libsodium's secret key of a seed."""
+    """Return the Ed25519 public key and libsodium's 64-byte secret key for `seed`."""
     public, secret = create_string_buffer(32), create_string_buffer(64)
     lib.crypto_sign_ed25519_seed_keypair(public, secret, bytes(seed))
     return public.raw, secret.raw

@@ -1,4 +1,4 @@
-"""Argon2id, which the words of a roster are stretched with."""
+"""Argon2id, used to stretch a roster's fingerprint."""
 
 from ctypes import c_char_p, c_int, c_size_t, c_ulonglong, c_void_p, create_string_buffer
 
@@ -15,7 +15,7 @@ class argon2id:
 
     @staticmethod
     def kdf(size, password, salt, opslimit, memlimit):
-        """`size` bytes from a password."""
+        """Derive a key of `size` bytes from `password`."""
         out = create_string_buffer(size)
         if _argon2id(out, size, bytes(password), len(password), bytes(salt), opslimit, memlimit, 2):
             raise CryptoError("Unexpected library error")

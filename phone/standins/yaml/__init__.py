@@ -1,4 +1,4 @@
-"""What `cluster.settings.strict_yaml` uses of PyYAML, over libyaml: a text's events, one by one."""
+"""The subset of PyYAML that `cluster.settings.strict_yaml` uses: libyaml's event stream."""
 
 from ctypes import POINTER, byref, c_char_p, c_size_t, c_void_p, string_at
 from struct import Struct
@@ -42,24 +42,24 @@ _free.restype, _free.argtypes = None, [c_void_p]
 
 
 class CSafeLoader:
-    """A text's events; which of them are allowed is for the caller to say."""
+    """A YAML event parser. The caller decides which events are allowed."""
 
     def __init__(self, text):
-        self._text = text.encode()  # libyaml reads it where it is
+        self._text = text.encode()  # libyaml reads this buffer in place, so keep it alive
         self._reading = _open(self._text, len(self._text))
         if not self._reading:
-            raise MemoryError("no room to read a text")
+            raise MemoryError("out of memory creating the YAML parser")
         self._data, self._at = b"", 0
 
     def _more(self) -> bytes:
         used = c_size_t()
-        found = _events(self._reading, byref(used))
-        if not found:
-            raise MemoryError("no room for the events of a text")
-        return string_at(found, used.value)
+        pointer = _events(self._reading, byref(used))
+        if not pointer:
+            raise MemoryError("out of memory parsing YAML")
+        return string_at(pointer, used.value)
 
     def get_event(self):
-        """The next event, or None after the last."""
+        """Return the next event, or None after the last."""
         if self._reading and self._at == len(self._data):
             self._data, self._at = self._more(), 0
         if not self._data:
@@ -83,7 +83,7 @@ class CSafeLoader:
         return (SequenceStartEvent if kind == 7 else MappingStartEvent)(anchor, tag, True, start, end)
 
     def dispose(self):
-        """Let go of the text."""
+        """Free the parser."""
         _free(self._reading)
         self._reading, self._data, self._at = None, b"", 0
 
