@@ -15,7 +15,7 @@ from pathlib import Path
 from statistics import median
 
 from bench.crypto import Rivals, deal
-from bench.floor import Echo, Floor, Ledger, Seals, crypto_ms, echoing
+from bench.floor import Baseline, Echo, Ledger, Seals, crypto_ms, echoing
 from bench.living import NODES, THRESHOLD, Asker, living
 from bench.measure import percentile
 from bench.observed import Commits, Sizes, observed
@@ -50,7 +50,7 @@ class Row:
         self._asker, self._echo, self._ledger = asker, echo, ledger
         self._rivals = Rivals(deal(THRESHOLD, N))
         self._seals = Seals(sizes, t=THRESHOLD, n=N)
-        self.floor = Floor()
+        self.baseline = Baseline()
         self.taken: list[float] = []
         self.rates: list[float] = []
         asker.sign(asker.psbts(3, inputs=load.inputs))
@@ -67,7 +67,7 @@ class Row:
         messages = self._echo.run(max(load.count, 10), in_flight=load.in_flight)
         commits = self._ledger.run(10, shared_by=load.in_flight)
         crypto, seals = zip(*(self._crypto_ms() for _ in range(10)), strict=True)
-        self.floor.add(messages, commits, crypto, seals)
+        self.baseline.add(messages, commits, crypto, seals)
 
     def _crypto_ms(self) -> tuple[float, float]:
         """Return the baseline's BIP 445 and Ed25519 milliseconds per request.
@@ -91,9 +91,9 @@ class Row:
             p50,
             percentile(self.taken, 0.99),
             median(self.rates),
-            *self.floor.parts,
-            self.floor.ms,
-            p50 / self.floor.ms,
+            *self.baseline.parts,
+            self.baseline.ms,
+            p50 / self.baseline.ms,
         )
 
 

@@ -240,11 +240,11 @@ class Seals:
         return (time.perf_counter() - began) * 1000
 
 
-class Floor:
+class Baseline:
     """The baseline's measurements by component. `ms` is the sum of their medians."""
 
     def __init__(self) -> None:
-        self.letters: list[float] = []
+        self.messages: list[float] = []
         self.commits: list[float] = []
         self.crypto: list[float] = []
         self.seals: list[float] = []
@@ -257,7 +257,7 @@ class Floor:
         seals: Sequence[float],
     ) -> None:
         """Add the measurements of one batch."""
-        self.letters += messages
+        self.messages += messages
         self.commits += commits
         self.crypto += crypto
         self.seals += seals
@@ -265,7 +265,7 @@ class Floor:
     @property
     def parts(self) -> tuple[float, float, float, float]:
         """The median milliseconds for messages, commits, BIP 445 and Ed25519."""
-        return median(self.letters), median(self.commits), median(self.crypto), median(self.seals)
+        return median(self.messages), median(self.commits), median(self.crypto), median(self.seals)
 
     @property
     def ms(self) -> float:

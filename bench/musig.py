@@ -16,7 +16,7 @@ from ecc.ecc import ssa
 
 from bench.draw import MSG, TWEAKS, Draw
 from bench.measure import interleaved
-from bench.raw_musig import Floor
+from bench.raw_musig import Baseline
 from bench.table import Cell
 from curve import SecretScalar
 from musig2 import AggregateKey, CoordinatorSession, KeyShare, SignerSession, key_sort
@@ -55,8 +55,8 @@ class Rivals:
         self.shares = [KeyShare(SecretScalar.from_bytes(raw)) for raw in self.raws]
         self.key = AggregateKey.of(self.pubkeys)
         self.tweaks = TWEAKS[: 2 if way.is_leaf else 3]
-        self.told = ([tweak.tweak for tweak in self.tweaks], [tweak.is_xonly for tweak in self.tweaks])
-        self.floor = Floor(self.pubkeys, self.raws[0], list(zip(*self.told, strict=True)))
+        self.tweak_lists = ([tweak.tweak for tweak in self.tweaks], [tweak.is_xonly for tweak in self.tweaks])
+        self.baseline = Baseline(self.pubkeys, self.raws[0], list(zip(*self.tweak_lists, strict=True)))
         self.rands = [draw() for _ in self.shares]
         sessions = [self._open(index) for index in range(way.u)]
         self.pubnonces = [session.pubnonce for session in sessions]
@@ -78,10 +78,12 @@ class Rivals:
     def check(self) -> None:
         """Assert that the baseline and ecc produce exactly our bytes, so that the comparison is fair."""
         self.raw_nonce()()
-        assert bytes(self.floor.own_bytes) == self.pubnonces[0], "the baseline's nonce is not ours"
+        assert bytes(self.baseline.own_bytes) == self.pubnonces[0], "the baseline's nonce is not ours"
         self.raw_sign()()
-        assert bytes(self.floor.psig_bytes) == self.psigs[0], "the baseline's partial signature is not ours"
-        assert self.floor.self_check(), "the baseline's own check fails"
+        assert bytes(self.baseline.psig_bytes) == self.psigs[0], (
+            "the baseline's partial signature is not ours"
+        )
+        assert self.baseline.self_check(), "the baseline's own check fails"
         assert self.raw_coordinator()(), "the baseline's signature does not verify"
         assert self.other_nonce()()[1] == self.pubnonces[0], "ecc's nonce is not ours"
         assert self.other_sign()() == self.psigs[0], "ecc's partial signature is not ours"
@@ -117,8 +119,8 @@ class Rivals:
     def raw_nonce(self) -> Callable[[], object]:
         def nonce() -> None:
             if not self.way.is_leaf:
-                self.floor.tweak()
-            self.floor.nonce(self.rands[0], None if self.way.is_leaf else MSG)
+                self.baseline.tweak()
+            self.baseline.nonce(self.rands[0], None if self.way.is_leaf else MSG)
 
         return nonce
 
@@ -127,24 +129,26 @@ class Rivals:
 
         def sign() -> None:
             if self.way.is_leaf:
-                self.floor.tweak()
-            self.floor.sign(self.pubnonces[1:], MSG)
+                self.baseline.tweak()
+            self.baseline.sign(self.pubnonces[1:], MSG)
             if self_check:
-                self.floor.self_check()
+                self.baseline.self_check()
 
         return sign
 
     def raw_coordinator(self) -> Callable[[], object]:
         def close() -> bool:
-            self.floor.tweak()
-            return self.floor.close(self.pubnonces, self.psigs, MSG)
+            self.baseline.tweak()
+            return self.baseline.close(self.pubnonces, self.psigs, MSG)
 
         return close
 
     # ecc.ecc.musig2
 
     def _other_context(self) -> Any:
-        return other.SessionContext(other.nonce_agg_var(self.pubnonces), list(self.pubkeys), *self.told, MSG)
+        return other.SessionContext(
+            other.nonce_agg_var(self.pubnonces), list(self.pubkeys), *self.tweak_lists, MSG
+        )
 
     def other_nonce(self) -> Callable[[], Any]:
         secret = int.from_bytes(self.raws[0])
@@ -152,7 +156,7 @@ class Rivals:
         def nonce() -> Any:
             if self.way.is_leaf:
                 return other.nonce_gen_(self.rands[0], secret, self.pubkeys[0], None, None, None)
-            key = other.key_agg_and_tweak_var(list(self.pubkeys), *self.told).x_only_pub_key
+            key = other.key_agg_and_tweak_var(list(self.pubkeys), *self.tweak_lists).x_only_pub_key
             return other.nonce_gen_(self.rands[0], secret, self.pubkeys[0], key, MSG, None)
 
         return nonce
@@ -165,7 +169,7 @@ class Rivals:
         def close() -> bool:
             context = self._other_context()
             signature = other.partial_sig_agg(self.psigs, context)
-            key = other.key_agg_and_tweak_var(list(self.pubkeys), *self.told).x_only_pub_key
+            key = other.key_agg_and_tweak_var(list(self.pubkeys), *self.tweak_lists).x_only_pub_key
             return bool(ssa.verify_(MSG, key, signature))
 
         return close

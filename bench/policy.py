@@ -75,7 +75,7 @@ def book(size: int) -> Book:
                 (OutPoint(i.to_bytes(32, "big"), 0),),
                 fee_sats=1_000,
                 payments=((script, 50_000),),
-                initiator="desk",
+                initiator="laptop",
             )
 
     return Book.of(bookings())

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from curve.context import ffi, lib
 
 
-class Floor:
+class Baseline:
     """The first signer of an aggregate key, and the coordinator, as bare C calls."""
 
     def __init__(self, pubkeys: Sequence[bytes], secret: bytes, tweaks: Sequence[tuple[bytes, bool]]) -> None:

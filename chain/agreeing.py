@@ -18,7 +18,7 @@ def _merged(versions: Sequence[Sequence[Seen]]) -> tuple[Seen, ...]:
     return tuple(merged.values())
 
 
-class Agreeing:
+class CrossChecked:
     """A `chain.source.Source` that requires several backends to agree. Each keeps its own header file."""
 
     def __init__(self, sources: Sequence[Source]) -> None:

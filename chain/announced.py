@@ -39,7 +39,7 @@ class Announcements:
             self._connection.close()
         raise fault
 
-    def heard(self) -> Iterator[Seen]:
+    def poll(self) -> Iterator[Seen]:
         """Yield the transactions announced since the last call. Raise ChainFault if the connection is lost."""
         yield from self._drain()
         yield from self._drain()  # collect the transactions that the first pass requested

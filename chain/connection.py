@@ -54,7 +54,7 @@ def parsing_reply(where: str) -> Iterator[None]:
         raise ChainFault(f"{where}: malformed response") from None
 
 
-def place_of(text: str, network: Network) -> Address:
+def parse_peer_address(text: str, network: Network) -> Address:
     """Parse HOST or HOST:PORT, with an IPv6 address in brackets. Raise ValueError if it is malformed."""
     host, colon, port = text.rpartition(":")
     if not colon or text.endswith("]"):

@@ -285,4 +285,4 @@ def _utxos_as_transactions(unspents: Sequence[Mapping[str, Any]]) -> Iterator[tu
             raise ValueError(f"output index {vout} is out of range")
         coins.setdefault(key, {})[vout] = bytes.fromhex(utxo["scriptPubKey"]), sats
     for (height, txid, minted), outputs in coins.items():
-        yield height, Seen.left_over(txid, outputs, minted=minted)
+        yield height, Seen.from_utxos(txid, outputs, minted=minted)

@@ -86,7 +86,7 @@ class Seen:
         )
 
     @classmethod
-    def left_over(cls, txid: bytes, coins: Mapping[int, tuple[bytes, int]], *, minted: bool) -> Seen:
+    def from_utxos(cls, txid: bytes, coins: Mapping[int, tuple[bytes, int]], *, minted: bool) -> Seen:
         """Return a stand-in for a pruned transaction, built from its UTXOs (script and amount by output index)."""
         pays = tuple(coins.get(vout, (b"", 0)) for vout in range(max(coins) + 1))
         return cls(txid, b"", (OutPoint(bytes(32), 0xFFFFFFFF),), pays, 0, minted)

@@ -7,8 +7,8 @@ from functools import partial
 from pathlib import Path
 from sqlite3 import DatabaseError
 
-from chain.agreeing import Agreeing
-from chain.connection import Address, place_of
+from chain.agreeing import CrossChecked
+from chain.connection import Address, parse_peer_address
 from chain.connector import Connector
 from chain.discovery import PublicPeers
 from chain.nodes import Nodes
@@ -51,7 +51,7 @@ def reach(
         for source in sources:
             source.close()
         raise
-    return sources[0] if len(sources) == 1 else Agreeing(sources)
+    return sources[0] if len(sources) == 1 else CrossChecked(sources)
 
 
 def _opened(file: Path, connect: _Connect) -> Source:
@@ -70,7 +70,9 @@ def nodes_of(
     if places:
         try:
             return [
-                place_of(backend.where, network) for backend in places if isinstance(backend, NodeBackend)
+                parse_peer_address(backend.where, network)
+                for backend in places
+                if isinstance(backend, NodeBackend)
             ]
         except ValueError as error:
             raise ConfigError(f"config.yaml, chain: {error}") from None

@@ -38,7 +38,7 @@ class MempoolWatcher:
             if self._announcements is None:
                 nodes = nodes_of(self._database.file.parent, network, self._backends, self._connector)
                 self._announcements = Announcements(network, nodes, self._connector)
-            for seen in self._announcements.heard():
+            for seen in self._announcements.poll():
                 txid = seen.txid[::-1].hex()
                 events += [
                     {"event": "announced", "index": vout, "address_index": index, "sats": sats, "txid": txid}

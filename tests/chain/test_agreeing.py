@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from worlds.paper_chain import PaperChain
 
-from chain.agreeing import Agreeing
+from chain.agreeing import CrossChecked
 from chain.source import ChainFault, NoEvidence, NotTaken
 
 SCRIPT = b"\x51\x20" + b"\x07" * 32
@@ -17,7 +17,7 @@ def test_the_witnesses_of_a_whole_block_win_over_a_servers(order):
     tx = node.tx([], [(SCRIPT, 1_000)])
     node.mine([node.tx([], [], minted=True), tx])
     server.mine([replace(tx, raw=b"stripped")])
-    [(_, transactions)] = Agreeing([node, server][::order]).blocks([SCRIPT], 1, 1)
+    [(_, transactions)] = CrossChecked([node, server][::order]).blocks([SCRIPT], 1, 1)
     assert transactions[1] == tx
 
 
@@ -41,6 +41,6 @@ class Failing:
 )
 def test_a_broadcast_needs_evidence_from_one_and_a_rejection_needs_all(faults, result):
     with pytest.raises(ChainFault) as raised:
-        Agreeing([Failing(fault) for fault in faults]).send(b"")
+        CrossChecked([Failing(fault) for fault in faults]).send(b"")
     assert type(raised.value) is result
-    Agreeing([Failing(faults[0]), Failing(None)]).send(b"")
+    CrossChecked([Failing(faults[0]), Failing(None)]).send(b"")

@@ -9,7 +9,7 @@ from coincurve import PublicKey
 from worlds.core_peer import CorePeer, a_long_chain
 from worlds.paper_peer import with_block
 
-from chain.agreeing import Agreeing
+from chain.agreeing import CrossChecked
 from chain.electrum import Electrum
 from chain.nodes import Nodes
 from cluster.walletdb.database import WalletDb
@@ -114,7 +114,7 @@ def test_a_late_notification_is_no_disagreement(tmp_path):
     with CorePeer(after) as peer, closing(WalletDb(tmp_path / "coins", WALLET)) as book:
         peer.blocks = before
         with closing(
-            Agreeing(
+            CrossChecked(
                 [
                     Nodes(tmp_path / "n", Network.REGTEST, [peer.place]),
                     Electrum(tmp_path / "h", Network.REGTEST, line),

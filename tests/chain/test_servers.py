@@ -14,7 +14,7 @@ from worlds.btcd import Btcd, program
 from worlds.core_double import COOKIE, CoreDouble
 from worlds.electrumx import ElectrumX, server
 
-from chain.agreeing import Agreeing
+from chain.agreeing import CrossChecked
 from chain.source import ChainFault, Disagreement, NotTaken, Source
 from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
 from cluster.walletdb.backends import reach
@@ -192,7 +192,7 @@ def test_one_that_hides_a_payment_is_noticed(
 ) -> None:
     source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc, electrum])
     caught_up(source, core)
-    assert isinstance(source, Agreeing)
+    assert isinstance(source, CrossChecked)
     liar = source._sources[1]
     liar._histories.of = lambda scripts: set()
     try:

@@ -165,13 +165,13 @@ def prune(pocket, *unspent):
     node.hash_at = lambda height: hash_at(height)[::-1]
     node.stored_from = len(node.made)
     node.made = [
-        (block_hash, [left_over(seen) for seen in block if seen in unspent])
+        (block_hash, [from_utxos(seen) for seen in block if seen in unspent])
         for block_hash, block in node.made
     ]
 
 
-def left_over(seen):
-    return Seen.left_over(seen.txid, dict(enumerate(seen.pays)), minted=False)
+def from_utxos(seen):
+    return Seen.from_utxos(seen.txid, dict(enumerate(seen.pays)), minted=False)
 
 
 def test_a_pruned_node_does_not_erase_a_claim(pocket, provider):

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from chain.connection import place_of
+from chain.connection import parse_peer_address
 from cluster.errors import UsageError
 from cluster.settings.strict_yaml import SettingsError, parse_settings
 from cluster.walletdb.backend_config import ChainPlace, CoreBackend, ElectrumBackend, NodeBackend, read_chain
@@ -66,7 +66,7 @@ def _backend(url: str, network: Network, credentials: Credentials) -> ChainPlace
         )
         [backend] = read_chain(Fields(tree, ("chain",)).need("chain", ""))
         if isinstance(backend, NodeBackend):
-            place_of(backend.where, network)
+            parse_peer_address(backend.where, network)
     except ProfileError as error:
         raise UsageError(f"{url[:100]}: {error.text if '://' in url else _FORMS}") from None
     except (SettingsError, ValueError):
