@@ -1,43 +1,58 @@
-"""The long way, followed to the letter with the installed wheel, and what a person would look at on the way."""
+"""Run every command of docs/manual-setup.md with the installed wheel, and check the results."""
 
 from __future__ import annotations
 
+import re
 import stat
 from pathlib import Path
 
 import pytest
-from e2e.tour import REPOSITORY, Block, Tour, blocks, json_of
+from e2e.tour import REPOSITORY, Block, Ran, Tour, blocks, json_of
 
 from cluster.wallets.backup import read_backup
 from taproot import read_spend
 
 pytestmark = pytest.mark.slow
 
-TUTORIAL = REPOSITORY / "docs" / "manual-setup.md"
+PAGE = REPOSITORY / "docs" / "manual-setup.md"
 
 
-START = next(block for block in blocks(TUTORIAL) if "coordinator run" in block.text)
+START = next(block for block in blocks(PAGE) if "coordinator run" in block.text)
 
 
 def start(tour: Tour, *names: str) -> None:
-    """Start some of the background processes again, as the tutorial does."""
+    """Restart the named background processes with the page's commands."""
     lines = [line for line in START.text.splitlines() if any(f"{name}.pid" in line for name in names)]
     tour.run(Block(START.line, "\n".join(lines), 0))
 
 
-def test_the_tutorial_does_what_it_says(binaries: Path, tmp_path: Path) -> None:
+def test_the_manual_setup_works_as_described(binaries: Path, tmp_path: Path) -> None:
     tour = Tour(tmp_path, binaries=binaries)
     try:
-        for block in blocks(TUTORIAL):
-            tour.run(block)
-        what_was_signed(tmp_path)
-        private_stays_private(tmp_path, tour.words)
-        away_and_back(tour)
+        check_output([tour.run(block) for block in blocks(PAGE)])
+        check_signed_files(tmp_path)
+        check_privacy(tmp_path, tour.words)
+        check_resuming(tour)
     finally:
         tour.stop()
 
 
-def what_was_signed(home: Path) -> None:
+def check_output(results: list[Ran]) -> None:
+    """Assert that the commands print what the page's text describes."""
+
+    def output(command: str, occurrence: int = 0) -> str:
+        ran = [ran for ran in results if command in ran.block.text][occurrence]
+        return ran.out + ran.err
+
+    first, second = re.findall(r"^bcrt1\w+$", output("assent address --new"), re.MULTILINE)
+    assert first == second
+    assert re.search(r"^0[12]0000000001[0-9a-f]+$", output("--tx"), re.MULTILINE)
+    assert "(unverified)" in output("assent pending --datadir phone")
+    assert "policy-destination" in output("theft.psbt")
+    assert re.search(r"records unproven.*phone", output("assent status --datadir offline-new", 1))
+
+
+def check_signed_files(home: Path) -> None:
     wallet = read_backup((home / "home.backup.json").read_bytes())[1].public
     assert read_spend((home / "rent.psbt").read_bytes(), wallet).sent_sats == 50_000
     for name, signed in {"rent": True, "car": True, "bread": True, "theft": False, "book": False}.items():
@@ -46,28 +61,28 @@ def what_was_signed(home: Path) -> None:
         assert not signed or path.read_bytes().startswith(b"psbt\xff")
 
 
-def private_stays_private(home: Path, words: dict[str, str]) -> None:
-    """No seed words in any file, no address, amount or note in a log, nothing that others may open."""
+def check_privacy(home: Path, words: dict[str, str]) -> None:
+    """Assert that no file has a seed phrase, no log has an address, amount or note, and permissions are private."""
     assert set(words) == {"home", "phone", "offline", "relay", "laptop"}
     for path in home.rglob("*"):
         if not path.is_file():
             continue
         data = path.read_bytes()
-        assert not any(said.encode() in data for said in words.values()), path
+        assert not any(phrase.encode() in data for phrase in words.values()), path
         if path.suffix == ".log":
             assert b"bcrt1" not in data
             assert b"50000" not in data
             assert b"50_000" not in data
             assert b"rent for May" not in data
     for name in ("home", "relay", "laptop"):
-        place = home / name / "regtest"
-        assert stat.S_IMODE(place.stat().st_mode) == 0o700
+        datadir = home / name / "regtest"
+        assert stat.S_IMODE(datadir.stat().st_mode) == 0o700
         for file in ("seed.sealed", "records.sqlite3", "config.yaml"):
-            assert stat.S_IMODE((place / file).stat().st_mode) == 0o600
+            assert stat.S_IMODE((datadir / file).stat().st_mode) == 0o600
 
 
-def away_and_back(tour: Tour) -> None:
-    """Without a coordinator the client says so (7); the same command later goes on with the same request."""
+def check_resuming(tour: Tour) -> None:
+    """Assert that signing fails without a coordinator (7) or a quorum (6), and later resumes the same request."""
     start(tour, "home")
     sign = ("sign", "book.psbt", "--datadir", "laptop", "--passphrase-file", "pass", "--json")
     away = tour.assent(*sign, "--timeout", "2s")
@@ -86,9 +101,9 @@ def away_and_back(tour: Tour) -> None:
     assert json_of(tour.assent("status", "--json", "--datadir", "home"))["pending"] == 0
 
 
-def test_the_long_way_is_inside(binaries: Path, tmp_path: Path) -> None:
-    page = tmp_path / TUTORIAL.name
+def test_the_wheel_contains_the_page(binaries: Path, tmp_path: Path) -> None:
+    page = tmp_path / PAGE.name
     page.write_text(Tour(tmp_path, binaries=binaries).assent("pages", "manual-setup").stdout)
     followed = list(blocks(page))
     assert len(followed) > 20
-    assert followed == list(blocks(TUTORIAL))
+    assert followed == list(blocks(PAGE))

@@ -1,7 +1,7 @@
-"""Reads a tutorial and runs its commands, in order, with real processes; what differs from a person's run is here.
+"""Run the shell blocks of a manual page in order, with real processes.
 
-A block ```sh runs as it stands, ```sh (exit N) must end so, ```sh setup is for people. `ID` in a command stands
-for what waits at that node, the port is one that is free, and the passphrase's key derivation is at its floor.
+A block marked `sh` must succeed, `sh (exit N)` must exit with N, and `sh setup` is skipped. Unlike a reader, the
+runner fills in `ID` from `assent pending`, uses a free port, and sets the cheapest key derivation.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _WORD = re.compile(r"[0-9]+\. ([a-z]+)")
 
 @dataclass(frozen=True)
 class Block:
-    """Commands, where they stand, and the exit code that the last of them must have."""
+    """A shell block, its line number in the page, and its expected exit code."""
 
     line: int
     text: str
@@ -36,7 +36,7 @@ class Block:
 
 @dataclass
 class Ran:
-    """What one block printed."""
+    """The exit code and output of a block."""
 
     block: Block
     code: int
@@ -45,7 +45,7 @@ class Ran:
 
 
 def blocks(path: Path) -> Iterator[Block]:
-    """The blocks of a tutorial that are to be run."""
+    """Yield the blocks of a page that are to be run."""
     text = path.read_text()
     for match in _BLOCK.finditer(text):
         how = match["how"].strip()
@@ -56,7 +56,7 @@ def blocks(path: Path) -> Iterator[Block]:
 
 @dataclass
 class Tour:
-    """A directory in which a tutorial is being followed, with the commands of one environment."""
+    """A working directory in which a page's commands run, using the programs in `binaries`."""
 
     home: Path
     port: int = field(default_factory=free_port)
@@ -64,7 +64,7 @@ class Tour:
     binaries: Path = Path(sys.executable).parent
 
     def run(self, block: Block, timeout_s: float = 240) -> Ran:
-        """Run one block; AssertionError unless it ends as it must."""
+        """Run a block, and assert that it exits with the expected code."""
         text = self._prepared(block.text)
         done = subprocess.run(
             ["bash", "-c", f"set -e; umask 077\n{text}"],
@@ -86,7 +86,7 @@ class Tour:
         return ran
 
     def assent(self, *arguments: str, timeout_s: float = 60) -> subprocess.CompletedProcess[str]:
-        """One command beside the tutorial."""
+        """Run an `assent` command that is not on the page."""
         return subprocess.run(
             ["assent", *arguments],
             cwd=self.home,
@@ -99,7 +99,7 @@ class Tour:
         )
 
     def environment(self) -> dict[str, str]:
-        """What the setup block of the tutorial exports."""
+        """Return the environment that the page's setup block creates."""
         return {
             "PATH": os.pathsep.join([str(self.binaries), os.environ.get("PATH", os.defpath)]),
             "HOME": str(self.home),
@@ -107,11 +107,11 @@ class Tour:
         }
 
     def pids(self) -> list[int]:
-        """The processes that were started in the background."""
+        """Return the ids of the background processes."""
         return [int(path.read_text()) for path in self.home.glob("*.pid") if path.read_text().strip()]
 
     def stop(self) -> None:
-        """End what still runs."""
+        """Kill the background processes."""
         for pid in self.pids():
             try:
                 os.kill(pid, signal.SIGKILL)
@@ -135,14 +135,14 @@ class Tour:
         )
 
     def _learn_words(self, ran: Ran) -> None:
-        """A person writes the seed words on paper."""
+        """Record the seed phrases that `assent init` showed."""
         names = re.findall(r"assent init .*--name (\S+)", ran.block.text)
         shown = _WORD.findall(ran.err) if names else []
-        for place, name in enumerate(names):
-            self.words[name] = " ".join(shown[24 * place : 24 * (place + 1)])
+        for index, name in enumerate(names):
+            self.words[name] = " ".join(shown[24 * index : 24 * (index + 1)])
 
     def _wait_ready(self, text: str) -> None:
-        """A person looks into the log before going on."""
+        """Wait until each process that the block started has logged that it is ready."""
         for log in re.findall(r"> (\S+\.log) 2>&1 &", text):
             end = time.monotonic() + 120
             while "ready " not in (self.home / log).read_text():
@@ -151,8 +151,8 @@ class Tour:
 
 
 def json_of(done: subprocess.CompletedProcess[str]) -> dict[str, object]:
-    """The one object that a command printed."""
+    """Return the single JSON object that a command printed."""
     assert done.stdout.count("\n") == 1, done.stdout
-    found = json.loads(done.stdout)
-    assert isinstance(found, dict)
-    return found
+    result = json.loads(done.stdout)
+    assert isinstance(result, dict)
+    return result
