@@ -1,0 +1,52 @@
+"""The screens in the tutorial and the README are what three real devices show."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+import pytest
+from e2e.joined import Devices
+from e2e.tour import REPOSITORY
+from pages.typed_commands import typed
+from worlds.ports import free_port
+
+pytestmark = pytest.mark.slow
+
+# What differs between runs: the invitation, ids, random words and the devices' order.
+VARYING = re.compile(
+    r"(?<=assent join )\S+|\b[0-9a-f]{16,}\b|^[a-z ]+?(?=(only )?on (every screen|this one))"
+    r"|(?<=shown on )\S+|(?<=approved by ).*",
+    re.MULTILINE,
+)
+
+
+def fixed_lines(text: str) -> set[str]:
+    """Return the lines of a screen without colours and without the parts that vary."""
+    return {line.strip() for line in VARYING.sub("", re.sub(r"\x1b\[[0-9;]*m", "", text)).splitlines()}
+
+
+def test_the_pages_show_the_real_screens(three_devices: Devices) -> None:
+    tutorial = (REPOSITORY / "docs" / "tutorial.md").read_text(encoding="utf-8")
+    readme = (REPOSITORY / "README.md").read_text(encoding="utf-8")
+    small, large = (shlex.split(line) for line in typed(tutorial) if re.fullmatch(r"pay .* BTC", line))
+
+    three_devices.all_the_way()
+    pairing = three_devices.typed["home"]
+    three_devices.begin("home", "regtest", "--port", str(free_port())).see("In another terminal")
+    paid = three_devices.people["home"].gives(*small)
+    paid.answer("Passphrase: ", "the passphrase of home")
+    assert paid.end() == 0, paid.screen
+    waiting = three_devices.people["home"].gives(*large)
+    try:
+        waiting.answer("Passphrase: ", "the passphrase of home")
+        waiting.see(r"(?s)(?=.*` on home)(?=.*` on phone)")
+    finally:
+        waiting.kill()
+
+    screens = re.sub(r"(?<=\(or no\):).*", "", pairing.screen) + paid.screen + waiting.screen
+    shown = re.findall(
+        r"^```(?:text|console)\n(?:\$ [^\n]*\n)?(.*?)^```$", tutorial + readme, re.MULTILINE | re.DOTALL
+    )
+    assert len(shown) == 5
+    assert fixed_lines("".join(shown)) - fixed_lines(screens) == {"..."}
