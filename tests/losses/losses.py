@@ -16,7 +16,7 @@ from assent.demo.local_cluster import COORDINATOR
 
 COORDINATORS, DISK, BURNED = "a-dead-coordinator", "a-disk-dies", "every-disk-burns"
 STOLEN = "dead-phone"
-DEVICE = "If it was the device that asks"
+DEVICE = "Recover a client or an approver"
 CANNOT_BE_DRILLED = 6
 """How `assent drill` ends where somebody who is not a node signs in every quorum."""
 NOTHING_TO_END = 3
@@ -30,14 +30,14 @@ def disk(desk: Operator, name: str) -> None:
     other = next(one for one in desk.kind.members if one != name)
     desk.starts(COORDINATOR, *NODES)
     desk.loses(name)
-    drill, who_can = steps(DISK, "1. See what is left", 2)
+    drill, who_can = steps(DISK, "1. Check the remaining nodes", 2)
     desk.types(drill, desk.client, 6)
     desk.types(who_can, desk.client, phone=name)
     desk.follow(DISK, "2. Get a copy", other)
     desk.follow(DISK, "3. Rebuild the node", name, phone=name)
-    desk.follow(DISK, "4. Give it its policy", name, name, "", phone=name)
+    desk.follow(DISK, "4. Start it and set its policy", name, name, "", phone=name)
     desk.settles()
-    [drill] = steps(DISK, "5. Drill again", 1)
+    [drill] = steps(DISK, "5. Run a drill", 1)
     desk.types(drill, desk.client, CANNOT_BE_DRILLED if desk.kind.cosigned else 0)
     desk.pays()
 
@@ -46,14 +46,14 @@ def node_for_good(desk: Operator, name: str) -> None:
     """A node is gone, and so are its words; a thief may have them."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses(name, words=True)
-    desk.follow(STOLEN, "Long before", desk.client, phone=name)
+    desk.follow(STOLEN, "Check your exposure", desk.client, phone=name)
     if not is_todays(desk.kind):  # its policies have no rescue
         desk.pays()
         return
     left = next(one for one in desk.kind.members if one != name)
-    desk.follow(STOLEN, "1. If it may be stolen", left)
+    desk.follow(STOLEN, "1. Freeze the wallet", left)
     desk.lists_coins()
-    desk.follow(STOLEN, "2. Move the coins", desk.client, "")
+    desk.follow(STOLEN, "2. Move the funds", desk.client, "")
     desk.answered()
     desk.moved()
 
@@ -88,7 +88,7 @@ def coordinator(desk: Operator, _: str) -> None:
     """The only coordinator."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses(COORDINATOR)
-    desk.follow(COORDINATORS, "If it was the only one", COORDINATOR, COORDINATOR)
+    desk.follow(COORDINATORS, "Rebuild the coordinator", COORDINATOR, COORDINATOR)
     desk.pays()
 
 
@@ -103,7 +103,7 @@ def coordinator_for_good(desk: Operator, _: str) -> None:
 def every_coordinator_for_good(desk: Operator, _: str) -> None:
     """All coordinators and their words, and the client too."""
     desk.loses(COORDINATOR, "spare", desk.client, words=True)
-    start, _ = steps(RESCUE, "3. If there is no coordinator", 2)
+    start, _ = steps(RESCUE, "3. Without a coordinator", 2)
     for name in desk.kind.members:
         desk.types(start, name)
     desk.gathers("home")
@@ -115,7 +115,7 @@ def state_store(desk: Operator, name: str) -> None:
     desk.loses("store")
     desk.file("store").mkdir()
     desk.cluster.stop(name)
-    desk.follow("keep-state-elsewhere", "Drill: the store dies", name, name)
+    desk.follow("keep-state-elsewhere", "Replace a lost store", name, name)
     desk.starts(name)
     desk.pays()
 
@@ -124,7 +124,7 @@ def disk_beside_store(desk: Operator, name: str) -> None:
     """A node's disk, while its state is kept elsewhere too."""
     desk.keeps_state(name)
     desk.loses(name)
-    desk.follow("keep-state-elsewhere", "Drill: a node's disk dies", "", name, name, "", "")
+    desk.follow("keep-state-elsewhere", "Recover a node from its store", "", name, name, "", "")
     desk.starts(name)
     desk.pays()
 
@@ -140,20 +140,20 @@ def newest_records(desk: Operator, name: str) -> None:
     shutil.copytree(copy, folder)
     desk.cluster.start(name)
     desk.waits(lambda: desk.heads(name)["quarantine"])
-    desk.follow("a-restored-disk", "1. See what it says", name, name)
-    desk.follow("a-restored-disk", "3. If it is gone", name)
+    desk.follow("a-restored-disk", "1. Check the node's state", name, name)
+    desk.follow("a-restored-disk", "3. Otherwise, end the quarantine", name)
     desk.pays()
 
 
 def every_disk(desk: Operator, printed: str) -> None:
     """Everything but a print and one sheet of words for each node that must sign."""
     seed_phrases = desk.burns(printed)
-    recover, _ = steps(BURNED, "2. Make a node of each sheet", 2)
+    recover, _ = steps(BURNED, "2. Rebuild a node from each", 2)
     for name in seed_phrases:
         desk.types(recover, name, home=name)
-    desk.file("rescue.yaml").write_text(policy(BURNED, "3. Write a policy"))
+    desk.file("rescue.yaml").write_text(policy(BURNED, "3. Write a rescue policy"))
     for name in seed_phrases:
-        start, give, insist = steps(BURNED, "4. Start them", 3)
+        start, give, insist = steps(BURNED, "4. Start the nodes", 3)
         desk.types(start, name)
         desk.types(give, name)
         desk.types(insist, name, 0, NOTHING_TO_END)
@@ -164,11 +164,11 @@ def every_disk(desk: Operator, printed: str) -> None:
 def every_disk_but_no_words(desk: Operator, printed: str) -> None:
     """The same with the words of a coordinator and a client at hand: the wallet lives on."""
     seed_phrases = desk.burns(printed)
-    desk.follow(COORDINATORS, "If it was the only one", COORDINATOR, COORDINATOR)
-    recover, _ = steps(BURNED, "2. Make a node of each sheet", 2)
+    desk.follow(COORDINATORS, "Rebuild the coordinator", COORDINATOR, COORDINATOR)
+    recover, _ = steps(BURNED, "2. Rebuild a node from each", 2)
     for name in seed_phrases:
         desk.types(recover, name, home=name)
-        start, give, insist = steps(DISK, "4. Give it its policy", 3)
+        start, give, insist = steps(DISK, "4. Start it and set its policy", 3)
         desk.types(start, name)
         desk.types(give, name, phone=name)
         desk.types(insist, name, 0, NOTHING_TO_END)
@@ -183,7 +183,7 @@ def all_but_one(desk: Operator, _: str) -> None:
     desk.loses(desk.client)
     desk.follow(DISK, DEVICE, "", desk.client, desk.client, "")
     desk.lists_coins("alone")
-    alone, *_ = steps("inheritance", "The day it is needed", 5)
+    alone, *_ = steps("inheritance", "Spend with a leaf", 5)
     desk.types(alone, desk.client)
     desk.answered()
     desk.moved()
@@ -194,7 +194,7 @@ def owner(desk: Operator, _: str) -> None:
     desk.starts(COORDINATOR, *NODES)
     desk.loses("home", "phone", words=True)
     desk.lists_coins("heirs")
-    _, export, sign, finish, _ = steps("inheritance", "The day it is needed", 5)
+    _, export, sign, finish, _ = steps("inheritance", "Spend with a leaf", 5)
     desk.cosigns(export, sign, finish, desk.client)
     desk.moved()
 
@@ -231,7 +231,7 @@ def _pays_rebuilt(desk: Operator, name: str) -> None:
     desk.loses(name)
     desk.cluster.start(COORDINATOR, *(one for one in NODES if one != name))
     desk.follow(DISK, "3. Rebuild the node", name, phone=name)
-    desk.follow(DISK, "4. Give it its policy", name, name, "", phone=name)
+    desk.follow(DISK, "4. Start it and set its policy", name, name, "", phone=name)
     desk.starts()
     others = [one for one in desk.kind.members if one != name]
     for spare in others[desk.kind.needed - 1 :]:
@@ -243,7 +243,7 @@ def person_for_good(desk: Operator, _: str) -> None:
     """The only treasurer's device and words: the policies stop asking for that role."""
     desk.starts(COORDINATOR, *NODES)
     desk.loses("ann", words=True)
-    [propose] = steps("raise-a-limit", "3. Propose it", 1)
+    [propose] = steps("raise-a-limit", "2. Propose the change", 1)
     for name in desk.kind.members:
         old = desk.file(f"{name}.yaml").read_text()
         desk.file("home-new.yaml").write_text(old.replace("{ask: {people: {treasurer: 1}}}", "approve"))

@@ -107,22 +107,22 @@ class Operator(Machines):
             export, _, sign, finish = steps("co-sign-with-bitcoin-core", "4. Pay", 4)
             self.cosigns(export, sign, finish, self.client, *people)
         else:
-            self.follow("dead-phone", "2. Move the coins", "", self.client)
+            self.follow("dead-phone", "2. Move the funds", "", self.client)
             self.answered(*people)
         self.moved()
 
     def gathers(self, at: str) -> None:
         """The nodes that run send everything away without a coordinator."""
-        [ask] = steps(RESCUE, "1. List the coins", 1)
+        [ask] = steps(RESCUE, "1. List the UTXOs", 1)
         self.types(ask, at, 2)
         assert "scantxoutset" in str(self.shown)
         self.lists_coins()
         if self.kind.cosigned:
-            write, export, rescue, finish = steps(RESCUE, "If a co-signer must sign too", 4)
+            write, export, rescue, finish = steps(RESCUE, "With an external co-signer", 4)
             self.types(write, at)
             self.cosigns(export, rescue, finish, at)
         else:
-            self.types(steps(RESCUE, "3. If there is no coordinator", 2)[1], at)
+            self.types(steps(RESCUE, "3. Without a coordinator", 2)[1], at)
             self.answered()
         self.moved()
 
@@ -144,10 +144,10 @@ class Operator(Machines):
         """Whoever is asked looks and says yes, until the command that waits has ended."""
         assert self.asking is not None
         for person in people:
-            look, say_yes, _ = steps("approve-as-a-person", "Look, and say", 3)
+            look, say_yes, _ = steps("approve-as-a-person", "Review and reply", 3)
             self.waits(lambda look=look, person=person: self.types(look, person) or self.new())
             self.types(say_yes, person)
-        look, say_yes, *_ = steps(RESCUE, "4. Each owner says yes", 4)
+        look, say_yes, *_ = steps(RESCUE, "4. Approve on each node", 4)
         asked = set[str]()
         while self.asking.poll() is None:
             for name in set(self.running) - asked:

@@ -1,4 +1,4 @@
-"""docs/howto/: every command exists with its options, every profile and piece of one loads, every link leads on."""
+"""Every command in docs/howto/ exists with its options, and every profile or excerpt of one loads."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 import pytest
+import yaml
 from msgspec.structs import replace
 from pages.typed_commands import found, typed
 from profiles.shipped import CONFIGS, NAMES
@@ -47,7 +48,7 @@ def blocks(page: str, kind: str = "") -> list[str]:
 
 
 def mentioned(page: str) -> list[str]:
-    """Commands in the text, which may leave things out: at least two words, or one that is a command."""
+    """Return the commands quoted in the prose, which may omit arguments."""
     return re.findall(r"`assent ([a-z-]+(?: [^`]*)?)`", PAGES[page])
 
 
@@ -56,8 +57,8 @@ PROFILES = [(page, text) for page in PAGES for text in blocks(page, "yaml")]
 
 def test_the_pages_that_others_link_to_are_there() -> None:
     assert set(PAGES) >= {
-        "README.md", "allow-a-payee.md", "raise-a-limit.md", "enterprise-3-of-5.md", "receive-only-shop.md",
-        "subscription-grant.md", "dead-phone.md",
+        "README.md", "allow-a-payee.md", "raise-a-limit.md", "enterprise-3-of-5.md",
+        "take-payments-in-a-shop.md", "subscription-grant.md", "dead-phone.md",
     }  # fmt: skip
 
 
@@ -97,7 +98,7 @@ NODES = ("home", "phone", "offline")
 
 
 def charter_of(line: str) -> tuple[Charter, World]:
-    """What the nodes of the tutorial are asked to agree to by such a command."""
+    """Return the charter that a `wallet create` command proposes to the tutorial's nodes."""
     command, words = found(shlex.split(line))
     given = command.make_context("assent", words).params
     members = tuple(given["members"].split(",")) if given["members"] else NODES
@@ -120,7 +121,7 @@ def charter_of(line: str) -> tuple[Charter, World]:
 
 
 def with_key(text: str) -> str:
-    """`NAME=[origin]tpub...` with a whole key."""
+    """Replace the placeholder in `NAME=[origin]tpub...` with a real key."""
     name, _, key = text.partition("=")
     assert key.endswith("]tpub...")
     origin = key.removesuffix("tpub...")
@@ -157,7 +158,7 @@ def test_every_profile_loads_and_so_does_every_piece_of_one(page: str, text: str
 
 
 def completed(text: str) -> str:
-    """A piece of a profile with what it leaves out; a payee that is only hinted at is somebody."""
+    """Complete an excerpt to a whole profile, with a real address for each placeholder."""
     text = re.sub(r"bcrt1[a-z]*\.\.\.", OTHER, text)
     tree = parse_settings(text, "piece")
     assert isinstance(tree, Mapping)
@@ -174,8 +175,15 @@ def completed(text: str) -> str:
         "rescue",
         "freeze",
         "drills",
+        "leaves",
     }, keys
     return HEAD + ("" if "lists" in keys else LISTS) + ("" if "tiers" in keys else TIERS) + text
+
+
+def test_the_inheritance_page_quotes_the_built_in_policy() -> None:
+    [excerpt] = blocks("inheritance.md", "yaml")
+    quoted, built_in = yaml.safe_load(excerpt), yaml.safe_load((CONFIGS / "inheritance.yaml").read_text())
+    assert quoted == {key: built_in[key] for key in quoted}
 
 
 def test_a_page_with_a_slip_is_noticed() -> None:

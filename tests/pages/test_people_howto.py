@@ -1,4 +1,4 @@
-"""docs/howto/approve-as-a-person.md says what is so: its policy loads, and its commands exist as they stand there."""
+"""The policy in docs/howto/approve-as-a-person.md loads, and its commands parse."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from pathlib import Path
 
 import click
 import pytest
+from pages.typed_commands import typed
 from worlds.company import HEAD
 
 from assent.cli.approvals import approve, refuse
@@ -32,7 +33,7 @@ def test_its_policy_loads() -> None:
     assert [tier.name for tier in profile.tiers] == ["wages", "larger"]
 
 
-@pytest.mark.parametrize("line", re.findall(r"^\$ assent (.*)$", PAGE, re.MULTILINE))
+@pytest.mark.parametrize("line", typed(PAGE))
 def test_its_commands_are_understood(line: str) -> None:
     words = shlex.split(line)
     for name, command in COMMANDS.items():

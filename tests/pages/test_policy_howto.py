@@ -17,7 +17,7 @@ from policy.trying.golden import run_cases
 from policy.trying.simulate import simulate
 
 HOWTO = Path(__file__).parents[2] / "docs" / "howto"
-PAGES = ("receive-only-shop.md", "try-a-policy.md")
+PAGES = ("take-payments-in-a-shop.md", "try-a-policy.md")
 
 
 def blocks(page: str, kind: str) -> list[str]:
