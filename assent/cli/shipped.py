@@ -21,7 +21,11 @@ MOVED_PAGES = {
     "design/old-disks": "design/rollback",
     "design/the-house": "design/codebase",
     "design/the-safe": "design/air-gapped-signer",
+    "howto/many-payees": "howto/allow-a-payee",
+    "howto/pay-a-batch": "howto/pay",
+    "howto/receive-only-shop": "howto/take-payments-in-a-shop",
     "howto/the-safe": "howto/air-gapped-signer",
+    "howto/two-offline-devices": "howto/air-gapped-signer",
 }
 """Page names of earlier releases, which scripts and older devices' messages still use."""
 

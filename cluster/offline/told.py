@@ -16,7 +16,7 @@ _ERRORS: dict[Outcome, tuple[type[ClusterError], str]] = {
     Outcome.POOL_SHORT: (
         NonceError,
         "signing with two offline devices needs nonce pools and cannot use a recovery leaf; "
-        "too few pool nonces are known for: {who} (see `assent pages two-offline-devices`)",
+        "too few pool nonces are known for: {who} (see `assent pages howto/air-gapped-signer`)",
     ),
     Outcome.TOO_LARGE: (UsageError, "the request is too large for one bundle; spend fewer coins at once"),
     Outcome.WHICH_NODE: (UsageError, "choose the device with --to: {who}"),

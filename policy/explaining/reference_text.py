@@ -106,7 +106,7 @@ PLACES = """\
 
 - an address of the profile's network, also as a `bitcoin:` URI, or `script:HEX` for an output script;
 - the name of a list under `lists:`, which may contain addresses, scripts, descriptors, `own` and earlier lists;
-- `file:staff.csv`: [the payees in a file](howto/many-payees.md) next to the profile;
+- `file:staff.csv`: [the payees in a file](howto/allow-a-payee.md#keep-many-payees-in-a-file) next to the profile;
 - `{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}`: a range of addresses of another wallet;
 - `own`: this wallet, verified by deriving the script; the change of a payment does not need it;
 - `node:02ab…`: the invoices of this Lightning node; `invoices`: those of any node, unless a list has that name;

@@ -39,7 +39,7 @@ from cluster.offline.envelope import (
 @click.option(
     "--pool",
     type=click.IntRange(1, MAX_POOL),
-    help="Also generate a pool of this many nonces. Read `assent pages two-offline-devices` first.",
+    help="Also generate a pool of this many nonces. Read `assent pages howto/air-gapped-signer` first.",
 )
 @click.option(
     "--older", is_flag=True, help="Accept the bundle even if this device has already seen a newer one."
