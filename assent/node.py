@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from assent._control import Process, Signer
 from cluster.admin import replies, reports, requests
-from cluster.admin.pending import AnswerTaken, ChangeShown, Matter, PolicySet, PolicyWeighed, RequestShown
+from cluster.admin.pending import ChangeShown, DecisionResult, Matter, PolicySet, PolicyWeighed, RequestShown
 from cluster.admin.request_fields import id_of
 from cluster.errors import ConfigError, StateError
 from cluster.process.config import read_config
@@ -74,7 +74,7 @@ class Node(Process):
 
     def use_addresses(
         self, wallet: str, next_receive: int, next_change: int, signer: Signer
-    ) -> replies.AddressesSaid:
+    ) -> replies.AddressWindow:
         """Mark the addresses below the two indexes as used, which moves the gap limit's window."""
         return self._call_as_owner(requests.UseAddresses(wallet, next_receive, next_change), signer)
 
@@ -82,11 +82,11 @@ class Node(Process):
         """Return the last 100 spends that the node signed, newest first."""
         return self._call(requests.ListSigned(wallet)).signed
 
-    def freeze(self, wallet: str = "", *, everywhere_ms: int = 0) -> replies.FreezeSaid:
+    def freeze(self, wallet: str = "", *, everywhere_ms: int = 0) -> replies.FreezeState:
         """Freeze a wallet at this node until it is thawed, and ask the other nodes to freeze it for `everywhere_ms`."""
         return self._call(requests.FreezeWallet(wallet, everywhere_ms))
 
-    def thaw(self, wallet: str, signer: Signer) -> replies.FreezeSaid:
+    def thaw(self, wallet: str, signer: Signer) -> replies.FreezeState:
         """Lift the owner's own freeze. Freezes by other members remain until they expire."""
         return self._call_as_owner(requests.ThawWallet(wallet), signer)
 
@@ -112,15 +112,15 @@ class Node(Process):
         """Return up to 16 requests, wallets and policy changes, in any state, whose id starts with `prefix`."""
         return self._call(requests.Find(prefix)).found
 
-    def approve(self, subject_id: str, signer: Signer, *, number: str = "") -> AnswerTaken:
+    def approve(self, subject_id: str, signer: Signer, *, number: str = "") -> DecisionResult:
         """Approve a request or a proposed wallet. Some policies need the `number` that the requesting device shows."""
         return self._call_as_owner(requests.Decide(_id(subject_id), True, number), signer)
 
-    def approve_unlocked(self, request_id: str, token: bytes, *, number: str = "") -> AnswerTaken:
+    def approve_unlocked(self, request_id: str, token: bytes, *, number: str = "") -> DecisionResult:
         """Approve a request with an unlocked terminal's token. Raise AuthenticationError if that is not enough."""
         return self._call(requests.Decide(_id(request_id), True, number, token))
 
-    def refuse(self, subject_id: str) -> AnswerTaken:
+    def refuse(self, subject_id: str) -> DecisionResult:
         """Reject a request or a proposed wallet, or cancel a policy change."""
         return self._call(requests.Decide(_id(subject_id), False))
 
@@ -168,7 +168,7 @@ class Node(Process):
         """Return the old and the new profile of a pending policy change."""
         return self._call(requests.GetChangeTexts(_id(change_id)))
 
-    def consent(self, change_id: str, signer: Signer) -> AnswerTaken:
+    def consent(self, change_id: str, signer: Signer) -> DecisionResult:
         """Consent to another node's policy change."""
         return self._call_as_owner(requests.Decide(_id(change_id), True), signer)
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from assent._device.program import program
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.devices.client_views import SigningView
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.wallet_book import ClientWallets
 from cluster.keys.sealed import MINIMUM_COST, passphrase_bytes
 from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
@@ -124,7 +124,7 @@ def living(root: Path) -> Iterator[Asker]:
         with opened(DataDir(cluster.datadir(CLIENT), "regtest"), "client") as party:
             secret = passphrase_bytes((root / f"{CLIENT}.passphrase").read_text(encoding="utf-8").strip())
             keys = party.keys(unseal_seed(party.datadir, secret))
-            book = WalletBook.of(party.records)
+            book = ClientWallets.of(party.records)
             wallet = book.wallets["bench"].wallet
             assert wallet is not None  # keygen ended
             with ClientConnection(party, keys, book) as connection:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from chain.headed import double_sha256
-from chain.source import ChainFault, Disagreement, NoEvidence, NotTaken, Seen, Source, Tip
+from chain.source import ChainFault, ChainTx, Disagreement, NoEvidence, NotTaken, Source, Tip
 
 
-def _merged(versions: Sequence[Sequence[Seen]]) -> tuple[Seen, ...]:
+def _merged(versions: Sequence[Sequence[ChainTx]]) -> tuple[ChainTx, ...]:
     """Merge the backends' versions of one block, preferring a full block for its ordering and verified witnesses."""
-    merged: dict[bytes, Seen] = {}
+    merged: dict[bytes, ChainTx] = {}
     for version in sorted(versions, key=len, reverse=True):
         for tx in version:
             if tx.txid not in merged or not merged[tx.txid].raw:  # a pruned node has no raw transactions
@@ -58,7 +58,9 @@ class CrossChecked:
         """Return the first height whose block may have been mined after `time_s`."""
         return max(self.first, self._sources[0].height_at(time_s))
 
-    def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
+    def blocks(
+        self, scripts: Sequence[bytes], first: int, last: int
+    ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
         """Yield each block's merged transactions. Raise Disagreement if the backends differ on payments to
         `scripts`.
         """
@@ -79,7 +81,7 @@ class CrossChecked:
 
     def _side_by_side(
         self, scripts: Sequence[bytes], first: int, last: int
-    ) -> Iterator[tuple[int, list[Sequence[Seen]]]]:
+    ) -> Iterator[tuple[int, list[Sequence[ChainTx]]]]:
         streams = [source.blocks(scripts, first, last) for source in self._sources]
         heads = [next(stream, None) for stream in streams]
         while any(heads):
@@ -90,7 +92,7 @@ class CrossChecked:
                 for stream, head in zip(streams, heads, strict=True)
             ]
 
-    def _disputed(self, height: int, versions: Sequence[Sequence[Seen]], wanted: set[bytes]) -> set[bytes]:
+    def _disputed(self, height: int, versions: Sequence[Sequence[ChainTx]], wanted: set[bytes]) -> set[bytes]:
         """Return the wanted scripts that are paid in some versions of a block, and not in all."""
         if any(getattr(source, "stored_from", 0) > height for source in self._sources):
             return set()  # a pruned node knows only what is unspent

@@ -15,7 +15,7 @@ from btclib.tx import Tx
 
 from chain.connection import Address, PeerConnection, parsing_reply
 from chain.connector import Connector
-from chain.source import ChainFault, Seen
+from chain.source import ChainFault, ChainTx
 from taproot import Network
 
 _WAIT_S = 30.0
@@ -39,12 +39,12 @@ class Announcements:
             self._connection.close()
         raise fault
 
-    def poll(self) -> Iterator[Seen]:
+    def poll(self) -> Iterator[ChainTx]:
         """Yield the transactions announced since the last call. Raise ChainFault if the connection is lost."""
         yield from self._drain()
         yield from self._drain()  # collect the transactions that the first pass requested
 
-    def _drain(self) -> Iterator[Seen]:
+    def _drain(self) -> Iterator[ChainTx]:
         connection, end = self._connection, time.monotonic() + _WAIT_S
         connection.send(Ping(secrets.randbits(64)))
         while (
@@ -52,7 +52,7 @@ class Announcements:
         ).command != "pong":
             with parsing_reply(connection.where):
                 if message.command == "tx":
-                    yield Seen.of(Tx.parse(message.payload))
+                    yield ChainTx.of(Tx.parse(message.payload))
                     continue
                 new = [
                     item.hash

@@ -10,7 +10,7 @@ import struct
 from collections.abc import Sequence
 from hashlib import sha256
 
-from chain.source import Seen
+from chain.source import ChainTx
 from taproot import OutPoint
 
 _HEADER_BYTES = 80
@@ -28,7 +28,7 @@ _read_input = struct.Struct("<32sIB").unpack_from
 _read_output = struct.Struct("<QB").unpack_from
 
 
-def transactions(block: bytes, block_hash: bytes) -> tuple[Seen, ...]:
+def transactions(block: bytes, block_hash: bytes) -> tuple[ChainTx, ...]:
     """Return the transactions of the block with this hash (in display order), with their witnesses.
 
     Raises:
@@ -55,7 +55,7 @@ def transactions(block: bytes, block_hash: bytes) -> tuple[Seen, ...]:
     return tuple(parsed)
 
 
-def _parse_transactions(block: bytes) -> tuple[list[Seen], int]:
+def _parse_transactions(block: bytes) -> tuple[list[ChainTx], int]:
     """Return the transactions, and the size of the block without witnesses."""
     try:
         count, at = _read_count(block, _HEADER_BYTES, _MIN_TRANSACTION_BYTES)
@@ -72,7 +72,7 @@ def _parse_transactions(block: bytes) -> tuple[list[Seen], int]:
     return parsed, stripped_bytes
 
 
-def _parse_transaction(block: bytes, start: int) -> tuple[Seen, int]:
+def _parse_transaction(block: bytes, start: int) -> tuple[ChainTx, int]:
     """Return the transaction at this offset and its size without witnesses, after Core's `CheckTransaction`."""
     has_witness = block[start + 4] == 0 and block[start + 5] == 1
     inputs_at = start + (6 if has_witness else 4)
@@ -87,7 +87,7 @@ def _parse_transaction(block: bytes, start: int) -> tuple[Seen, int]:
     if is_coinbase and (len(spends) > 1 or not 2 <= block[inputs_at + 37] <= 100):
         raise ValueError("a coinbase must have one input, with a script of 2 to 100 bytes")
     vsize = (3 * len(stripped) + len(raw) + 3) // 4
-    return Seen(_hash256(stripped), raw, spends, pays, vsize, is_coinbase), len(stripped)
+    return ChainTx(_hash256(stripped), raw, spends, pays, vsize, is_coinbase), len(stripped)
 
 
 def _parse_inputs(block: bytes, at: int) -> tuple[tuple[OutPoint, ...], int]:
@@ -155,7 +155,7 @@ def _read_count(block: bytes, at: int, item_bytes: int = 1) -> tuple[int, int]:
     return count, end
 
 
-def _check_witness_commitment(parsed: Sequence[Seen]) -> None:
+def _check_witness_commitment(parsed: Sequence[ChainTx]) -> None:
     """Apply BIP 141. The merkle root covers the commitment, so a peer cannot drop it along with the witnesses."""
     coinbase = parsed[0]
     commitments = [
@@ -172,7 +172,7 @@ def _check_witness_commitment(parsed: Sequence[Seen]) -> None:
         raise ValueError("the witnesses do not match the witness commitment of the block")
 
 
-def _witness_reserved_value(coinbase: Seen) -> bytes:
+def _witness_reserved_value(coinbase: ChainTx) -> bytes:
     if not _has_witness(coinbase):
         raise ValueError("the block has a witness commitment, but its witnesses were removed")
     _, outputs_at = _parse_inputs(coinbase.raw, 6)
@@ -183,7 +183,7 @@ def _witness_reserved_value(coinbase: Seen) -> bytes:
     return witness[2:]
 
 
-def _has_witness(tx: Seen) -> bool:
+def _has_witness(tx: ChainTx) -> bool:
     return tx.raw[4] == 0
 
 

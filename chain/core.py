@@ -20,7 +20,7 @@ from chain.filter_cache import FilterCache
 from chain.filters import matches
 from chain.headed import Server
 from chain.rpc_transport import transport_for
-from chain.source import SILENT, ChainFault, NoEvidence, NotTaken, Reporter, Seen, Step, Tip
+from chain.source import SILENT, ChainFault, ChainTx, NoEvidence, NotTaken, Reporter, Step, Tip
 from taproot import Network
 
 _FILTERS_AT_ONCE = 12
@@ -96,7 +96,7 @@ class Core(Server):
             )
         wanted = _CHAINS.get(network, network.value)
         self._network = network
-        self._utxos_by_height, self._searched = dict[int, list[Seen]](), set[bytes]()
+        self._utxos_by_height, self._searched = dict[int, list[ChainTx]](), set[bytes]()
         self._filters, self._warned = FilterCache(), False
         if self._state()["chain"] != wanted:
             raise ChainFault(f"{url}: it follows another chain than {wanted}")
@@ -175,7 +175,9 @@ class Core(Server):
 
     # Blocks.
 
-    def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
+    def blocks(
+        self, scripts: Sequence[bytes], first: int, last: int
+    ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
         """Yield the blocks in the range that may involve `scripts`. For pruned blocks, yield only the UTXOs."""
         for start in range(first, last + 1, _FILTERS_AT_ONCE):
             heights = range(start, min(start + _FILTERS_AT_ONCE, last + 1))
@@ -205,13 +207,13 @@ class Core(Server):
         with parsing_reply(self.where):
             return [_UNKNOWN if reply is None else bytes.fromhex(reply["filter"]) for reply in replies]
 
-    def _block(self, height: int) -> Sequence[Seen]:
+    def _block(self, height: int) -> Sequence[ChainTx]:
         block_hash = self._header_store.hash_at(height)
         reply = self._call("getblock", block_hash.hex(), 0, wait_s=_BLOCK_WAIT_S)
         with parsing_reply(self.where):
             return transactions(bytes.fromhex(reply), block_hash)
 
-    def _unspent(self, scripts: Sequence[bytes]) -> Mapping[int, Sequence[Seen]]:
+    def _unspent(self, scripts: Sequence[bytes]) -> Mapping[int, Sequence[ChainTx]]:
         """Return the UTXOs of `scripts` by height, from the UTXO set, which a pruned node keeps in full."""
         new = [script for script in scripts if script not in self._searched]
         if new:
@@ -276,7 +278,7 @@ class Core(Server):
             raise NoEvidence(str(fault)) from None
 
 
-def _utxos_as_transactions(unspents: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, Seen]]:
+def _utxos_as_transactions(unspents: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, ChainTx]]:
     coins: dict[tuple[int, bytes, bool], dict[int, tuple[bytes, int]]] = {}
     for utxo in unspents:
         key = int(utxo["height"]), bytes.fromhex(utxo["txid"])[::-1], bool(utxo.get("coinbase"))
@@ -285,4 +287,4 @@ def _utxos_as_transactions(unspents: Sequence[Mapping[str, Any]]) -> Iterator[tu
             raise ValueError(f"output index {vout} is out of range")
         coins.setdefault(key, {})[vout] = bytes.fromhex(utxo["scriptPubKey"]), sats
     for (height, txid, minted), outputs in coins.items():
-        yield height, Seen.from_utxos(txid, outputs, minted=minted)
+        yield height, ChainTx.from_utxos(txid, outputs, minted=minted)

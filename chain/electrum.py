@@ -17,7 +17,7 @@ from chain.connection import parsing_reply
 from chain.electrum_histories import SUBSCRIBE, Entry, Histories, script_hash
 from chain.electrum_session import ErrorReply, Session
 from chain.headed import Server, double_sha256
-from chain.source import SILENT, ChainFault, NoEvidence, NotTaken, Reporter, Seen, Step, Tip
+from chain.source import SILENT, ChainFault, ChainTx, NoEvidence, NotTaken, Reporter, Step, Tip
 from chain.wire import TextConnection
 from taproot import Network
 
@@ -90,7 +90,9 @@ class Electrum(Server):
 
     # Blocks.
 
-    def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
+    def blocks(
+        self, scripts: Sequence[bytes], first: int, last: int
+    ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
         """Yield the verified transactions of `scripts` in the height range, grouped by block."""
         entries = [entry for entry in self._histories.of(scripts) if max(1, first) <= entry[0] <= last]
         for height, proven in groupby(self._proven(sorted(entries)), key=lambda item: item[0]):
@@ -105,7 +107,7 @@ class Electrum(Server):
         for script in scripts:
             self._histories.changed(script_hash(script))
 
-    def _proven(self, entries: Sequence[Entry]) -> Iterator[tuple[int, int, Seen]]:
+    def _proven(self, entries: Sequence[Entry]) -> Iterator[tuple[int, int, ChainTx]]:
         """Fetch these transactions; yield each with its height and its position in the block."""
         for at in range(0, len(entries), _TXS_AT_ONCE):
             batch = [(height, txid[::-1].hex()) for height, txid in entries[at : at + _TXS_AT_ONCE]]
@@ -120,7 +122,7 @@ class Electrum(Server):
                     yield height, int(proof["pos"]), self._verify_merkle_proof(txid, height, raw, proof)
             self._reporter.progress(Step.BLOCKS, batch[-1][0], self._header_store.height)
 
-    def _verify_merkle_proof(self, txid: str, height: int, raw: str, proof: dict[str, Any]) -> Seen:
+    def _verify_merkle_proof(self, txid: str, height: int, raw: str, proof: dict[str, Any]) -> ChainTx:
         tx = Tx.parse(bytes.fromhex(raw))
         node_hash, position = tx.id[::-1], int(proof["pos"])
         # A 64-byte "transaction" could be an inner node of the merkle tree.
@@ -132,13 +134,13 @@ class Electrum(Server):
             position >>= 1
         if position or node_hash != self._header_store.merkle_root_at(height):
             raise ValueError(f"{txid} is not in block {height}")
-        return Seen.of(tx)
+        return ChainTx.of(tx)
 
     # Sending.
 
     def send(self, raw: bytes) -> None:
         """Broadcast a transaction; one that the server has already counts as accepted."""
-        txid = Seen.read(raw).txid[::-1].hex()
+        txid = ChainTx.read(raw).txid[::-1].hex()
         try:
             [reply] = self._session.ask([("blockchain.transaction.broadcast", [raw.hex()])])
             if reply == txid or self._has(txid):

@@ -35,7 +35,7 @@ from chain.filter_cache import FilterCache
 from chain.filters import matches
 from chain.headed import HEADERS_PER_BATCH, HeaderBackend, double_sha256
 from chain.peers import Peers
-from chain.source import SILENT, ChainFault, Disagreement, Reporter, Seen, Step, Tip
+from chain.source import SILENT, ChainFault, ChainTx, Disagreement, Reporter, Step, Tip
 from taproot import Network
 
 _FILTERS_AT_ONCE = 250
@@ -232,7 +232,9 @@ class Nodes(HeaderBackend):
 
     # Blocks.
 
-    def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
+    def blocks(
+        self, scripts: Sequence[bytes], first: int, last: int
+    ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
         """Yield the blocks of these heights whose filter matches one of the scripts, in order."""
         for start in range(first, last + 1, _FILTERS_AT_ONCE):
             heights = range(start, min(start + _FILTERS_AT_ONCE, last + 1))
@@ -270,7 +272,7 @@ class Nodes(HeaderBackend):
             filters.append(reply.filter_bytes)
         return filters
 
-    def _fetch_blocks(self, heights: Sequence[int]) -> list[tuple[int, Sequence[Seen]]]:
+    def _fetch_blocks(self, heights: Sequence[int]) -> list[tuple[int, Sequence[ChainTx]]]:
         def lacks(peer: PeerConnection) -> str:
             if peer.is_pruned and self._header_store.height - heights[0] >= _PRUNED_DEPTH:
                 return (
@@ -280,10 +282,12 @@ class Nodes(HeaderBackend):
 
         return self._peers.first_answer(partial(self._blocks_from, heights), lacks)
 
-    def _blocks_from(self, heights: Sequence[int], peer: PeerConnection) -> list[tuple[int, Sequence[Seen]]]:
+    def _blocks_from(
+        self, heights: Sequence[int], peer: PeerConnection
+    ) -> list[tuple[int, Sequence[ChainTx]]]:
         hashes = [self._header_store.hash_at(height) for height in heights]
         peer.send(GetData([Inventory(InventoryType.MSG_WITNESS_BLOCK, block_hash) for block_hash in hashes]))
-        blocks: list[tuple[int, Sequence[Seen]]] = []
+        blocks: list[tuple[int, Sequence[ChainTx]]] = []
         for height, block_hash in zip(heights, hashes, strict=True):
             message = peer.receive("block", "notfound", wait_s=_BLOCK_WAIT_S)
             if message.command == "notfound":

@@ -59,7 +59,7 @@ class NoEvidence(ChainFault):
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class ChainTx:
     """A transaction reported by a chain backend.
 
     `txid` is in internal byte order, `spends` holds the inputs' outpoints, and `pays` holds each output's
@@ -74,7 +74,7 @@ class Seen:
     minted: bool = False
 
     @classmethod
-    def of(cls, tx: Tx) -> Seen:
+    def of(cls, tx: Tx) -> ChainTx:
         """Convert a btclib transaction."""
         return cls(
             tx.id[::-1],
@@ -86,13 +86,13 @@ class Seen:
         )
 
     @classmethod
-    def from_utxos(cls, txid: bytes, coins: Mapping[int, tuple[bytes, int]], *, minted: bool) -> Seen:
+    def from_utxos(cls, txid: bytes, coins: Mapping[int, tuple[bytes, int]], *, minted: bool) -> ChainTx:
         """Return a stand-in for a pruned transaction, built from its UTXOs (script and amount by output index)."""
         pays = tuple(coins.get(vout, (b"", 0)) for vout in range(max(coins) + 1))
         return cls(txid, b"", (OutPoint(bytes(32), 0xFFFFFFFF),), pays, 0, minted)
 
     @classmethod
-    def read(cls, raw: bytes) -> Seen:
+    def read(cls, raw: bytes) -> ChainTx:
         """Parse a raw transaction. Raise ValueError if it is malformed."""
         from btclib.tx import Tx
 
@@ -145,7 +145,9 @@ class Source(Protocol):
     def height_at(self, time_s: int) -> int:
         """Return the first height whose block may have been mined after `time_s`, and at least `first`."""
 
-    def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
+    def blocks(
+        self, scripts: Sequence[bytes], first: int, last: int
+    ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
         """Yield (height, transactions) in order for each block from `first` to `last` that may involve `scripts`."""
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from cluster.messages.codec import SIGNATURE_DOMAIN
-from cluster.messages.kinds import KINDS, MAX_LETTER_BYTES, PROTOCOL_VERSION, Header, Kind
+from cluster.messages.kinds import KINDS, MAX_MESSAGE_BYTES, PROTOCOL_VERSION, Header, Kind
 
 _HEAD = """# Messages
 
@@ -39,7 +39,10 @@ so the identical message may be sent again.
 def page() -> str:
     """Return the reference as Markdown."""
     domain = SIGNATURE_DOMAIN.rstrip(b"\x00").decode()
-    parts = [_HEAD.format(domain=domain, version=PROTOCOL_VERSION, largest=MAX_LETTER_BYTES), _fields(Header)]
+    parts = [
+        _HEAD.format(domain=domain, version=PROTOCOL_VERSION, largest=MAX_MESSAGE_BYTES),
+        _fields(Header),
+    ]
     parts += [_HEADER_NOTES, "## Kinds\n\n", _table(), "\n"]
     parts += [_section(kind) for kind in Kind]
     return "".join(parts).rstrip() + "\n"

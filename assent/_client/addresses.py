@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 
-from assent._client.records import book_of, wallet_of
+from assent._client.records import wallet_of, wallets_of_client
 from assent._client.wallets import require_complete, running_wallet
-from cluster.admin.facts import addresses_said
-from cluster.admin.replies import AddressesSaid
+from cluster.admin.facts import address_window
+from cluster.admin.replies import AddressWindow
 from cluster.errors import UsageError
 from cluster.process.party import opened
 from cluster.records.journal import AddressRecord, UsedRecord
@@ -23,7 +23,7 @@ def client_address(datadir: DataDir, name: str, *, new: bool, index: int | None)
     Without `index`, this is a fresh address if `new` is set, and otherwise the address handed out last.
     """
     with opened(datadir, "client") as party:
-        entry = wallet_of(book_of(party), name)
+        entry = wallet_of(wallets_of_client(party), name)
         wallet = require_complete(entry.wallet)
         if index is None:
             unused = max(
@@ -45,17 +45,17 @@ def process_address(datadir: DataDir, name: str, index: int | None) -> tuple[str
     return _address_within_gap(wallet.public, index, summary.next_receive), index
 
 
-def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) -> AddressesSaid:
+def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) -> AddressWindow:
     """Record in a client's data directory that the addresses below these indexes are used."""
     with opened(datadir, "client") as party:
-        wallet = require_complete(wallet_of(book_of(party), name).wallet)
+        wallet = require_complete(wallet_of(wallets_of_client(party), name).wallet)
         try:
             wallet = wallet.with_claimed_use(next_receive, next_change)
         except ValueError as error:
             raise UsageError(str(error)) from None
         record = UsedRecord(time.time_ns() // 1_000_000, *wallet.next_indexes)
         party.append_records(record, wallet_id=wallet.wallet_id)
-    return addresses_said(wallet)
+    return address_window(wallet)
 
 
 def _address_within_gap(public: PublicWallet, index: int, next_receive: int) -> str:

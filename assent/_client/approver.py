@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from typing import ClassVar, Protocol, TypeVar
 
 from assent._client.shown_ids import check_prefix, store_shown
-from assent._client.values import gatherer_of
+from assent._client.values import rescue_coordinator_of
 from assent.events import Event, Level, Progress
 from cluster.devices.person_requests import RequestView
 from cluster.errors import PeerError, Refused, UsageError, Waiting
 from cluster.keys.seed import Seed
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import opened
 from cluster.roster.roster import Roster, match_words
@@ -136,7 +136,7 @@ def approver_connection(
     """
     with opened(datadir, "person") as party:
         roster = party.need_roster()
-        entry = gatherer_of(rescuer, roster, "--rescue") if rescuer else None
+        entry = rescue_coordinator_of(rescuer, roster, "--rescue") if rescuer else None
         keys = party.keys(unlock(party.datadir))
         with PersonConnection(party, keys, entry) as connection:
             known_ids = set(connection.person.wallets)
@@ -161,7 +161,7 @@ def list_requests(connection: PersonConnection, progress: Progress, *, include_e
     person, ids, faults = connection.person, dict[bytes, None](), dict[bytes, str]()
     for _ in connection.rounds():
         _fetch(connection, None, progress)
-        entries = [entry for entry in person.listed or () if include_ended or entry.state == Told.OPEN]
+        entries = [entry for entry in person.listed or () if include_ended or entry.state == StatusState.OPEN]
         ids |= dict.fromkeys(entry.request_id for entry in entries)
         faults |= person.unread
     _require_list(connection)
@@ -239,7 +239,7 @@ def send_reply(connection: PersonConnection, view: RequestView, progress: Progre
         raise Refused(f"{error}; no reply was sent", code="reply-not-allowed") from None
     reachable = sum(node.reach != "unreachable" for node in view.nodes.values())
     expected = max(1, min(reachable, len(view.subject.wallet.charter.members)))
-    connection.wait(lambda: view.over or len(view.kept_by()) >= expected, _RECEIPTS_S)
+    connection.wait(lambda: view.over or len(view.acknowledged_nodes()) >= expected, _RECEIPTS_S)
     if behind_s := -connection.person.clock_differs_ms // 1000:
         progress(ClocksDiffer(abs(behind_s)))
 
@@ -254,9 +254,9 @@ def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None
         raise Refused(_REJECTIONS.get(view.fault, default), code="reply-rejected")
     if view.is_delivered:
         return
-    charter, receipts = view.subject.wallet.charter, view.kept_by()
+    charter, receipts = view.subject.wallet.charter, view.acknowledged_nodes()
     stored = f"{len(receipts)} of {charter.n} nodes have your reply"
-    if view.state == Told.FINAL:
+    if view.state == StatusState.FINAL:
         raise Refused(
             f"the coordinator reports that the request is already signed, and {stored}; check with a node's owner",
             code="reply-too-late",

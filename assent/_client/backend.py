@@ -13,7 +13,7 @@ from cluster.errors import ChainError
 from cluster.process.config import Config
 from cluster.process.config_edit import store_chain
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import reach
+from cluster.walletdb.backends import connect_backends
 
 __all__ = ["BackendReport", "check_backend", "use_backend"]
 
@@ -34,7 +34,7 @@ def check_backend(progress: Progress, datadir: DataDir, config: Config) -> Backe
     started, reporter = time.monotonic(), SyncProgress(progress)
     try:
         with closing(
-            reach(datadir.headers_file, config.network, config.chain, config.socks, reporter)
+            connect_backends(datadir.headers_file, config.network, config.chain, config.socks, reporter)
         ) as source:
             tip, rate, where, warnings = source.follow(), source.rate(), source.where, source.warnings()
     except ChainFault as fault:

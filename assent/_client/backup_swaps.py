@@ -12,7 +12,7 @@ from cluster.errors import ClusterError
 from cluster.records.journal import note
 from cluster.records.log import Record
 from cluster.records.swaps import SwapRecord
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import MAX_FILE_BYTES
 from cluster.wallets.backup_swaps import swaps_in
@@ -39,7 +39,7 @@ class SwapsDamaged(Event, frozen=True):
 
 def swaps_of_file(progress: Progress, path: Path) -> list[bytes]:
     """Return the intact swap terms in a backup file. Damaged swaps are only reported, so they never block recovery."""
-    intact, damaged = swaps_in(read_brought(path, max_bytes=MAX_FILE_BYTES))
+    intact, damaged = swaps_in(read_user_file(path, max_bytes=MAX_FILE_BYTES))
     if damaged:
         progress(SwapsDamaged(str(path), damaged))
     return intact

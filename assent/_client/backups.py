@@ -11,18 +11,18 @@ from msgspec.structs import replace
 
 from assent._client.backup_copies import store_copy
 from assent._client.backup_swaps import clients_swaps, give_client, swaps_of_file
-from assent._client.records import book_of, wallet_of
+from assent._client.records import wallet_of, wallets_of_client
 from assent.events import Progress
 from assent.node import Node, process_of
-from cluster.devices.taking import taken
-from cluster.devices.wallet_book import Proposed, WalletBook
+from cluster.devices.taking import import_records
+from cluster.devices.wallet_book import ClientWallets, Proposed
 from cluster.errors import ConfigError, UsageError
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.records.journal import WalletBorn, note
+from cluster.records.journal import WalletCreationTime, note
 from cluster.records.log import Record
 from cluster.roster.roster import match_words
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import (
     MAX_FILE_BYTES,
@@ -79,7 +79,7 @@ def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
         reply = process_of(datadir).backup(name)
         return ExportedBackup(reply.wallet, reply.stage, reply.file.encode())
     with opened(datadir, "client") as party:
-        book = book_of(party)
+        book = wallets_of_client(party)
         if not name and len(book.wallets) > 1:
             raise UsageError(
                 f"there are several wallets ({', '.join(book.wallets)})",
@@ -113,22 +113,22 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
 def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
     """Read a backup file, or a file with the texts of a backup's QR codes. Raise ConfigError if it is invalid."""
     try:
-        return read_backup(read_brought(path, max_bytes=MAX_FILE_BYTES))
+        return read_backup(read_user_file(path, max_bytes=MAX_FILE_BYTES))
     except BackupError as error:
         raise ConfigError(f"{path}: {error}", code="invalid-backup") from None
 
 
 def birthdays(paths: Sequence[Path], wallets: Sequence[Wallet], at_ms: int) -> list[Record]:
     """Return a record of each wallet's creation time, for the backup files in `paths` that state one."""
-    created = [made_ms_in(read_brought(path, max_bytes=MAX_FILE_BYTES)) for path in paths]
+    created = [made_ms_in(read_user_file(path, max_bytes=MAX_FILE_BYTES)) for path in paths]
     return [
-        note(WalletBorn(at_ms, created_ms), wallet.wallet_id)
+        note(WalletCreationTime(at_ms, created_ms), wallet.wallet_id)
         for created_ms, wallet in zip(created, wallets, strict=True)
         if created_ms
     ]
 
 
-def clients_backup(party: Party, book: WalletBook, entry: Proposed) -> Backup:
+def clients_backup(party: Party, book: ClientWallets, entry: Proposed) -> Backup:
     """Build the backup of a wallet from a client's records. Its key generation must have finished."""
     assert entry.wallet is not None
     return backup_of(party.roster_exact, entry.wallet, entry.exact, entry.acks, book.by_id.values())
@@ -153,7 +153,7 @@ def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet) -
     """Add the wallet to a client that lacks it, and return its name there."""
     with opened(datadir, "client") as party:
         party.need_roster()
-        book = book_of(party)
+        book = wallets_of_client(party)
         for entry in book.wallets.values():
             if entry.charter.wallet_id == wallet.wallet_id:
                 check_copy(path, copy, clients_backup(party, book, entry))
@@ -164,11 +164,11 @@ def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet) -
             )
         try:
             at_ms = time.time_ns() // 1_000_000
-            records = taken([(copy, wallet)], book, at_ms, lambda _: (0, 0))
+            records = import_records([(copy, wallet)], book, at_ms, lambda _: (0, 0))
             if wallet.wallet_id not in book.by_id:
                 records += birthdays([path], [wallet], at_ms)
             party.store.append(records)
         except BackupError as error:
             raise ConfigError(str(error), code="invalid-backup") from None
-        entries = book_of(party).wallets.items()
+        entries = wallets_of_client(party).wallets.items()
         return next(name for name, entry in entries if entry.charter.wallet_id == wallet.wallet_id)

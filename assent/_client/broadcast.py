@@ -6,7 +6,7 @@ import time
 
 from assent._client.events import Broadcast, BroadcastFailed, RebroadcastFailed
 from assent._client.state import SyncedWallet
-from chain.source import ChainFault, NoEvidence, NotTaken, Seen
+from chain.source import ChainFault, ChainTx, NoEvidence, NotTaken
 from cluster.errors import ChainError
 from cluster.walletdb.payments import ASKED_FOR_S, NEVER_SENT, PendingPayment, State
 from cluster.walletdb.states import OnChain
@@ -84,7 +84,7 @@ def _submit(wallet: SyncedWallet, pending: PendingPayment, had_evidence: bool) -
 
 def _check_invoices(wallet: SyncedWallet, raw: bytes) -> None:
     """Raise NotTaken if the transaction funds a swap of an expired invoice, which would lock coins until the refund."""
-    funded = [offer for script, _ in Seen.read(raw).pays for offer in wallet.swaps.at(script)]
+    funded = [offer for script, _ in ChainTx.read(raw).pays for offer in wallet.swaps.at(script)]
     if any(offer.swap.invoice.expires_s <= time.time() for offer in funded):
         raise NotTaken("its invoice has expired since it was signed, so it was not broadcast")
 

@@ -13,7 +13,7 @@ from assent._client.wallets import shown_wallet
 from assent.node import Node
 from cluster.errors import PeerError
 from cluster.messages.codec import decode
-from cluster.messages.offline import BundleAsk, BundleTold
+from cluster.messages.offline import BundleAsk, BundleReply
 from cluster.messages.states import Stage
 from cluster.process.device_connection import now
 from cluster.roster.roster import Roster
@@ -37,7 +37,7 @@ class Relay:
 
     datadir: DataDir
     roster: Roster
-    ask: Callable[[BundleAsk], BundleTold]
+    ask: Callable[[BundleAsk], BundleReply]
     wallets: Callable[[], list[Wallet]]
 
     @classmethod
@@ -58,17 +58,17 @@ class Relay:
         )
 
 
-def _ask_through_node(node: Node, request: BundleAsk) -> BundleTold:
+def _ask_through_node(node: Node, request: BundleAsk) -> BundleReply:
     job, deadline = node.start_bundle_job(request), time.monotonic() + _TIMEOUT_S
     while not job.is_done and time.monotonic() < deadline:
         time.sleep(_POLL_S)
         job = node.bundle_job(job)
     if not job.told:
         raise _no_reply()
-    return decode(bytes.fromhex(job.told), BundleTold)
+    return decode(bytes.fromhex(job.told), BundleReply)
 
 
-def _ask_as_client(client: ClientSession, request: BundleAsk) -> BundleTold:
+def _ask_as_client(client: ClientSession, request: BundleAsk) -> BundleReply:
     with client.line() as connection:
         courier = connection.client.courier
         connection.send(connection.client.carry(request, now(), os.urandom(32)))

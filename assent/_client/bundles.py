@@ -9,13 +9,13 @@ from dataclasses import dataclass
 
 from assent._client.bundle_relay import Relay
 from assent.events import Event, Progress
-from chain.source import ChainFault, Seen
+from chain.source import ChainFault, ChainTx
 from cluster.errors import Misbehaviour, NoQuorum, Refused, UsageError, Waiting
 from cluster.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
-from cluster.messages.offline import BundleAsk, BundleTold, Drilled, Outcome
+from cluster.messages.offline import BundleAsk, BundleReply, Drilled, Outcome
 from cluster.offline.envelope import BundleEnvelope, wrap
-from cluster.offline.round_trip import refusing
-from cluster.offline.told import names, trouble
+from cluster.offline.round_trip import rejecting_bad_messages
+from cluster.offline.told import bundle_error, names
 from cluster.requests.bundles import read_answer, read_bundle
 from cluster.requests.drills import proves_alone
 from cluster.roster.roster import Roster
@@ -121,7 +121,7 @@ def import_answer(
 
     During a key generation, return the signer's next bundle.
     """
-    with refusing("answer"):
+    with rejecting_bad_messages("answer"):
         header, answer, messages = read_answer(message, relay.roster)
     signer = relay.roster.name_of(header.sender)
     drill = _check_drill(relay, header.sender, answer.drilled, progress) if answer.drilled else {}
@@ -129,7 +129,7 @@ def import_answer(
     if reply.outcome is Outcome.FINAL:
         return ImportedAnswer(signer, drill, _signed(header, reply.transaction))
     if reply.outcome is not Outcome.TAKEN:
-        raise trouble(reply, relay.roster, is_import=True)
+        raise bundle_error(reply, relay.roster, is_import=True)
     if not any(inner.header.kind in _KEYGEN_KINDS for inner in messages):
         return ImportedAnswer(signer, drill, None)
     faults = [inner.body.code for inner in messages if isinstance(inner.body, KeygenFault)]
@@ -165,7 +165,7 @@ def _identity(name: str, roster: Roster) -> bytes:
     return identities[name]
 
 
-def _verified_bundle(request: BundleAsk, reply: BundleTold, roster: Roster) -> ExportedBundle:
+def _verified_bundle(request: BundleAsk, reply: BundleReply, roster: Roster) -> ExportedBundle:
     """Check that the reply has the requested bundle, or raise the error that explains why it has none."""
     if reply.outcome is Outcome.FINAL:
         raise UsageError(
@@ -173,8 +173,8 @@ def _verified_bundle(request: BundleAsk, reply: BundleTold, roster: Roster) -> E
             code="already-signed",
         )
     if reply.bundle is None:
-        raise trouble(reply, roster, is_import=False)
-    with refusing():
+        raise bundle_error(reply, roster, is_import=False)
+    with rejecting_bad_messages():
         header, bundle, _ = read_bundle(reply.bundle, roster, next(iter(request.nodes), None))
     if (
         not header.request_id.hex().startswith(request.request or NO_ID.hex())
@@ -195,7 +195,9 @@ def _verified_bundle(request: BundleAsk, reply: BundleTold, roster: Roster) -> E
 
 def _signed(header: Header, transaction: bytes) -> SignedByOffline:
     try:
-        return SignedByOffline(header.wallet_id, header.request_id, Seen.read(transaction).txid, transaction)
+        return SignedByOffline(
+            header.wallet_id, header.request_id, ChainTx.read(transaction).txid, transaction
+        )
     except (ChainFault, ValueError):
         raise Misbehaviour(
             "the coordinator reports the request as signed, but sent no valid transaction",

@@ -14,13 +14,13 @@ from cluster.peers.heartbeats import HIDDEN_AFTER_MS
 from cluster.process.device_connection import now
 from cluster.requests.approvals import CLOCK_SKEW_MS
 
-__all__ = ["ClientWallet", "ClusterStatus", "CoordinatorLink", "NodeHeard", "cluster_status", "node_heard"]
+__all__ = ["ClientWallet", "ClusterStatus", "CoordinatorLink", "NodeReport", "cluster_status", "node_report"]
 
 NODES_TIMEOUT_S = 10.0
 WALLETS_TIMEOUT_S = 2.0
 
 
-class NodeHeard(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class NodeReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A node as a client sees it. The fields that default to None come from the node's signed heartbeat."""
 
     name: str
@@ -58,7 +58,7 @@ class ClusterStatus(Struct, frozen=True):
     network: str
     coordinator: str
     coordinators: list[CoordinatorLink]
-    nodes: list[NodeHeard]
+    nodes: list[NodeReport]
     wallets: list[ClientWallet]
     wallets_to_take: int
     clock_off_ms: int
@@ -88,7 +88,7 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
                 CoordinatorLink(link.name, link.endpoint, link.state) for link in connection.coordinators()
             ],
             nodes=[
-                node_heard(roster.name_of(identity), node, wall_ms - clocks.own_ms)
+                node_report(roster.name_of(identity), node, wall_ms - clocks.own_ms)
                 for identity, node in view.nodes.items()
                 if roster.node(identity) is not None
             ],
@@ -102,12 +102,12 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
     return status, str(clocks) if clocks.own_ms else ""
 
 
-def node_heard(name: str, view: NodeView, wall_ms: int) -> NodeHeard:
+def node_report(name: str, view: NodeView, wall_ms: int) -> NodeReport:
     """Summarize a node's last heartbeat. An old one means that the node is off or that newer ones are withheld."""
     if view.beat is None:
-        return NodeHeard(name=name, reach=view.reach, heartbeat_s=None, hidden=True)
+        return NodeReport(name=name, reach=view.reach, heartbeat_s=None, hidden=True)
     age_ms = wall_ms - view.beat.clock_ms
-    return NodeHeard(
+    return NodeReport(
         name=name,
         reach=view.reach,
         clock_off_ms=view.clock_off_ms(wall_ms),

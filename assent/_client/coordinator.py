@@ -6,9 +6,9 @@ import socket
 from collections.abc import Callable
 from urllib.parse import urlsplit
 
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.wallet_book import ClientWallets
 from cluster.errors import PeerError
-from cluster.keys.seed import LineKeys
+from cluster.keys.seed import ConnectionKeys
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import ClientConnection
 from cluster.process.party import Party, own_identity_beside
@@ -19,7 +19,7 @@ __all__ = ["connect", "is_hosted_coordinator_stopped", "require_coordinator"]
 _PROBE_S = 1.0
 
 
-def connect(party: Party, keys: LineKeys, book: WalletBook) -> ClientConnection:
+def connect(party: Party, keys: ConnectionKeys, book: ClientWallets) -> ClientConnection:
     """Start connecting to the coordinators of the roster. Raises as `require_coordinator` does."""
     if not is_hosted_coordinator_stopped(party):
         return ClientConnection(party, keys, book)

@@ -10,12 +10,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from assent._client.backups import export_backup
-from assent._client.derivations import placed
-from assent._client.records import book_of, wallet_of
+from assent._client.derivations import with_derivations
+from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.signing_events import CoordinatorNotNotified
 from assent.events import Progress
-from cluster.devices.asked import Asked
+from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.errors import NoQuorum, PeerError, Refused, UsageError
 from cluster.messages.kinds import Cosigned
@@ -67,7 +67,7 @@ def export_psbt(
     wallet, roster = _load_wallet(datadir, wallet_name)
     route, names = _route(wallet, leaf), participant_names(wallet.charter, roster)
     quorum = _quorum(wallet, route, names, signers)
-    unsigned = placed(progress, wallet, strip(psbt))
+    unsigned = with_derivations(progress, wallet, strip(psbt))
     exported = prepared(unsigned, wallet, _spend(unsigned, wallet, route), route, quorum)
     return ExportedPsbt(exported, wallet.charter.name, tuple(names[index] for index in sorted(quorum)))
 
@@ -78,7 +78,7 @@ def import_on_node(
     """Finish a fully signed PSBT with the wallet of a running node or coordinator. No node is notified."""
     wallet, roster = _load_wallet(datadir, wallet_name)
     route = _route(wallet, leaf)
-    spend = _spend(placed(progress, wallet, strip(psbt)), wallet, route)
+    spend = _spend(with_derivations(progress, wallet, strip(psbt)), wallet, route)
     return ImportedPsbt(_finish_from_psbt(wallet, roster, route, spend, psbt), wallet.charter.name)
 
 
@@ -87,7 +87,7 @@ def import_on_client(client: ClientSession, wallet_name: str, psbt: bytes, leaf:
     wallet = wallet_of(client.book, wallet_name).wallet
     assert wallet is not None  # wallet_of returns only finished wallets
     route = _route(wallet, leaf)
-    spend = _spend(placed(client.progress, wallet, strip(psbt)), wallet, route)
+    spend = _spend(with_derivations(client.progress, wallet, strip(psbt)), wallet, route)
     requests = [
         request
         for request in client.asked_before(spend)
@@ -106,7 +106,7 @@ def _load_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
     """Return a wallet and its roster, even if some owner has not confirmed a backup yet."""
     if read_config(datadir).role == "client":
         with opened(datadir, "client") as party:
-            wallet = wallet_of(book_of(party), name).wallet
+            wallet = wallet_of(wallets_of_client(party), name).wallet
             assert wallet is not None  # wallet_of returns only finished wallets
             return wallet, party.need_roster()
     backup, wallet = read_backup(export_backup(datadir, name).content)
@@ -185,7 +185,9 @@ def _invalid_signature(wallet: Wallet, roster: Roster, blame: Blame) -> Refused:
     )
 
 
-def _finish_request(client: ClientSession, requests: Sequence[Asked], psbt: bytes) -> FinalTransaction:
+def _finish_request(
+    client: ClientSession, requests: Sequence[ClientRequest], psbt: bytes
+) -> FinalTransaction:
     """Finish the newest request that the PSBT completes, store the result, and then notify the coordinator."""
     failure = Refused(
         "cannot finish the transaction: the co-signer has not signed it yet", code="signatures-missing"
@@ -207,7 +209,7 @@ def _finish_request(client: ClientSession, requests: Sequence[Asked], psbt: byte
     raise failure
 
 
-def _store(client: ClientSession, request: Asked, signed: Signed, final: FinalTransaction) -> None:
+def _store(client: ClientSession, request: ClientRequest, signed: Signed, final: FinalTransaction) -> None:
     subject = request.subject
     record = FinalRecord(
         now().wall_ms, subject.request_id, signed.signatures, signed.signers, final.tx, *subject.next_indexes
@@ -217,7 +219,7 @@ def _store(client: ClientSession, request: Asked, signed: Signed, final: FinalTr
     request.apply(record)
 
 
-def _notify_coordinator(client: ClientSession, request: Asked, cosigned: Cosigned) -> None:
+def _notify_coordinator(client: ClientSession, request: ClientRequest, cosigned: Cosigned) -> None:
     """Send the co-signer's signatures so that the nodes close the request. The transaction is valid regardless."""
     request_id = request.subject.request_id
     try:

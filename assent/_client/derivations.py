@@ -9,10 +9,10 @@ from assent.events import Progress
 from cluster.wallets.wallet import Wallet
 from taproot import FURTHER, PsbtRefused, name_places
 
-__all__ = ["placed"]
+__all__ = ["with_derivations"]
 
 
-def placed(progress: Progress, wallet: Wallet, psbt: bytes) -> bytes:
+def with_derivations(progress: Progress, wallet: Wallet, psbt: bytes) -> bytes:
     """Return the PSBT with the derivation path of each coin of the wallet. An invalid PSBT is returned unchanged."""
     next_indexes = {"next_receive": wallet.next_receive, "next_change": wallet.next_change}
     with suppress(PsbtRefused):

@@ -12,7 +12,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.devices.trial import Trial
 from cluster.errors import AuthenticationError, PeerError
-from cluster.messages.kinds import Decision, TrialSaid
+from cluster.messages.kinds import Decision, TrialReply
 from cluster.process.device_connection import ClientConnection, now
 from taproot.choose import Draft
 
@@ -70,7 +70,7 @@ def _all_answered(connection: ClientConnection, trial: Trial) -> bool:
     return trial.said.keys() >= expected
 
 
-def _forecast(node: str, answer: TrialSaid | None) -> Forecast:
+def _forecast(node: str, answer: TrialReply | None) -> Forecast:
     if answer is None:
         return Forecast(node, None, (), None)
     return Forecast(node, Decision(answer.decision).name.lower(), tuple(answer.codes), answer.again)

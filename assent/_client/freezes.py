@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from assent._client.approver import LOOK_S
 from assent.node import Node
 from cluster.admin.facts import no_wallet, several_wallets
-from cluster.admin.replies import FreezeSaid, Receipt
+from cluster.admin.replies import FreezeState, Receipt
 from cluster.errors import PeerError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.roster.roster import Roster
@@ -53,7 +53,7 @@ class ApproverFreeze(Struct, frozen=True):
             )
 
 
-def freeze_everywhere(node: Node, wallet: str, duration_ms: int) -> FreezeSaid:
+def freeze_everywhere(node: Node, wallet: str, duration_ms: int) -> FreezeState:
     """Freeze a wallet at a running node, ask its peers to do the same, and wait briefly for their receipts.
 
     The node keeps asking the peers that have not replied when this returns.

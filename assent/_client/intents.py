@@ -10,14 +10,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from assent._client.records import book_of, wallet_of
+from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from cluster.errors import StateError, UsageError
 from cluster.messages.codec import BadMessage, MessageSigner, decode, encode
 from cluster.messages.kinds import SignedMessage
 from cluster.process.party import Party, opened
 from cluster.requests.intents import SignedIntent, read_intent, sign_intent
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_public
 from taproot import Network, OutPoint
@@ -87,7 +87,7 @@ def verify_intent_file(datadir: DataDir, file: Path) -> VerifiedIntent:
 def read_intent_file(file: Path) -> SignedMessage:
     """Decode an intent file without verifying its signature. Raise UsageError for any other file."""
     try:
-        header, *rows = read_brought(file, max_bytes=_MAX_FILE_BYTES).decode("ascii").splitlines()
+        header, *rows = read_user_file(file, max_bytes=_MAX_FILE_BYTES).decode("ascii").splitlines()
         if header.strip() != _HEADER:
             raise ValueError
         return decode(base64.b64decode("".join("".join(rows).split()), validate=True), SignedMessage)
@@ -106,7 +106,7 @@ def write_intent_file(file: Path, message: SignedMessage) -> None:
 
 
 def _with_names(party: Party, message: SignedMessage, intent: SignedIntent) -> VerifiedIntent:
-    charters = (entry.charter for entry in book_of(party).wallets.values())
+    charters = (entry.charter for entry in wallets_of_client(party).wallets.values())
     wallet = next((charter.name for charter in charters if charter.wallet_id == intent.wallet_id), None)
     client = party.need_roster().name_of(intent.device)
     return VerifiedIntent(message, intent, client, wallet, Network(party.config.network))

@@ -10,10 +10,10 @@ from assent._client.session import ClientSession
 from assent.events import Event
 from cluster.devices.charter_text import Shape, Template
 from cluster.devices.client_views import KeygenView
-from cluster.devices.wallet_book import Proposed, WalletBook
+from cluster.devices.wallet_book import ClientWallets, Proposed
 from cluster.errors import ConfigError, Misbehaviour, Refused, StateError, UsageError, Waiting
 from cluster.messages.codec import encode
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.process.device_connection import now
 from cluster.roster.roster import (
     MAX_WALLET_INDEX,
@@ -143,7 +143,9 @@ def make_wallet(
         if earlier is not None:
             view = KeygenView(earlier.charter, earlier.request)
             if earlier.expires_at_ms <= now().wall_ms:
-                view.state = Told.ASKED_BEFORE  # the signed proposal has expired, so it cannot be resent
+                view.state = (
+                    StatusState.ASKED_BEFORE
+                )  # the signed proposal has expired, so it cannot be resent
             connection.client.keygen[charter_id] = view
         else:
             connection.send(
@@ -160,7 +162,7 @@ def make_wallet(
                 if states.get(identity) != event:
                     states[identity] = event
                     client.progress(event)
-            return view.wallet is not None or view.state in {Told.FAILED, Told.REJECTED}
+            return view.wallet is not None or view.state in {StatusState.FAILED, StatusState.REJECTED}
 
         ended = connection.wait(has_ended, timeout_s)
         if ended and view.wallet is None:
@@ -185,7 +187,7 @@ def _select_nodes(roster: Roster, names: Sequence[str]) -> tuple[NodeEntry, ...]
 
 
 def _earlier_proposal(
-    book: WalletBook, name: str, shape: Shape, nodes: tuple[NodeEntry, ...], index: int | None
+    book: ClientWallets, name: str, shape: Shape, nodes: tuple[NodeEntry, ...], index: int | None
 ) -> Proposed | None:
     """Return the latest proposal of this name that has not failed. Raise ConfigError if its parameters differ."""
     proposals = [entry for entry in book.proposed.values() if entry.charter.name == name and not entry.failed]
@@ -202,7 +204,12 @@ def _earlier_proposal(
 
 
 def _new_charter(
-    roster: Roster, book: WalletBook, name: str, shape: Shape, nodes: tuple[NodeEntry, ...], index: int | None
+    roster: Roster,
+    book: ClientWallets,
+    name: str,
+    shape: Shape,
+    nodes: tuple[NodeEntry, ...],
+    index: int | None,
 ) -> Charter:
     index = _key_index(book, index)
     charter = Charter(
@@ -228,7 +235,7 @@ def _new_charter(
     return charter
 
 
-def _key_index(book: WalletBook, requested: int | None) -> int:
+def _key_index(book: ClientWallets, requested: int | None) -> int:
     used = book.spent_indexes
     unused = (index for index in range(MAX_WALLET_INDEX + 1) if index not in used)
     index = next(unused, None) if requested is None else requested
@@ -264,7 +271,7 @@ def _failure(view: KeygenView, roster: Roster) -> Refused | Misbehaviour:
         return Refused(
             f"no wallet was created: {', '.join(declined)} declined ({codes})", code="keygen-declined"
         )
-    if view.state == Told.REJECTED:
+    if view.state == StatusState.REJECTED:
         return Refused(
             f"the coordinator rejected the proposal as invalid or because too many are open ({codes}); see its log",
             code="keygen-rejected",

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from assent._client.values import script_of
 from cluster.errors import StateError, UsageError
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels
@@ -55,7 +55,7 @@ def set_label(datadir: DataDir, wallet: Wallet, ref: str, text: str, *, frozen: 
 def import_labels(datadir: DataDir, wallet: Wallet, file: Path) -> LabelImport:
     """Import the labels of a BIP 329 file. Raise UsageError if it is unreadable or has none."""
     try:
-        lines = read_brought(file, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace").splitlines()
+        lines = read_user_file(file, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace").splitlines()
     except StateError as error:
         raise UsageError(str(error)) from None
     with WalletDb.opened(datadir, wallet) as book:

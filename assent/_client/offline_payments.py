@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from assent._client.records import book_of
-from assent._client.state import Known
+from assent._client.records import wallets_of_client
+from assent._client.state import KnownWallet
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
@@ -13,12 +13,14 @@ from cluster.walletdb.payments import Payments, PendingPayment
 __all__ = ["find_payment"]
 
 
-def find_payment(datadir: DataDir, wallet_id: bytes, txid: bytes) -> tuple[Known, PendingPayment] | None:
+def find_payment(
+    datadir: DataDir, wallet_id: bytes, txid: bytes
+) -> tuple[KnownWallet, PendingPayment] | None:
     """Return the wallet and the unfinished payment with this txid, or None if it was not started on this device."""
     if read_config(datadir).role != "client" or not datadir.coins_file(wallet_id).exists():
         return None
     with opened(datadir, "client") as party:
-        wallets = [Known.of(entry) for entry in book_of(party).wallets.values()]
+        wallets = [KnownWallet.of(entry) for entry in wallets_of_client(party).wallets.values()]
     known = next((known for known in wallets if known.wallet.wallet_id == wallet_id), None)
     if known is None:
         return None

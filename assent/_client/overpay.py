@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from assent._client.state import SyncedWallet
-from chain.source import Seen
+from chain.source import ChainTx
 from cluster.errors import Refused
 from cluster.walletdb.payments import PendingPayment, State
 from policy.profile.wording import place, sats
@@ -23,7 +23,7 @@ def refuse_overpayment(wallet: SyncedWallet, pending: PendingPayment, spend: Spe
     if not original:
         return
     allowed: Counter[bytes] = Counter()
-    for script, amount_sats in Seen.read(original).pays:
+    for script, amount_sats in ChainTx.read(original).pays:
         allowed[script] += amount_sats
     for output in spend.outputs:
         if output.path is not None and output.path.branch == CHANGE:

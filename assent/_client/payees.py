@@ -9,7 +9,7 @@ from pathlib import Path
 
 from assent._client.values import amount_sats, script_of
 from cluster.errors import UsageError
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.walletdb.labels import Labels
 from policy.profile.units import SATS, NotAQuantity
 from policy.profile.wording import shown
@@ -111,7 +111,7 @@ def read_batch(path: Path, network: Network) -> Iterator[Payment]:
 
 def _csv_rows(path: Path) -> list[tuple[int, list[str]]]:
     """Return each row of a CSV file with its line number."""
-    text = read_brought(path, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace")
+    text = read_user_file(path, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace")
     try:
         dialect: type[csv.Dialect] = csv.Sniffer().sniff(text[:4096], delimiters=",;\t")
     except csv.Error:

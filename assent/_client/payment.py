@@ -15,7 +15,7 @@ from assent._client.session import ClientSession
 from assent._client.signing import obtain_signature
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import NodeVerdict
-from chain.source import Seen
+from chain.source import ChainTx
 from cluster.errors import Refused, UsageError, Waiting
 from cluster.messages.kinds import NO_ID, Request
 from cluster.requests.bad_request import BadRequest
@@ -166,7 +166,7 @@ def _sign(
             "waiting for an external co-signer: give it the PSBT from `assent psbt export`",
             code="cosigner-needed",
         )
-    wallet.book.take([Seen.read(result.final.tx)])
+    wallet.book.take([ChainTx.read(result.final.tx)])
     wallet.payments.move(pending.number, State.SIGNED, NEVER_SENT)
     return result.verdicts.summary()
 

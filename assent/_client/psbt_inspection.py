@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from assent._client.records import book_of, wallet_of
+from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import requests_for
 from cluster.devices.replaced import signed_before
 from cluster.process.config import read_config
@@ -34,7 +34,7 @@ def inspect(psbt: bytes, network: Network, datadir: DataDir | None, wallet_name:
     replaces = tuple[Earlier, ...]()
     if datadir is not None and read_config(datadir).role == "client":
         with opened(datadir, "client") as party:
-            book = book_of(party)
+            book = wallets_of_client(party)
             entries = (wallet_of(book, wallet_name),) if wallet_name else book.wallets.values()
             facts = inspect_with_wallets(
                 psbt, network, [entry.wallet for entry in entries if entry.wallet is not None]

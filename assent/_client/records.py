@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.devices.wallet_book import Proposed, WalletBook
+from cluster.devices.wallet_book import ClientWallets, Proposed
 from cluster.errors import ConfigError, StateError
 from cluster.process.party import Party
 
-__all__ = ["book_of", "sense_made_of", "wallet_of"]
+__all__ = ["wallets_of_client", "reading_records", "wallet_of"]
 
 
-def book_of(party: Party) -> WalletBook:
+def wallets_of_client(party: Party) -> ClientWallets:
     """Return the client's wallets. Raise StateError if a stored record is malformed."""
-    with sense_made_of(party):
-        return WalletBook.of(party.standing)
+    with reading_records(party):
+        return ClientWallets.of(party.standing)
 
 
 @contextmanager
-def sense_made_of(party: Party) -> Iterator[None]:
+def reading_records(party: Party) -> Iterator[None]:
     """Turn the ValueError of a malformed record into a StateError that names the database."""
     try:
         yield
@@ -27,7 +27,7 @@ def sense_made_of(party: Party) -> Iterator[None]:
         raise StateError(f"{party.datadir.database}: {error}") from None
 
 
-def wallet_of(book: WalletBook, name: str) -> Proposed:
+def wallet_of(book: ClientWallets, name: str) -> Proposed:
     """Return the finished wallet with this name, or the only wallet if `name` is empty. Raise ConfigError otherwise."""
     wallets = book.wallets
     if name in wallets or (not name and len(wallets) == 1):

@@ -9,10 +9,10 @@ from assent._client.fees import Fee
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment
 from assent._client.payment import begin, read_payment, resume_or_draft, sign_and_broadcast
-from assent._client.records import book_of
+from assent._client.records import wallets_of_client
 from assent._client.restore import restore_payments
 from assent._client.session import ClientSession
-from assent._client.state import Known, SyncedWallet
+from assent._client.state import KnownWallet, SyncedWallet
 from assent._client.transfer import Transfer
 from assent._client.values import script_of
 from cluster.errors import Refused, StateError
@@ -138,7 +138,7 @@ def sweep_unfinished(datadir: DataDir) -> list[tuple[bytes, int]]:
     A payment that a command on this device resumed stays open until that command has shown its result.
     """
     with opened(datadir, "client") as party:
-        wallets = [Known.of(proposed).wallet for proposed in book_of(party).wallets.values()]
+        wallets = [KnownWallet.of(proposed).wallet for proposed in wallets_of_client(party).wallets.values()]
     due = []
     for wallet in (wallet for wallet in wallets if datadir.coins_file(wallet.wallet_id).exists()):
         with WalletDb.opened(datadir, wallet) as book:

@@ -10,7 +10,7 @@ from assent._client.fees import Fee, choose_rate, terms_of
 from assent._client.payment import begin
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from chain.source import Seen
+from chain.source import ChainTx
 from cluster.errors import UsageError
 from cluster.walletdb.database import HistoryEntry
 from cluster.walletdb.payment_key import PaymentKey, Purpose
@@ -108,7 +108,7 @@ def _read_original(wallet: SyncedWallet, entry: HistoryEntry) -> _Original:
     raw = wallet.book.raw(entry.txid)
     assert raw is not None  # every transaction of the history is stored
     assert entry.fee_sats is not None  # the fee of an outgoing transaction is known
-    tx = Seen.read(raw)
+    tx = ChainTx.read(raw)
     coins = [coin for outpoint in tx.spends if (coin := wallet.book.coin(outpoint)) is not None]
     change = wallet.book.own_change(tx.txid)
     outputs = [Payment(script, amount) for vout, (script, amount) in enumerate(tx.pays) if vout not in change]

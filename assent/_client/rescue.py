@@ -11,10 +11,10 @@ from assent._client.session import ClientSession
 from assent._client.signing import SigningResult, obtain_signature
 from assent._client.signing_events import RequestSent
 from assent._client.sync_progress import SyncProgress
-from assent._client.verdicts import Verdicts, outcome_error, report_news, send_used
+from assent._client.verdicts import Verdicts, gap_limit_advice, outcome_error, report_news
 from assent.events import Progress
-from chain.source import ChainFault, NoEvidence, Seen
-from cluster.devices.asked import Asked
+from chain.source import ChainFault, ChainTx, NoEvidence
+from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.devices.replaced import signed_before
 from cluster.errors import ConfigError, UsageError, Waiting
@@ -27,7 +27,7 @@ from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import read_once
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import reach
+from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from cluster.wallets.wallet import Wallet
 
@@ -58,7 +58,7 @@ def sign_with_coordinator(
         )
     except BadRequest as error:
         raise UsageError(
-            f"the rescue transaction is invalid: {error}{send_used(error.code)}", code="invalid-psbt"
+            f"the rescue transaction is invalid: {error}{gap_limit_advice(error.code)}", code="invalid-psbt"
         ) from None
     if result.final is None:
         raise Waiting(
@@ -101,7 +101,7 @@ def sign_without_coordinator(
         progress(SpendPrepared(subject.spend))
         progress(ApprovalsNeeded(nodes))
         progress(RequestSent(subject.request_id))
-        view = SigningView(Asked(subject, SignedMessage(b"", b""), 0), "open", nodes=connection.nodes)
+        view = SigningView(ClientRequest(subject, SignedMessage(b"", b""), 0), "open", nodes=connection.nodes)
         connection.wait(lambda: report_news(progress, verdicts, view), timeout_s)
         connection.tell(view)
     if view.final is None and not view.parts:
@@ -113,7 +113,7 @@ def broadcast_rescue(datadir: DataDir, wallet: Wallet, transaction: bytes, progr
     """Broadcast a signed rescue and record it. Return False if the user must broadcast it by other means."""
     config = read_config(datadir)
     try:
-        backend = reach(
+        backend = connect_backends(
             datadir.headers_file, config.network, config.chain, config.socks, SyncProgress(progress)
         )
         try:
@@ -124,7 +124,7 @@ def broadcast_rescue(datadir: DataDir, wallet: Wallet, transaction: bytes, progr
         progress(RescueNotBroadcast(str(fault), is_uncertain=isinstance(fault, NoEvidence)))
         return False
     with WalletDb.opened(datadir, wallet) as database:
-        database.take([Seen.read(transaction)])
+        database.take([ChainTx.read(transaction)])
     progress(RescueBroadcast())
     return True
 

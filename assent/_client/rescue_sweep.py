@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from assent._client.backups import export_backup
-from assent._client.records import book_of, wallet_of
+from assent._client.records import wallet_of, wallets_of_client
 from assent._client.rescue_events import ChainScanned, CoinsDeferred, CoinsLeftOut
-from assent._client.state import Known, synced_wallet
+from assent._client.state import KnownWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
 from cluster.admin.replies import NodeWallet
@@ -28,7 +28,7 @@ from cluster.errors import StateError, UsageError
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import Backup, read_backup
 from cluster.wallets.wallet import Wallet
@@ -80,7 +80,7 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
     addresses: tuple[str, ...] = ()
     if read_config(datadir).role == "client":
         with opened(datadir, "client") as party:
-            used = Known.of(wallet_of(book_of(party), name)).used
+            used = KnownWallet.of(wallet_of(wallets_of_client(party), name)).used
     else:
         summary: NodeWallet = next(summary for summary in Node(datadir).wallets() if summary.name == name)
         used, addresses = (summary.next_receive, summary.next_change), tuple(summary.rescue)
@@ -92,7 +92,9 @@ def list_coins(
 ) -> Sequence[Listed]:
     """Return the coins in `scan_file` (output of `scantxoutset`) and `typed`. With neither, ask the chain backend."""
     scan = (
-        Scan((), None) if scan_file is None else read_scan(read_brought(scan_file, max_bytes=_MAX_SCAN_BYTES))
+        Scan((), None)
+        if scan_file is None
+        else read_scan(read_user_file(scan_file, max_bytes=_MAX_SCAN_BYTES))
     )
     listed = [*scan.coins, *(read_coin(text, wallet.public.network) for text in typed)]
     if listed:
@@ -137,7 +139,7 @@ def build_sweep(
 
 
 def _coins_on_chain(datadir: DataDir, wallet: Wallet, progress: Progress) -> list[Listed]:
-    with synced_wallet(progress, datadir, Known(wallet, wallet.next_indexes)) as synced:
+    with synced_wallet(progress, datadir, KnownWallet(wallet, wallet.next_indexes)) as synced:
         if synced.tip is None:
             raise UsageError(
                 "no chain backend is available to find the coins; give each with --coin, or give --coins FILE with "

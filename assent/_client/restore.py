@@ -5,7 +5,7 @@ from __future__ import annotations
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.requests.subject import Subject
-from cluster.walletdb.payments import invoice_key, paying
+from cluster.walletdb.payments import invoice_key, onchain_key
 from taproot import Payment
 
 __all__ = ["restore_payments"]
@@ -36,6 +36,6 @@ def _payment_key(subject: Subject) -> str:
     paid = [output for output in subject.spend.outputs if output.path is None or not output.path.branch]
     if len(paid) == 1 and paid[0].swap is not None:
         return invoice_key(paid[0].swap.invoice)
-    return paying(
+    return onchain_key(
         [Payment(output.script_pubkey, output.amount_sats) for output in paid], leaf=subject.route.name
     )

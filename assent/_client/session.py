@@ -6,11 +6,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from assent._client.coordinator import connect
-from assent._client.records import sense_made_of
+from assent._client.records import reading_records
 from assent.events import Progress
-from cluster.devices.asked import Asked, asked_before
-from cluster.devices.wallet_book import WalletBook
-from cluster.keys.seed import LineKeys
+from cluster.devices.asked import ClientRequest, requests_spending
+from cluster.devices.wallet_book import ClientWallets
+from cluster.keys.seed import ConnectionKeys
 from cluster.process.device_connection import ClientConnection
 from cluster.process.party import Party
 from taproot import Spend
@@ -24,14 +24,14 @@ class ClientSession:
 
     progress: Progress
     party: Party
-    keys: LineKeys
-    book: WalletBook
+    keys: ConnectionKeys
+    book: ClientWallets
 
-    def asked_before(self, spend: Spend) -> list[Asked]:
+    def asked_before(self, spend: Spend) -> list[ClientRequest]:
         """Return this client's earlier signing requests that may share an input with `spend`, oldest first."""
         return self.requests_for({coin.outpoint.txid for coin in spend.inputs})
 
-    def requests_for(self, txids: Iterable[bytes]) -> list[Asked]:
+    def requests_for(self, txids: Iterable[bytes]) -> list[ClientRequest]:
         """Return this client's signing requests that spend outputs of these transactions, oldest first."""
         return requests_for(self.party, self.book, txids)
 
@@ -40,11 +40,11 @@ class ClientSession:
         return connect(self.party, self.keys, self.book)
 
 
-def requests_for(party: Party, book: WalletBook, txids: Iterable[bytes]) -> list[Asked]:
+def requests_for(party: Party, book: ClientWallets, txids: Iterable[bytes]) -> list[ClientRequest]:
     """Return a client's signing requests that spend outputs of these transactions, oldest first.
 
     Raises:
         StateError: a stored record is malformed.
     """
-    with sense_made_of(party):
-        return list(asked_before(party.records, book.by_id, *txids).values())
+    with reading_records(party):
+        return list(requests_spending(party.records, book.by_id, *txids).values())

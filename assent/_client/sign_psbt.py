@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from assent._client.derivations import placed
+from assent._client.derivations import with_derivations
 from assent._client.events import SpendPrepared
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
@@ -64,7 +64,7 @@ def sign_psbt(
 def _prepare(client: ClientSession, wallet_name: str, request: Request, swap_id: str) -> Subject:
     wallet = wallet_of(client.book, wallet_name).wallet
     assert wallet is not None  # wallet_of returns only finished wallets
-    plain = placed(client.progress, wallet, request.psbt)
+    plain = with_derivations(client.progress, wallet, request.psbt)
     psbt, identity = _with_proofs(client, wallet, plain, swap_id), client.party.part.identity
     subject = read_once(wallet, replace(request, psbt=psbt), identity)
     history = client.asked_before(subject.spend) if psbt != plain else ()

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from assent._client.session import ClientSession
 from assent._client.signing_events import RequestResumed, RequestSent, RequestSigned, SignatureReused
 from assent._client.verdicts import Verdicts, outcome_error, report_news
-from cluster.devices.asked import Asked, same_request
+from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.errors import Waiting
 from cluster.messages.kinds import Decision, SignerPart
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.process.device_connection import ClientConnection, now
 from cluster.requests.subject import Signed, Subject
 from taproot import SignedTransaction
@@ -55,7 +55,7 @@ def obtain_signature(
     timeout_s: int,
     life_s: int,
     offline: bool = False,
-    history: Sequence[Asked] | None = None,
+    history: Sequence[ClientRequest] | None = None,
     before_asking: Callable[[], None] | None = None,
 ) -> SigningResult:
     """Return the stored signatures of this request if there are any, and otherwise ask the nodes.
@@ -89,7 +89,7 @@ def obtain_signature(
 def ask(
     client: ClientSession,
     subject: Subject,
-    earlier: Asked | None,
+    earlier: ClientRequest | None,
     timeout_s: int,
     life_s: int,
     *,
@@ -107,8 +107,10 @@ def ask(
             events = verdicts.events(view, defer_waits=time.monotonic() < quiet_until)
             for event in events if offline else [*events, *verdicts.missing_nodes(view)]:
                 client.progress(event)
-            if view.state == Told.REJECTED and view.codes == ("request-unknown",):
-                view.state = Told.UNSENT  # the coordinator lost the request, so resend the same message
+            if view.state == StatusState.REJECTED and view.codes == ("request-unknown",):
+                view.state = (
+                    StatusState.UNSENT
+                )  # the coordinator lost the request, so resend the same message
             # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
             is_current = connection.client.cluster.greeted
             return not view.open or view.hopeless or (offline and is_current and _needs_a_round_trip(view))
@@ -161,7 +163,11 @@ def _needs_a_round_trip(view: SigningView) -> bool:
 
 
 def _submit(
-    client: ClientSession, connection: ClientConnection, subject: Subject, earlier: Asked | None, life_s: int
+    client: ClientSession,
+    connection: ClientConnection,
+    subject: Subject,
+    earlier: ClientRequest | None,
+    life_s: int,
 ) -> SigningView:
     """Queue `earlier` again, or store a new request and then send it."""
     if earlier is not None:

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from assent.events import Event, Level
 from cluster.errors import one_line
-from cluster.machine.clocks_apart import apart_words
+from cluster.machine.clocks_apart import format_skew
 from cluster.requests.confirmation_code import request_words
 from cluster.requests.subject import request_number
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
@@ -223,7 +223,7 @@ class ClockWrong(Event, frozen=True):
 
     def describe(self) -> str:
         """Return the node's name and the difference."""
-        return f"  {self.node}: its clock is {apart_words(self.off_ms)}; correct it on that device"
+        return f"  {self.node}: its clock is {format_skew(self.off_ms)}; correct it on that device"
 
 
 class NodeReported(Event, frozen=True):

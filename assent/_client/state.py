@@ -18,8 +18,8 @@ from cluster.errors import ChainError
 from cluster.process.config import read_config
 from cluster.process.party import Party
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import reach
-from cluster.walletdb.database import Held, WalletDb
+from cluster.walletdb.backends import connect_backends
+from cluster.walletdb.database import Utxo, WalletDb
 from cluster.walletdb.labels import Labels
 from cluster.walletdb.payments import Payments
 from cluster.walletdb.swaps import StoredSwap, Swaps
@@ -27,11 +27,11 @@ from cluster.walletdb.sync import follow
 from cluster.wallets.wallet import Wallet
 from taproot.choose import Draft
 
-__all__ = ["Known", "SyncedWallet", "backend_unreachable", "client_wallet", "synced_wallet"]
+__all__ = ["KnownWallet", "SyncedWallet", "backend_unreachable", "client_wallet", "synced_wallet"]
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class KnownWallet:
     """A wallet, with what a sync needs to know about it.
 
     Attributes:
@@ -44,7 +44,7 @@ class Known:
     since_s: int = 0
 
     @classmethod
-    def of(cls, proposed: Proposed) -> Known:
+    def of(cls, proposed: Proposed) -> KnownWallet:
         """Convert a finished wallet from a client's records."""
         wallet = proposed.wallet
         assert wallet is not None  # callers pass only finished wallets
@@ -61,7 +61,7 @@ class SyncedWallet:
 
     progress: Progress
     socks: str
-    known: Known
+    known: KnownWallet
     book: WalletDb
     payments: Payments
     labels: Labels
@@ -107,7 +107,7 @@ class SyncedWallet:
             self.source.close()
             self.source = None
 
-    def spendable(self) -> list[Held]:
+    def spendable(self) -> list[Utxo]:
         """Return the UTXOs that are ready to spend, not frozen, and not reserved by a pending payment."""
         reserved, frozen, unsent = self.payments.promised(), self.labels.frozen(), self.payments.unsent()
         ready = [held for held in self.book.coins() if held.ripe and held.coin.outpoint.txid not in unsent]
@@ -146,7 +146,7 @@ def backend_unreachable(reason: str) -> ChainError:
 
 @contextmanager
 def synced_wallet(
-    progress: Progress, datadir: DataDir, known: Known, party: Party | None = None
+    progress: Progress, datadir: DataDir, known: KnownWallet, party: Party | None = None
 ) -> Iterator[SyncedWallet]:
     """Open a wallet's database and sync it. The lock of `party` is released first, since a sync can take long."""
     config, reporter = read_config(datadir), SyncProgress(progress)
@@ -159,7 +159,7 @@ def synced_wallet(
         Payments(book),
         Labels(book),
         Swaps(book),
-        lambda: reach(datadir.headers_file, config.network, config.chain, config.socks, reporter),
+        lambda: connect_backends(datadir.headers_file, config.network, config.chain, config.socks, reporter),
         reporter,
     )
     try:
@@ -175,6 +175,6 @@ def synced_wallet(
 @contextmanager
 def client_wallet(client: ClientSession, name: str) -> Iterator[SyncedWallet]:
     """Open and sync the client's wallet with this name, or its only wallet if `name` is empty."""
-    known = Known.of(wallet_of(client.book, name))
+    known = KnownWallet.of(wallet_of(client.book, name))
     with synced_wallet(client.progress, client.party.datadir, known, client.party) as wallet:
         yield wallet

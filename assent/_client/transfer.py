@@ -15,7 +15,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
 from cluster.process.party import Party
-from cluster.walletdb.payments import Payments, PendingPayment, State, paying
+from cluster.walletdb.payments import Payments, PendingPayment, State, onchain_key
 from taproot import OutPoint, Payment
 from taproot.choose import Draft
 
@@ -53,7 +53,7 @@ class Transfer:
     @property
     def payment_key(self) -> str:
         """The key under which the payment is stored. Transfers with the same key are one payment."""
-        return paying(self.outputs, everything=self.everything, leaf=self.leaf)
+        return onchain_key(self.outputs, everything=self.everything, leaf=self.leaf)
 
     def draft(self, wallet: SyncedWallet) -> Draft:
         """Choose the fee rate and the coins, and build the transaction. Nothing is stored."""

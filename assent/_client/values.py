@@ -17,7 +17,7 @@ __all__ = [
     "amount_sats",
     "coin_of",
     "duration_s",
-    "gatherer_of",
+    "rescue_coordinator_of",
     "payee_of",
     "rate_kvb",
     "script_of",
@@ -90,7 +90,7 @@ def coin_of(text: str, option: str) -> OutPoint:
     return OutPoint(bytes.fromhex(match[1])[::-1], int(match[2]))
 
 
-def gatherer_of(text: str, roster: Roster, option: str) -> CoordinatorEntry:
+def rescue_coordinator_of(text: str, roster: Roster, option: str) -> CoordinatorEntry:
     """Parse `NAME=tcp://HOST:PORT`: the node or client that coordinates a rescue, and where it listens."""
     from cluster.transport import check_endpoint
 

@@ -29,9 +29,9 @@ from assent._client.signing_events import (
 from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
-from cluster.machine.clocks_apart import apart_words
+from cluster.machine.clocks_apart import format_skew
 from cluster.messages.kinds import Decision
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.peers.heads import UNPROVEN
 from cluster.process.device_connection import now
 from cluster.requests.offers import NONCES_USED
@@ -39,7 +39,7 @@ from cluster.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER
 from policy.profile.wording import place
 
-__all__ = ["NodeVerdict", "Verdicts", "decided", "outcome_error", "report_news", "send_used"]
+__all__ = ["NodeVerdict", "Verdicts", "decided", "outcome_error", "report_news", "gap_limit_advice"]
 
 _DECISIONS = {
     Decision.APPROVE: "approves",
@@ -272,20 +272,20 @@ def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard:
 def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
     codes = ", ".join(view.codes) or "no code"
     match view.state:
-        case Told.REFUSED:
+        case StatusState.REFUSED:
             refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
             return Refused(f"refused by {refusing}{_policy_advice(view)}", code="refused-by-nodes")
-        case Told.REJECTED:
+        case StatusState.REJECTED:
             remedies = "".join(f"; {_REMEDIES[code]}" for code in view.codes if code in _REMEDIES)
             return Refused(
                 f"the coordinator rejected the request ({codes}){remedies}", code="request-rejected"
             )
-        case Told.EXPIRED:
+        case StatusState.EXPIRED:
             return NoQuorum(
                 "the request expired before enough nodes approved; run the command again",
                 code="request-expired",
             )
-        case Told.CLOSED:
+        case StatusState.CLOSED:
             return NoQuorum(
                 f"the request was closed without a signature ({codes}); run the command again",
                 code="request-closed",
@@ -294,7 +294,7 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
             return None
 
 
-def send_used(code: str) -> str:
+def gap_limit_advice(code: str) -> str:
     """Return advice to append to an error whose code means an address beyond the gap limit; otherwise ""."""
     if code not in _GAP_COMMANDS:
         return ""
@@ -344,4 +344,4 @@ def _status(node: NodeView) -> str:
 
 def _clock_problem(node: NodeView) -> str:
     off_ms = node.clock_off_ms(now().wall_ms)
-    return f"its clock is {apart_words(off_ms)}; correct it on that device" if off_ms else ""
+    return f"its clock is {format_skew(off_ms)}; correct it on that device" if off_ms else ""

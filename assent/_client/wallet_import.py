@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from assent._client.records import book_of
+from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import Event, Level
-from cluster.devices.taking import Read, called, lacks, taken, unmistakable
+from cluster.devices.taking import Read, find_by_name, import_records, lacks, unambiguous
 from cluster.devices.wallet_book import full_name
 from cluster.devices.wallet_search import WalletSearch
 from cluster.errors import ConfigError, PeerError, Refused, UsageError
@@ -140,7 +140,7 @@ def _search(client: ClientSession) -> tuple[WalletSearch, list[Read]]:
 
 def _choose(client: ClientSession, missing: list[Read], name: str) -> list[Read]:
     if name:
-        chosen = called(name, client.book, missing)
+        chosen = find_by_name(name, client.book, missing)
         if not chosen:
             available = ", ".join(full_name(wallet.charter) for _, wallet in missing) or "none"
             raise UsageError(
@@ -148,7 +148,7 @@ def _choose(client: ClientSession, missing: list[Read], name: str) -> list[Read]
                 code="unknown-wallet",
             )
         return chosen
-    chosen = unmistakable(client.book, missing)
+    chosen = unambiguous(client.book, missing)
     for backup, wallet in missing:
         if (backup, wallet) not in chosen:
             title = signers_title(wallet, client.party.need_roster())
@@ -162,10 +162,13 @@ def _store(
     """Store the wallets, rereading what other commands wrote meanwhile. Return all wallets' names, by id."""
     client.party.enter()
     try:
-        records = taken(
-            chosen, book_of(client.party), now().wall_ms, lambda wallet: used.get(wallet.wallet_id) or (0, 0)
+        records = import_records(
+            chosen,
+            wallets_of_client(client.party),
+            now().wall_ms,
+            lambda wallet: used.get(wallet.wallet_id) or (0, 0),
         )
     except BackupError as error:
         raise ConfigError(str(error), code="invalid-backup") from None
     client.party.append(records)
-    return {entry.charter.wallet_id: name for name, entry in book_of(client.party).wallets.items()}
+    return {entry.charter.wallet_id: name for name, entry in wallets_of_client(client.party).wallets.items()}

@@ -24,7 +24,7 @@ def list_wallets(datadir: DataDir) -> Sequence[WalletShown]:
 
 
 def _stored_wallets(datadir: DataDir, role: str) -> list[WalletShown]:
-    from assent._client.records import book_of
+    from assent._client.records import wallets_of_client
     from cluster.admin.wallet_facts import wallet_facts
     from cluster.process.party import opened
 
@@ -32,9 +32,11 @@ def _stored_wallets(datadir: DataDir, role: str) -> list[WalletShown]:
         if role == "client":
             return [
                 replace(wallet_facts(entry.wallet, entry.stage), name=name)
-                for name, entry in book_of(party).wallets.items()
+                for name, entry in wallets_of_client(party).wallets.items()
                 if entry.wallet
             ]
-        from cluster.devices.person_book import PersonBook
+        from cluster.devices.person_book import ApproverRecords
 
-        return [wallet_facts(wallet, "complete") for wallet in PersonBook.of(party.standing).wallets.values()]
+        return [
+            wallet_facts(wallet, "complete") for wallet in ApproverRecords.of(party.standing).wallets.values()
+        ]

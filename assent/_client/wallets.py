@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from assent._client.records import book_of, wallet_of
+from assent._client.records import wallet_of, wallets_of_client
 from assent.node import process_of
 from cluster.admin.replies import WalletShown
 from cluster.errors import ConfigError, Refused, StateError, UsageError
@@ -12,7 +12,7 @@ from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.roster.roster import Roster
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import MAX_FILE_BYTES, Backup, read_backup
 from cluster.wallets.wallet import Wallet
@@ -50,7 +50,7 @@ def shown_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
     """Return a complete wallet and its roster, on a client, node or coordinator. Raise StateError if incomplete."""
     if read_config(datadir).role == "client":
         with opened(datadir, "client") as party:
-            return require_complete(wallet_of(book_of(party), name).wallet), party.need_roster()
+            return require_complete(wallet_of(wallets_of_client(party), name).wallet), party.need_roster()
     _, backup, wallet = running_wallet(datadir, name)
     return wallet, backup.read_roster()
 
@@ -59,14 +59,14 @@ def known_thresholds(datadir: DataDir) -> dict[bytes, int]:
     """Return the signing threshold of each wallet in this data directory, by wallet id."""
     if read_config(datadir).role == "client":
         with opened(datadir, "client") as party:
-            return book_of(party).thresholds
+            return wallets_of_client(party).thresholds
     return {bytes.fromhex(summary.wallet_id): summary.t for summary in process_of(datadir).wallets()}
 
 
 def verify_descriptor(wallet: Wallet, file: Path) -> None:
     """Raise Refused unless the descriptor in `file` derives the wallet's addresses, or UsageError if it is invalid."""
     try:
-        difference = same_wallet(wallet.public, read_brought(file, max_bytes=MAX_FILE_BYTES).decode())
+        difference = same_wallet(wallet.public, read_user_file(file, max_bytes=MAX_FILE_BYTES).decode())
     except UnicodeDecodeError:
         raise UsageError(f"{file}: this is not a descriptor", code="invalid-descriptor") from None
     except StateError as error:

@@ -18,7 +18,7 @@ from assent.events import Progress
 from cluster.errors import StateError, UsageError
 from cluster.keys.seed import Seed
 from cluster.process.config import Config
-from cluster.storage.anchor import Anchor, check_anchor_place
+from cluster.storage.anchor import Anchor, check_new_anchor
 from cluster.storage.datadir import DataDir
 
 __all__ = [
@@ -48,7 +48,7 @@ def new_anchor(path: str, role: str, datadir: DataDir) -> str:
             "--anchor must be outside the data directory, or a rollback would restore both",
             code="invalid-anchor-path",
         )
-    check_anchor_place(anchor)
+    check_new_anchor(anchor)
     return str(anchor)
 
 

@@ -8,7 +8,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from assent.node import Node, Signer
-from cluster.admin.pending import AnswerTaken, CopyAwaited, Matter, RequestShown, WalletProposed
+from cluster.admin.pending import CopyAwaited, DecisionResult, Matter, RequestShown, WalletProposed
 from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting
 from cluster.messages.states import Stage
 from cluster.peers.heads import UNPROVEN
@@ -49,7 +49,7 @@ def approve_matter(
     *,
     get_token: Callable[[], bytes],
     get_signer: Callable[[], Signer],
-) -> AnswerTaken:
+) -> DecisionResult:
     """Approve with an unlocked terminal's token if the policy accepts one, and otherwise with the owner's signer.
 
     `get_token` returns empty bytes if there is no token. `get_signer` is called only if the signer is needed.
@@ -62,7 +62,7 @@ def approve_matter(
     return node.approve(matter.id, get_signer(), number=number)
 
 
-def check_approval(reply: AnswerTaken) -> None:
+def check_approval(reply: DecisionResult) -> None:
     """Raise StateError if an approval came too late, and Waiting or Refused if the policy needs more than that."""
     matter = reply.about
     if matter.state in {Stage.FAILED, Stage.DECLINED}:

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party
-from cluster.process.sandbox import shut_out
-from cluster.process.serving_coordinator import Beside
+from cluster.process.sandbox import deny_reading
+from cluster.process.serving_coordinator import PhoneServices
 from cluster.storage.datadir import DataDir
 
 __all__ = ["hide_device_secrets", "phone_services"]
@@ -30,12 +30,12 @@ def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
     if runtime := os.environ.get("XDG_RUNTIME_DIR"):
         paths.append(Path(runtime))  # the tokens of unlocked terminals
     own = datadir.path.resolve()
-    return shut_out(*(path for path in paths if not own.is_relative_to(path.resolve())))
+    return deny_reading(*(path for path in paths if not own.is_relative_to(path.resolve())))
 
 
 def phone_services(
     party: Party, listen: str | None, *, serves_page: bool, on_failed_notification: Callable[[str], None]
-) -> Callable[[], AbstractContextManager[Beside]] | None:
+) -> Callable[[], AbstractContextManager[PhoneServices]] | None:
     """Validate the gateway's settings, and return what starts it and the push notifier. None if neither is used.
 
     `listen` and `serves_page` override `door:` in config.yaml.

@@ -22,7 +22,7 @@ from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
 from cluster.storage.datadir import DataDir
 from cluster.transport.connector import LinkState
-from cluster.walletdb.backends import reach
+from cluster.walletdb.backends import connect_backends
 from cluster.wallets.backup import read_backup
 
 __all__ = ["Problem", "ProblemCode", "find_problems"]
@@ -170,7 +170,7 @@ def _check_backend(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
     reporter = SyncProgress(progress)
     try:
         with closing(
-            reach(datadir.headers_file, config.network, config.chain, config.socks, reporter)
+            connect_backends(datadir.headers_file, config.network, config.chain, config.socks, reporter)
         ) as source:
             source.follow()
             for warning in source.warnings():

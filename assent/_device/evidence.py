@@ -10,7 +10,7 @@ from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence
 from cluster.evidence.proof import Evidence, Finding, NotProven, prove
 from cluster.messages.codec import encode
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 
 __all__ = ["Assessment", "assess", "verify_evidence_file"]
 
@@ -39,7 +39,7 @@ def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[Evidence
         AuthenticationError: it proves nothing, or its roster differs from the one in `roster_file`.
     """
     try:
-        content = read_brought(file, max_bytes=MAX_FILE_BYTES)
+        content = read_user_file(file, max_bytes=MAX_FILE_BYTES)
     except StateError as error:
         raise UsageError(str(error)) from None
     evidence = _parse(content, str(file))

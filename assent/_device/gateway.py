@@ -17,9 +17,9 @@ from cluster.gateway.push import Push
 from cluster.gateway.push_notifier import PushNotifier
 from cluster.gateway.server import Tls
 from cluster.process.control_socket import control_call
-from cluster.process.gateway_config import TRYING, GatewayConfig, listening
+from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig, listening
 from cluster.process.party import Party
-from cluster.process.serving_coordinator import Beside
+from cluster.process.serving_coordinator import PhoneServices
 from cluster.storage.datadir import DataDir
 
 __all__ = ["gateway_address", "open_phones"]
@@ -30,7 +30,7 @@ PUSH_FILE = "push.json"
 def gateway_address(gateway: GatewayConfig, network: str) -> GatewayAddress:
     """Validate the gateway's configuration and load the files that it names. Raise ConfigError or UsageError."""
     gateway.check()
-    if gateway.serves_page and network not in TRYING:
+    if gateway.serves_page and network not in TEST_NETWORKS:
         raise ConfigError(
             f"the gateway cannot serve the phone app on {network}, because an attacker who controls this machine could "
             "then steal the phone's share too; run `assent phone publish DIR` and put the files on a web host",
@@ -51,7 +51,7 @@ def gateway_address(gateway: GatewayConfig, network: str) -> GatewayAddress:
 @contextmanager
 def open_phones(
     gateway: GatewayConfig | None, party: Party, trouble: Callable[[str], None]
-) -> Iterator[Beside]:
+) -> Iterator[PhoneServices]:
     """Run a coordinator's push notifier, and its gateway if one is configured, for the duration of the block.
 
     `trouble` receives the reason whenever a notification fails.
@@ -69,7 +69,7 @@ def open_phones(
             )
         push_notifier = PushNotifier(names, tell=party.config.tell, push=push, on_trouble=trouble)
         stack.callback(push_notifier.close)
-        yield Beside(phones, push_notifier.attend)
+        yield PhoneServices(phones, push_notifier.attend)
 
 
 def _phone_request(coordinator: DataDir, request: bytes) -> bytes:

@@ -11,7 +11,7 @@ from assent.node import Node
 from cluster.admin.facts import grant_facts
 from cluster.admin.replies import GrantShown
 from cluster.errors import ConfigError, StateError
-from cluster.judge.grants import GrantBody, Grants, Kept, sign_grant
+from cluster.judge.grants import ActiveGrant, GrantBody, Grants, sign_grant
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
 from cluster.process.config import read_config
@@ -142,5 +142,5 @@ def _charters(party: Party) -> dict[bytes, Charter]:
     return charters
 
 
-def _summary(stored: Kept, charters: dict[bytes, Charter], datadir: DataDir) -> GrantShown:
+def _summary(stored: ActiveGrant, charters: dict[bytes, Charter], datadir: DataDir) -> GrantShown:
     return grant_facts(stored.grant, charters[stored.wallet_id].name, datadir.network, wall_ms())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.errors import UsageError, WrongPassphrase
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
-from cluster.process.config import BESIDE
+from cluster.process.config import COMPANION_ROLES
 from cluster.process.party import seal_seed, unseal_seed
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
@@ -23,7 +23,7 @@ def change_passphrase(datadir: DataDir, seed: Seed, old: bytes, new: bytes, cost
         raise UsageError(
             "the new passphrase is the same as the old one; nothing was changed", code="same-passphrase"
         )
-    companions = [party for party in map(datadir.beside, BESIDE) if party.seed_file.exists()]
+    companions = [party for party in map(datadir.beside, COMPANION_ROLES) if party.seed_file.exists()]
     # Encrypt all before writing any. The node's comes last, so `old` opens it until the change is complete.
     sealed = [(party, seal_seed(_unseal_with_either(party, old, new), new, cost)) for party in companions]
     for party, data in (*sealed, (datadir, seal_seed(seed, new, cost))):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from assent._device.joining.progress import Invited, kept
+from assent._device.joining.progress import Invited, load_progress
 from assent._device.phone_link import link_of
 from cluster.errors import ConfigError
 from cluster.gateway.parcels import Parcels
@@ -37,7 +37,7 @@ def current_link(coordinator: DataDir, phone: str = "") -> PhoneLink:
             "see `assent pages on-a-phone`",
             code="no-gateway",
         )
-    invited = kept(coordinator, "coordinator", Invited)
+    invited = load_progress(coordinator, "coordinator", Invited)
     invitation = None if invited is None or phone else Invitation.read(invited.invitation)
     ticket = _ticket(coordinator, phone) if phone else b""
     return PhoneLink(link_of(gateway, invitation, ticket), joins=invitation is not None)

@@ -18,10 +18,10 @@ from cluster.admin.pending import ChangeShown, Difference, PolicySet
 from cluster.admin.replies import PolicyShown
 from cluster.admin.reports import Simulated
 from cluster.errors import StateError, Waiting, one_line
-from cluster.judge.profiles import Profiles, Texts, Weighing, texts_of
+from cluster.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
-from cluster.process.party import Party, opened, policies_in_force
+from cluster.process.party import Party, active_policies, opened
 from cluster.records.journal import WalletRecord, read
 from cluster.records.log import NO_WALLET
 from cluster.storage.archive import Archive
@@ -100,7 +100,7 @@ def active_texts(datadir: DataDir, wallet: str) -> Texts:
     return texts
 
 
-def compare_with_active(datadir: DataDir, texts: Texts, wallet: str, progress: Progress) -> Weighing:
+def compare_with_active(datadir: DataDir, texts: Texts, wallet: str, progress: Progress) -> ProfileComparison:
     """Compare a profile with a wallet's policy. A stopped node compares with its default policy."""
     node = Node(datadir)
     if node.is_running():
@@ -164,18 +164,18 @@ def _texts_at_running_node(node: Node, wallet: str) -> Texts | None:
 
 
 def _stored_policies(datadir: DataDir) -> list[PolicyShown]:
-    from cluster.admin.policies import kept_facts
+    from cluster.admin.policies import stored_policy_facts
 
     with opened(datadir, "node") as party:
         return [
-            kept_facts(record, None if wallet_id == NO_WALLET else wallet_id.hex()[:16])
-            for wallet_id, record in policies_in_force(party).items()
+            stored_policy_facts(record, None if wallet_id == NO_WALLET else wallet_id.hex()[:16])
+            for wallet_id, record in active_policies(party).items()
         ]
 
 
 def _stored_texts(datadir: DataDir, wallet: str) -> Texts | None:
     with opened(datadir, "node") as party:
-        records = {wallet_id.hex(): record for wallet_id, record in policies_in_force(party).items()}
+        records = {wallet_id.hex(): record for wallet_id, record in active_policies(party).items()}
     record = records.get(wallet) or records.get(NO_WALLET.hex())
     return None if record is None else texts_of(record)
 
@@ -221,7 +221,7 @@ def _stored_wallet_id(party: Party, name: str) -> bytes:
 def _stored_profiles(party: Party, wallet_id: bytes, progress: Progress) -> Profiles:
     """Load the policy stored for one id. An invalid one would prevent every start, so any profile may replace it."""
     profiles = profiles_of(party.datadir.network)
-    record = policies_in_force(party).get(wallet_id)
+    record = active_policies(party).get(wallet_id)
     if record is None:
         return profiles
     profiles.apply(record, wallet_id)

@@ -14,7 +14,7 @@ from cluster.records.journal import RosterRecord
 from cluster.roster.file import read_roster_file, write_roster_file
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part, roster_of
 from cluster.roster.roster import Roster, RosterError, match_words
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import MAX_FILE_BYTES, write_public
 
@@ -29,7 +29,7 @@ def read_roster(path: Path) -> Roster:
     Raises:
         ConfigError: the file is neither, or is damaged.
     """
-    data = read_brought(path, max_bytes=_MAX_BACKUP_BYTES)
+    data = read_user_file(path, max_bytes=_MAX_BACKUP_BYTES)
     try:
         return read_roster_file(data)
     except RosterError as error:
@@ -92,6 +92,6 @@ def fingerprint_of(roster: Roster) -> tuple[str, ...]:
 
 def _read_part(path: Path) -> PublicPart:
     try:
-        return read_public_part(read_brought(path, max_bytes=MAX_FILE_BYTES))
+        return read_public_part(read_user_file(path, max_bytes=MAX_FILE_BYTES))
     except RosterError as error:
         raise ConfigError(f"{path}: {error}", code="invalid-public-part") from None

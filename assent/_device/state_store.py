@@ -18,7 +18,7 @@ from cluster.process.party import Party, opened, read_own_part
 from cluster.process.state_mirror import open_store, sealer_of, where_of
 from cluster.records.log import Head
 from cluster.state_store import StateStore
-from cluster.state_store.checking import Checked, Inventory, check_by_note, check_store, take_inventory
+from cluster.state_store.checking import Checked, Inventory, check_against_mark, check_store, take_inventory
 from cluster.state_store.config import DirectoryLocation
 from cluster.state_store.findings import Code, Finding, Seen, StoreFault, judge
 from cluster.state_store.mark_file import MarkFile
@@ -129,7 +129,7 @@ class NodeStore:
         with self._connect() as store, _opened_if_stopped(self._datadir) as party:
             mark = self._marks.read()
             if party is None:
-                result = self._result(check_by_note(store, self._sealer, mark), mark.head.height, "note")
+                result = self._result(check_against_mark(store, self._sealer, mark), mark.head.height, "note")
             else:
                 checked = check_store(store, self._sealer, party.store, mark, party.need_roster().cluster_id)
                 result = self._result(checked, party.store.height, "disk")

@@ -10,7 +10,7 @@ from msgspec import Struct
 from assent.node import Node, Signer
 from cluster.admin.sessions import LONGEST_MS
 from cluster.errors import UsageError
-from cluster.process.lending import TOKEN_BYTES, keep_token, token_file
+from cluster.process.lending import TOKEN_BYTES, store_token, token_file
 
 __all__ = ["UnlockedTerminal", "lock_terminals", "unlock_terminal"]
 
@@ -39,7 +39,7 @@ def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Sign
         raise UsageError("--for must be at most one hour", code="duration-too-long")
     token = os.urandom(TOKEN_BYTES)
     node.unlock(token, duration_s * 1000, owner_signer())
-    keep_token(path, token)
+    store_token(path, token)
     return UnlockedTerminal(duration_s, can_pay=node.datadir.beside("client").config_file.exists())
 
 

@@ -13,10 +13,10 @@ from assent.cli.owner import confirm, hex_prefix, owner_signer
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.pending import AnswerTaken, Matter, RequestShown, WalletProposed
+from cluster.admin.pending import DecisionResult, Matter, RequestShown, WalletProposed
 from cluster.errors import Refused, UsageError, one_line
 from cluster.process.config import read_config
-from cluster.process.lending import kept_token
+from cluster.process.lending import stored_token
 
 __all__ = ["approve", "clock", "pending", "refuse"]
 
@@ -76,7 +76,7 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
         node,
         matter,
         number,
-        get_token=lambda: kept_token(datadir) if interactive else b"",
+        get_token=lambda: stored_token(datadir) if interactive else b"",
         get_signer=lambda: owner_signer(call, node),
     )
     _print_result(call.output, reply, "approved", Level.APPROVAL)
@@ -174,7 +174,7 @@ def _for_stdout(output: Output, matter: Matter) -> str:
     return "\n".join(output.styled(output.amounts(text), level) for text, level in _rows(matter))
 
 
-def _print_result(output: Output, reply: AnswerTaken, answer: str, level: Level) -> None:
+def _print_result(output: Output, reply: DecisionResult, answer: str, level: Level) -> None:
     matter = reply.about
     current = matter.decision if isinstance(matter, RequestShown) else matter.state
     facts = {"id": matter.id, "answer": answer, "state": matter.state, "now": current}

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from assent._client.records import book_of
+from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.cli.call import Call
-from cluster.keys.seed import LineKeys
+from cluster.keys.seed import ConnectionKeys
 from cluster.process.lending import lent_keys
 from cluster.process.party import Party, opened
 
@@ -28,10 +28,10 @@ def as_client(
         party.need_roster()
         if before_unlock is not None:
             before_unlock(party)
-        keys: LineKeys | None = None
+        keys: ConnectionKeys | None = None
         if call.passphrase.asks:
             party.leave()
             keys = lent_keys(party.datadir, party.part.identity) if pays else None
         keys = keys or party.keys(call.unlock(party.datadir))
         party.enter()
-        yield ClientSession(call.output.report, party, keys, book_of(party))
+        yield ClientSession(call.output.report, party, keys, wallets_of_client(party))

@@ -13,7 +13,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.events import Level
 from cluster.errors import NoQuorum
-from cluster.machine.clocks_apart import apart_words
+from cluster.machine.clocks_apart import format_skew
 
 __all__ = ["drill"]
 
@@ -76,5 +76,5 @@ def drill(call: Call, *, wallet: str, backup: Path | None, timeout: str) -> None
 
 def _describe(node: NodeOutcome) -> str:
     if node.clock_off_ms:
-        return f"its clock is {apart_words(node.clock_off_ms)}; its owner must correct it"
+        return f"its clock is {format_skew(node.clock_off_ms)}; its owner must correct it"
     return _OUTCOMES.get(node.outcome, node.outcome)

@@ -14,7 +14,7 @@ from assent.cli.owner import confirm, owner_signer
 from assent.cli.people import as_person
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.replies import FreezeSaid, Receipt
+from cluster.admin.replies import FreezeState, Receipt
 from cluster.errors import UsageError
 from cluster.process.config import read_config
 from policy.reading.alarms import MAX_FREEZE_MS
@@ -100,7 +100,7 @@ def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
         )
 
 
-def _print_result(output: Output, reply: FreezeSaid, action: str) -> None:
+def _print_result(output: Output, reply: FreezeState, action: str) -> None:
     for hold in reply.frozen_by:
         output.talk(
             f"  {hold.who} also froze it: {_hours(hold.left_ms)} left, which nobody can shorten",

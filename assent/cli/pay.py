@@ -14,8 +14,8 @@ from assent._client.fees import Fee
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice, preview_invoice
 from assent._client.payees import parse_payees, read_batch
-from assent._client.records import book_of, wallet_of
-from assent._client.state import Known, client_wallet
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.state import KnownWallet, client_wallet
 from assent._client.transfer import Transfer
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
@@ -127,7 +127,7 @@ def _pay_on_chain(call: Call, name: str, read_transfer: _ReadTransfer, wait_s: i
     def check_coordinator(party: Party) -> None:
         if dry_run or not is_hosted_coordinator_stopped(party):
             return
-        known = Known.of(wallet_of(book_of(party), name)).wallet
+        known = KnownWallet.of(wallet_of(wallets_of_client(party), name)).wallet
         with WalletDb.opened(party.datadir, known) as book:
             if on_chain.is_first_attempt(
                 party, Payments(book), read_transfer(known.public.network, Labels(book))

@@ -96,7 +96,7 @@ def _print_reply(
     output: Output, view: RequestView, roster: Roster, verdicts: Verdicts, *, approve: bool
 ) -> None:
     reply, request_id = "approved" if approve else "refused", view.subject.request_id.hex()
-    nodes = sorted(roster.name_of(node) for node in view.kept_by())
+    nodes = sorted(roster.name_of(node) for node in view.acknowledged_nodes())
     text = f"{reply} {request_id}; kept by {', '.join(nodes) or 'no node yet'}"
     level = Level.APPROVAL if approve else Level.REFUSAL
     output.give(

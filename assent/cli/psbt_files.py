@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.errors import StateError, UsageError
-from cluster.settings.brought import STANDARD_INPUT, read_brought
+from cluster.settings.brought import STANDARD_INPUT, read_user_file
 from cluster.storage.files import write_public
 from taproot import MAX_WITH_PREVIOUS_BYTES, PsbtRefused, without_previous
 
@@ -29,7 +29,7 @@ class PsbtFile:
     def read(cls, path: Path) -> PsbtFile:
         """Read a PSBT as binary, base64, hex or Bitcoin Core's JSON output. Raise UsageError for any other file."""
         try:
-            data = read_brought(path, max_bytes=3 * MAX_WITH_PREVIOUS_BYTES)
+            data = read_user_file(path, max_bytes=3 * MAX_WITH_PREVIOUS_BYTES)
             psbt, form = _decoded(data)
             return cls(path, without_previous(psbt), form)
         except StateError as error:

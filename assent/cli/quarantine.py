@@ -11,7 +11,7 @@ from assent.cli.owner import confirm, owner_signer
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.replies import Heads, PeerShown
-from cluster.machine.clocks_apart import apart_words
+from cluster.machine.clocks_apart import format_skew
 from cluster.records.log import NO_ANCHOR
 
 __all__ = ["head_lines", "quarantine"]
@@ -85,7 +85,7 @@ def head_lines(
     elif not heads.settled:
         rows += _unproven_lines(heads)
     own_clock_note = "not to be heard by this clock" if clock_off_ms else ""
-    clock_notes = {name: f"its clock is {apart_words(ms)}" for name, ms in wrong_clocks.items()}
+    clock_notes = {name: f"its clock is {format_skew(ms)}" for name, ms in wrong_clocks.items()}
     return rows + [_peer_line(peer, clock_notes.get(peer.name, own_clock_note)) for peer in heads.peers]
 
 

@@ -14,7 +14,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.output import Output
 from assent.cli.psbt_files import PsbtFile
-from assent.cli.sign import give_partly
+from assent.cli.sign import write_for_cosigner
 from assent.events import Level
 from cluster.errors import UsageError
 from cluster.process.config import read_config
@@ -111,7 +111,7 @@ def rescue(
         with as_client(call) as client:
             result = sign_with_coordinator(client, rescued.wallet, source.psbt, timeout_s)
     if result.final is None:
-        give_partly(call, result, source, None, Unusual.of(result.subject.spend, ()))
+        write_for_cosigner(call, result, source, None, Unusual.of(result.subject.spend, ()))
         return
     is_broadcast = broadcast_rescue(datadir, rescued.wallet, result.final.tx, progress)
     sweep = sweep or Sweep(source.psbt, len(result.subject.spend.inputs), 0, {}, 0)

@@ -141,9 +141,9 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
 
 def _parse_rescuer(roster: Roster, text: str) -> tuple[bytes, str]:
     """Parse a `--rescue` value into the rescue coordinator's identity key and endpoint."""
-    from assent._client.values import gatherer_of
+    from assent._client.values import rescue_coordinator_of
 
-    entry = gatherer_of(text, roster, "--rescue")
+    entry = rescue_coordinator_of(text, roster, "--rescue")
     return entry.identity, entry.endpoint
 
 

@@ -16,7 +16,7 @@ from assent.cli.output import words_table
 from cluster.errors import UsageError
 from cluster.keys.seed import Seed
 from cluster.keys.seed_phrase import WORD_COUNT, SeedPhrase, SeedWordsError
-from cluster.settings.brought import STANDARD_INPUT, read_brought, unwrapped
+from cluster.settings.brought import STANDARD_INPUT, read_user_file, unwrapped
 from cluster.storage.files import read_private
 
 __all__ = ["CLEAR", "read_words", "show_words"]
@@ -65,7 +65,7 @@ def read_words(words_file: Path | None) -> Seed:
 
 def _read_file(words_file: Path) -> bytes:
     if words_file == STANDARD_INPUT:
-        return read_brought(words_file, max_bytes=MAX_WORDS_BYTES)
+        return read_user_file(words_file, max_bytes=MAX_WORDS_BYTES)
     return unwrapped(read_private(words_file, max_bytes=MAX_WORDS_BYTES))
 
 

@@ -12,7 +12,7 @@ from assent._client.intents import read_intent_file
 from assent._client.sign_psbt import sign_psbt
 from assent._client.signing import SigningResult
 from assent._client.values import duration_s
-from assent._client.verdicts import send_used
+from assent._client.verdicts import gap_limit_advice
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile, need_free
@@ -23,7 +23,7 @@ from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import with_parts
 from policy.profile.spend_words import Unusual
 
-__all__ = ["give_partly", "sign"]
+__all__ = ["write_for_cosigner", "sign"]
 
 
 @click.command()
@@ -104,7 +104,7 @@ def sign(
         )
         result = signed.signatures
         if result.final is None or result.signed is None:
-            give_partly(call, result, source, out, signed.unusual)
+            write_for_cosigner(call, result, source, out, signed.unusual)
             return
         if target is not None:
             psbt = result.subject.finish(result.signed).psbt
@@ -117,7 +117,7 @@ def sign(
     )
 
 
-def give_partly(
+def write_for_cosigner(
     call: Call, result: SigningResult, source: PsbtFile, out: Path | None, unusual: Unusual
 ) -> None:
     """Write the PSBT that the nodes have signed for the external co-signer, and print what to do with it."""
@@ -158,4 +158,4 @@ def _as_usage_error(file: Path) -> Iterator[None]:
     try:
         yield
     except BadRequest as bad:
-        raise UsageError(f"{file}: {bad}{send_used(bad.code)}", code="invalid-psbt") from None
+        raise UsageError(f"{file}: {bad}{gap_limit_advice(bad.code)}", code="invalid-psbt") from None

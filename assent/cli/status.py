@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import click
 from msgspec import Struct
 
-from assent._client.cluster_status import ClusterStatus, NodeHeard, cluster_status
+from assent._client.cluster_status import ClusterStatus, NodeReport, cluster_status
 from assent._client.coordinator import require_coordinator
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
@@ -19,7 +19,7 @@ from assent.events import Level
 from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
 from cluster.admin.replies import CoordinatorStatus, NodeStatus, StoreShown
-from cluster.machine.clocks_apart import apart_words
+from cluster.machine.clocks_apart import format_skew
 from cluster.messages.states import ChangeState, Stage, StoreState
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
@@ -92,12 +92,12 @@ def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
     return rows
 
 
-def _node_line(node: NodeHeard) -> str:
+def _node_line(node: NodeReport) -> str:
     parts, off_ms = [node.reach], node.clock_off_ms
     if off_ms:
         # A coordinator that withholds newer heartbeats would look the same as a slow clock.
         parts.append(
-            f"its clock is {apart_words(off_ms)}: set it there; if it is right, it is HIDDEN from us"
+            f"its clock is {format_skew(off_ms)}: set it there; if it is right, it is HIDDEN from us"
         )
     elif node.heartbeat_s is not None:
         parts.append(f"signed heartbeat {node.heartbeat_s} s ago")

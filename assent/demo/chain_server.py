@@ -10,7 +10,7 @@ from socketserver import StreamRequestHandler, ThreadingTCPServer
 from typing import Self
 
 from assent.demo.regtest import RegtestChain
-from chain.source import Seen
+from chain.source import ChainTx
 from cluster.errors import ChainError
 from taproot import OutPoint
 
@@ -31,7 +31,11 @@ class ChainServer:
 
     def __init__(self, chain: RegtestChain, port: int = 0) -> None:
         self._chain, self.sent = chain, dict[str, bytes]()
-        self._blocks, self._paid, self._lock = list[list[Seen]](), dict[str, list[object]](), threading.Lock()
+        self._blocks, self._paid, self._lock = (
+            list[list[ChainTx]](),
+            dict[str, list[object]](),
+            threading.Lock(),
+        )
         self._coins = dict[OutPoint, str]()
         self.turn = threading.RLock()
         answer = self._answer
@@ -87,7 +91,7 @@ class ChainServer:
             while len(self._blocks) <= self._chain.height:
                 height = len(self._blocks)
                 self._blocks.append(
-                    [Seen.read(raw) for raw in self._chain.transactions(height)] if height else []
+                    [ChainTx.read(raw) for raw in self._chain.transactions(height)] if height else []
                 )
                 for transaction in self._blocks[height]:
                     entry = {"height": height, "tx_hash": transaction.txid[::-1].hex()}

@@ -15,7 +15,7 @@ from textwrap import wrap
 from assent.demo.chain_server import ChainServer
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from assent.demo.regtest import RegtestChain
-from chain.source import Seen
+from chain.source import ChainTx
 from cluster.admin.pending import RequestShown
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.keys.sealed import MINIMUM_COST
@@ -202,7 +202,7 @@ class Demo:
         chain: RegtestChain,
         earlier: bytes,
     ) -> dict[str, object]:
-        vout, (_, left_sats) = max(enumerate(Seen.read(earlier).pays), key=lambda out: out[1][1])
+        vout, (_, left_sats) = max(enumerate(ChainTx.read(earlier).pays), key=lambda out: out[1][1])
         change = Coin(OutPoint(chain.txid(earlier), vout), left_sats, WalletPath(1, 0), previous_tx=earlier)
         payment = Payment.to_address(STRANGER, STOLEN_SATS, Network.REGTEST)
         file = self._psbt("pay-a-stranger", wallet, change, payment, WalletPath(1, 1))

@@ -10,26 +10,26 @@ from dataclasses import dataclass, field
 
 from assent._client import remote_payment
 from assent._client.lightning.offers import lockup_notes
-from assent._client.records import book_of
+from assent._client.records import wallets_of_client
 from assent._client.remote_payment import Proposal
 from assent._client.session import ClientSession
-from assent._client.state import Known, SyncedWallet, synced_wallet
+from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from cluster.errors import ClusterError, Refused, StateError, one_line
 from cluster.keys.seed import Keys
 from cluster.process.party import opened
 from cluster.requests.phone_requests import (
-    NEWEST,
+    MAX_HISTORY,
     Declined,
-    Draw,
-    Drawn,
+    DraftPayment,
+    GetBalance,
     Holdings,
-    Look,
     Movement,
     Pay,
+    PaymentAccepted,
+    PaymentDraft,
     PhoneRequest,
     Result,
-    Taken,
     read_phone_request,
     write_result,
 )
@@ -47,8 +47,10 @@ def open_wallet(
 ) -> Iterator[tuple[ClientSession, SyncedWallet]]:
     """Open the client and sync one of its wallets. Raise StateError if it does not have that wallet."""
     with opened(datadir, "client") as party:
-        client = ClientSession(progress, party, keys, book_of(party))
-        wallets = {known.wallet.wallet_id: known for known in map(Known.of, client.book.wallets.values())}
+        client = ClientSession(progress, party, keys, wallets_of_client(party))
+        wallets = {
+            known.wallet.wallet_id: known for known in map(KnownWallet.of, client.book.wallets.values())
+        }
         if wallet_id not in wallets:
             raise StateError(
                 "the first device does not have this wallet yet; run `assent wallet take` there",
@@ -79,10 +81,12 @@ class PhoneWalletService:
         sender, request = read_phone_request(message, self.roster)
         try:
             # A gateway that replays a request must not get a signed refusal of a payment that is in progress.
-            result = Taken() if self._accepted.get(sender) == message else self._handle(sender, request)
+            result = (
+                PaymentAccepted() if self._accepted.get(sender) == message else self._handle(sender, request)
+            )
         except ClusterError as error:
             result = Declined(_short(str(error)))
-        if isinstance(result, Taken):
+        if isinstance(result, PaymentAccepted):
             self._accepted[sender] = message
         return write_result(result, message, self.keys.identity())
 
@@ -90,22 +94,24 @@ class PhoneWalletService:
         name, action, slot = self.roster.name_of(sender), request.wish, (sender, request.wallet_id)
         with open_wallet(self.progress, self.datadir, self.keys, request.wallet_id) as (client, wallet):
             is_member = wallet.known.wallet.charter.participant(sender) is not None
-            if isinstance(action, Look) and (is_member or self.roster.role_of(sender) == "person"):
+            if isinstance(action, GetBalance) and (is_member or self.roster.role_of(sender) == "person"):
                 return _holdings(wallet)
             if not is_member or (self.payers is not None and name not in self.payers):
                 raise Refused(
                     f"{name} may not pay from this wallet; see `door.payers` in the coordinator's config.yaml",
                     code="not-a-payer",
                 )
-            if isinstance(action, Draw):
+            if isinstance(action, DraftPayment):
                 proposal = remote_payment.propose(client, wallet, action.to, action.sats, action.within)
                 token = os.urandom(16)
                 self._proposals[slot] = token, proposal
-                return Drawn(token, proposal.payment.psbt, wallet.payments.last_paid_s(proposal.payment_key))
+                return PaymentDraft(
+                    token, proposal.payment.psbt, wallet.payments.last_paid_s(proposal.payment_key)
+                )
             if slot not in self._proposals or action != Pay(self._proposals[slot][0]):
                 raise remote_payment.stale_proposal()
             remote_payment.accept(client, wallet, self._proposals.pop(slot)[1], name)
-            return Taken()
+            return PaymentAccepted()
 
 
 def _holdings(wallet: SyncedWallet) -> Holdings:
@@ -134,11 +140,11 @@ def _recent_history(wallet: SyncedWallet) -> tuple[Movement, ...]:
         for remote in wallet.payments.typed()
         if wallet.book.state(remote.begun.txid) is OnChain.UNKNOWN and remote.at_s > time.time() - ASKED_FOR_S
     ]
-    for tx in reversed(wallet.book.history()[-NEWEST:]):
+    for tx in reversed(wallet.book.history()[-MAX_HISTORY:]):
         txid = tx.txid[::-1].hex()
         state = OnChain.CONFIRMED if tx.height else State.SIGNED if tx.txid in unsent else OnChain.WAITING
         entries.append(Movement(txid, tx.change_sats, tx.at_s, state.value, _short(notes.get(txid, ""))))
-    return tuple(entries[:NEWEST])
+    return tuple(entries[:MAX_HISTORY])
 
 
 def _short(text: str) -> str:

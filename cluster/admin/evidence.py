@@ -23,14 +23,14 @@ from cluster.wallets.backup import Backup
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 
-__all__ = ["EvidenceHandler", "Held"]
+__all__ = ["EvidenceHandler", "WalletWithBackup"]
 
 _EVIDENCE_CODES = {Kind.ORDER: "order-false", Kind.FINAL: "final-false"}
 """The evidence code for a proven complaint about each kind of coordinator message."""
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class WalletWithBackup:
     """A wallet and its backup."""
 
     wallet: Wallet
@@ -44,7 +44,7 @@ class EvidenceHandler:
         self,
         records: Callable[[], Iterable[Record]],
         roster: Roster,
-        held: Callable[[bytes], Held | None],
+        held: Callable[[bytes], WalletWithBackup | None],
     ) -> None:
         """Create the handler. `held` looks up a wallet by id, and returns any wallet for an id of 32 zero bytes."""
         self._records = records

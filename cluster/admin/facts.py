@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Protocol, TypeVar
 
-from cluster.admin.replies import AddressesSaid, Complaint, GrantLeftHere, GrantShown
+from cluster.admin.replies import AddressWindow, Complaint, GrantLeftHere, GrantShown
 from cluster.errors import StateError, UsageError
 from cluster.requests.drills import DRILL_DUE_MS
 from cluster.roster.roster import Roster
@@ -15,7 +15,7 @@ from policy.judging.grants import Grant
 from taproot import CHANGE, RECEIVE, Network, payee_text
 
 __all__ = [
-    "addresses_said",
+    "address_window",
     "called",
     "complaints_shown",
     "grant_facts",
@@ -50,12 +50,12 @@ def called(name: str, wallets: Iterable[C]) -> C:
     return matches[0]
 
 
-def addresses_said(wallet: Wallet) -> AddressesSaid:
+def address_window(wallet: Wallet) -> AddressWindow:
     """Return a wallet's next unused indexes, and the ends of its gap-limit windows."""
     receive, change = wallet.next_indexes
     known = {"next_receive": receive, "next_change": change}
     looked_for = (wallet.public.gap_end(RECEIVE, **known), wallet.public.gap_end(CHANGE, **known))
-    return AddressesSaid(wallet.charter.name, receive, change, looked_for)
+    return AddressWindow(wallet.charter.name, receive, change, looked_for)
 
 
 def complaints_shown(counts: Mapping[tuple[bytes, str], int], roster: Roster) -> tuple[Complaint, ...]:

@@ -22,7 +22,7 @@ from cluster.admin.replies import (
     Receipt,
 )
 from cluster.admin.wallet_facts import wallet_facts
-from cluster.judge.grants import Kept
+from cluster.judge.grants import ActiveGrant
 from cluster.judge.judgement import Judge
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
@@ -94,7 +94,7 @@ def grants_facts(node: Node, judge: Judge, now: Now) -> list[GrantShown]:
     return [_grant_with_remainder(stored, node, judge, now) for stored in judge.grants.all]
 
 
-def _grant_with_remainder(stored: Kept, node: Node, judge: Judge, now: Now) -> GrantShown:
+def _grant_with_remainder(stored: ActiveGrant, node: Node, judge: Judge, now: Now) -> GrantShown:
     wallet = node.keygen.wallets[stored.wallet_id]
     left, here = judge.left_of(stored.grant, wallet), None
     if left is not None:

@@ -14,10 +14,10 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from cluster.admin import bundles, replies, requests
-from cluster.admin.facts import addresses_said, called
+from cluster.admin.facts import address_window, called
 from cluster.admin.node_facts import grants_facts, wallet_of_node
 from cluster.admin.node_queries import NodeQueries, Query
-from cluster.admin.pending import AnswerTaken, PolicySet
+from cluster.admin.pending import DecisionResult, PolicySet
 from cluster.admin.policies import diff_facts, own_change, texts_in, wallet_named, weighed
 from cluster.admin.proofs import Challenges, proof_of
 from cluster.admin.reports import ShadowSet
@@ -25,19 +25,19 @@ from cluster.admin.request_fields import Json
 from cluster.admin.sessions import Sessions, passphrase_required
 from cluster.errors import StateError, UsageError
 from cluster.judge.judgement import Judge
-from cluster.judge.shadow import Drafting
+from cluster.judge.shadow import SetShadow
 from cluster.machine.step import Now, Step
 from cluster.node.node import Node
 from cluster.node.owner_commands import (
     AddressesUsed,
     Answer,
+    BackupShown,
     ClockConfirmed,
-    CopyShown,
     Freeze,
     GrantEnded,
     GrantGiven,
     NothingToAnswer,
-    OwnerSays,
+    OwnerCommand,
     PolicyProposed,
     QuarantineEnded,
     Thaw,
@@ -127,10 +127,10 @@ class NodeHandler:
     def _decide(self, request: requests.Decide, now: Now, entropy: bytes) -> Result:
         by_token = request.yes and request.token is not None
         step = self._run(Answer(request.id, request.yes, request.number or "", by_token), now, entropy)
-        return AnswerTaken(request.yes, self._view.matter(request.id, self._judge.budget_time(now))), step
+        return DecisionResult(request.yes, self._view.matter(request.id, self._judge.budget_time(now))), step
 
     def _confirm_copy(self, request: requests.ConfirmCopy, now: Now, entropy: bytes) -> Result:
-        step = self._run(CopyShown(request.wallet_id, request.acknowledgement), now, entropy)
+        step = self._run(BackupShown(request.wallet_id, request.acknowledgement), now, entropy)
         plan = next(plan for plan in self._view.keyed_plans() if plan.charter.wallet_id == request.wallet_id)
         return replies.Copied(True, plan.stage), step
 
@@ -150,10 +150,10 @@ class NodeHandler:
         step = self._run(Thaw(plan.charter.wallet_id), now, entropy)
         return self._freeze_state(plan, now), step
 
-    def _freeze_state(self, plan: Plan, now: Now) -> replies.FreezeSaid:
+    def _freeze_state(self, plan: Plan, now: Now) -> replies.FreezeState:
         wallet = wallet_of_node(self._node, self._judge, plan, now)
         freezes = (wallet.frozen_by_owner, wallet.frozen_by, wallet.frozen_everywhere)
-        return replies.FreezeSaid(wallet.name, wallet.rescue, bool(wallet.frozen), *freezes)
+        return replies.FreezeState(wallet.name, wallet.rescue, bool(wallet.frozen), *freezes)
 
     def _give_grant(self, request: requests.GiveGrant, now: Now, entropy: bytes) -> Result:
         step = self._run(GrantGiven(request.grant, request.signature), now, entropy)
@@ -178,7 +178,7 @@ class NodeHandler:
     def _set_shadow(self, request: requests.SetShadow, now: Now, entropy: bytes) -> Result:
         wallet_id = wallet_named(self._node, request.wallet)
         texts = texts_in(request)
-        draft = Drafting(texts.text, texts.base, wallet_id, texts.payees)
+        draft = SetShadow(texts.text, texts.base, wallet_id, texts.payees)
         return ShadowSet(bool(draft.text)), self._run(draft, now, entropy)
 
     def _end_quarantine(self, request: requests.EndQuarantine, now: Now, entropy: bytes) -> Result:
@@ -194,9 +194,9 @@ class NodeHandler:
     def _use_addresses(self, request: requests.UseAddresses, now: Now, entropy: bytes) -> Result:
         wallet_id = called(request.wallet, self._view.keyed_plans()).charter.wallet_id
         step = self._run(AddressesUsed(wallet_id, request.next_receive, request.next_change), now, entropy)
-        return addresses_said(self._node.keygen.wallets[wallet_id]), step
+        return address_window(self._node.keygen.wallets[wallet_id]), step
 
-    def _run(self, command: OwnerSays, now: Now, entropy: bytes) -> Step:
+    def _run(self, command: OwnerCommand, now: Now, entropy: bytes) -> Step:
         try:
             return self._node.answer(command, now, entropy)
         except NothingToAnswer as error:

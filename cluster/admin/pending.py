@@ -129,7 +129,7 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
 Matter = RequestShown | WalletProposed | CopyAwaited | ChangeShown
 
 
-class AnswerTaken(Struct, frozen=True):
+class DecisionResult(Struct, frozen=True):
     """The owner's decision (`answered` is True for an approval), and the resulting state of the matter."""
 
     answered: bool

@@ -16,12 +16,12 @@ from cluster.admin.pending import (
 from cluster.admin.replies import ChangeTexts, PayeeFiles, PolicyShown
 from cluster.admin.requests import SetPolicy, SetShadow, Simulate
 from cluster.errors import StateError, UsageError
-from cluster.judge.profiles import Texts, Weighing, texts_of
+from cluster.judge.profiles import ProfileComparison, Texts, texts_of
 from cluster.messages.kinds import NO_ID
 from cluster.messages.states import ChangeState
 from cluster.node.node import Node
 from cluster.node.own_changes import Pending
-from cluster.node.peer_changes import Heard
+from cluster.node.peer_changes import PeerChange
 from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET
 from cluster.requests.policy_changes import Terms
@@ -38,7 +38,7 @@ __all__ = [
     "changes_shown",
     "diff_facts",
     "find_changes",
-    "kept_facts",
+    "stored_policy_facts",
     "lists_in",
     "payee_files",
     "own_change",
@@ -49,7 +49,7 @@ __all__ = [
 ]
 
 
-def kept_facts(record: PolicyRecord, wallet: str | None) -> PolicyShown:
+def stored_policy_facts(record: PolicyRecord, wallet: str | None) -> PolicyShown:
     """Summarize a stored policy. `wallet` is None for the default policy."""
     digest, previous = record.digest.hex(), None if record.previous == NO_ID else record.previous.hex()
     return PolicyShown(
@@ -61,7 +61,7 @@ def policy_shown(node: Node) -> list[PolicyShown]:
     """Return the active policies, with the default policy first."""
     records = node.policies.profiles.kept
     return [
-        kept_facts(records[wallet_id], _wallet(node, wallet_id))
+        stored_policy_facts(records[wallet_id], _wallet(node, wallet_id))
         for wallet_id in sorted(records, key=lambda i: i != NO_WALLET)
     ]
 
@@ -105,7 +105,7 @@ def wallet_named(node: Node, name: str) -> bytes:
     return matches[0]
 
 
-def weighed(node: Node, texts: Texts, wallet_id: bytes) -> Weighing:
+def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
     """Compare a profile with a wallet's active policy. Raise StateError if the profile is invalid on this node."""
     try:
         return node.policies.profiles.weigh(texts, wallet_id)
@@ -180,7 +180,7 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
     )
 
 
-def _heard_change(node: Node, heard: Heard) -> ChangeShown:
+def _heard_change(node: Node, heard: PeerChange) -> ChangeShown:
     terms, handler = heard.terms, node.policies.heard
     try:
         diff = handler.reading(heard).diff

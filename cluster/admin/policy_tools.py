@@ -38,9 +38,9 @@ from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
 from cluster.node.node import Node
 from cluster.node.ticket import Ticket, TicketTrace
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.records.log import Record
-from cluster.records.shadows import ShadowSaid
+from cluster.records.shadows import ShadowDifference
 from cluster.wallets.wallet import Wallet
 from policy.explaining.budgets import Budget, assumed, bar, budgets
 from policy.explaining.verdict import Explained, explain, explained
@@ -217,7 +217,7 @@ def simulated(
         return judge.profiles.read_whole(Texts(text, base, (*draft.payees, *payees)))
 
     try:
-        events = history_of(records(), wallet, PolicyJudge(node.roster, node.me, read, Listed()), newest)
+        events = history_of(records(), wallet, PolicyJudge(node.roster, node.me, read, MemoryLog()), newest)
         report = simulate(read(draft.text, draft.base), events)
     except ValueError as error:
         raise StateError(str(error), code="simulation-failed") from None
@@ -265,7 +265,7 @@ def _wallet_name(node: Node, wallet_id: bytes) -> str:
     return wallet_id.hex()[:16] if wallet is None else wallet.charter.name
 
 
-def _difference(verdict: ShadowSaid) -> Dissent:
+def _difference(verdict: ShadowDifference) -> Dissent:
     return Dissent(
         id=verdict.request_id.hex(),
         at_ms=verdict.at_ms,

@@ -49,7 +49,7 @@ class WalletShown(Struct, frozen=True):
     next_change: int
 
 
-class AddressesSaid(Struct, frozen=True):
+class AddressWindow(Struct, frozen=True):
     """A wallet's next unused address indexes. Coins are searched for below `looked_for` (receive, change)."""
 
     wallet: str
@@ -94,7 +94,7 @@ class NodeWallet(WalletShown, frozen=True):
     drill_due: bool
 
 
-class FreezeSaid(Struct, frozen=True):
+class FreezeState(Struct, frozen=True):
     """The freezes of a wallet after `freeze` or `thaw`."""
 
     wallet: str
@@ -442,7 +442,7 @@ class EncodedRoster(Struct, frozen=True):
 
 
 class BundleJobStatus(Struct, frozen=True):
-    """A bundle job: its id, the best `BundleTold` so far in hex (or empty), and whether that is final."""
+    """A bundle job: its id, the best `BundleReply` so far in hex (or empty), and whether that is final."""
 
     errand: str
     told: str

@@ -138,7 +138,7 @@ class GetAddress(Request[replies.AddressShown], frozen=True, tag="receive"):
     index: OptionalIndex = None
 
 
-class UseAddresses(Request[replies.AddressesSaid], frozen=True, tag="use-addresses"):
+class UseAddresses(Request[replies.AddressWindow], frozen=True, tag="use-addresses"):
     """Mark the addresses below two indexes as used."""
 
     needs_proof = True
@@ -153,14 +153,14 @@ class ListSigned(Request[replies.SignedSpends], frozen=True, tag="signed"):
     wallet: Text
 
 
-class FreezeWallet(Request[replies.FreezeSaid], frozen=True, tag="freeze"):
+class FreezeWallet(Request[replies.FreezeState], frozen=True, tag="freeze"):
     """Freeze a wallet here, and at the other nodes for `everywhere_ms` unless that is 0."""
 
     wallet: Text
     everywhere_ms: Millis
 
 
-class ThawWallet(Request[replies.FreezeSaid], frozen=True, tag="thaw"):
+class ThawWallet(Request[replies.FreezeState], frozen=True, tag="thaw"):
     """Lift the owner's own freeze of a wallet."""
 
     needs_proof = True
@@ -197,7 +197,7 @@ class Find(Request[pending.FoundMatters], frozen=True, tag="find"):
     prefix: Text
 
 
-class Decide(Request[pending.AnswerTaken], frozen=True, tag="answer"):
+class Decide(Request[pending.DecisionResult], frozen=True, tag="answer"):
     """Approve or reject. An approval needs the owner's proof or the `token` of an unlocked terminal."""
 
     id: Id

@@ -16,9 +16,9 @@ from cluster.audit.run import Run
 from cluster.messages.codec import BadMessage, header_of, open_inner
 from cluster.messages.kinds import Decision, Kind, Order, SignedMessage, Verdict
 from cluster.records.journal import (
+    ApproverReplyRecord,
     FinalRecord,
     JudgedRecord,
-    PersonSaidRecord,
     PolicyRecord,
     RequestRecord,
     SignedRecord,
@@ -80,7 +80,7 @@ def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result
             state.judged[judged.request_id] = judged
         case PolicyRecord(digest=digest):
             state.policies[entry.wallet_id] = digest
-        case PersonSaidRecord(word=word, at_ms=at_ms):
+        case ApproverReplyRecord(word=word, at_ms=at_ms):
             _check_reply(run, chain, entry, word.letter, at_ms, result)
         case _:
             pass
@@ -103,7 +103,7 @@ def _check_reply(
     run: Run, chain: RecordLog, entry: Entry, message: bytes, at_ms: int, result: Result
 ) -> None:
     """Check that a stored approver's reply is genuine and refers to its request."""
-    assert isinstance(entry.body, PersonSaidRecord)
+    assert isinstance(entry.body, ApproverReplyRecord)
     request_id = b""
     try:
         request_id = header_of(message).request_id

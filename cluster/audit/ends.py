@@ -16,7 +16,7 @@ from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
 from cluster.messages.codec import BadMessage, Message, header_of
 from cluster.messages.kinds import NO_ID, Decision, Final, Kind, Status
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.records.held import WalletHeld
 from cluster.records.journal import (
     CharterRecord,
@@ -118,7 +118,9 @@ class _Written:
     def lacks(self, message: Message) -> str:
         """Describe what a coordinator's message announces that these logs lack, or return ""."""
         body, request_id = message.body, message.header.request_id
-        is_told = isinstance(body, Status) and body.state != Told.REJECTED and not _relays_wallet_lists(body)
+        is_told = (
+            isinstance(body, Status) and body.state != StatusState.REJECTED and not _relays_wallet_lists(body)
+        )
         if isinstance(body, Status) and is_told and request_id not in self.requests:
             return f"told a client that a request is {body.state}, and has no record of it"
         if isinstance(body, Final) and (request_id, body.transaction) not in self.finals:
@@ -128,7 +130,7 @@ class _Written:
 
 def _relays_wallet_lists(status: Status) -> bool:
     """Return True if the status relays the nodes' wallet lists. Its id is then that of a query, not a request."""
-    return status.state == Told.RUNNING and any(node.heard is not None for node in status.nodes)
+    return status.state == StatusState.RUNNING and any(node.heard is not None for node in status.nodes)
 
 
 def _acknowledged(run: Run, result: Result) -> None:

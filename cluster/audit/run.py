@@ -25,7 +25,7 @@ from cluster.records.journal import (
 )
 from cluster.records.log import Body
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject, understand
+from cluster.requests.subject import Subject, parse_request
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.profile.profile import Profile
@@ -152,7 +152,7 @@ class Run:
                 elif wallet is None:
                     why = "its wallet is not proven by any database or transcript here"
                 else:
-                    return understand(wallet.with_used(*used), message)
+                    return parse_request(wallet.with_used(*used), message)
             except (BadMessage, BadRequest) as bad:
                 why = str(bad)
         return why

@@ -20,7 +20,7 @@ from cluster.audit.window_totals import RuleTotals
 from cluster.records.clocks import HourRecord, RecoveredRecord
 from cluster.records.journal import AnswerRecord, FinalRecord, PolicyRecord, SignedRecord, UsedRecord
 from cluster.records.log import NO_WALLET
-from cluster.records.sources import ChainFactsRecord, SpentUnheard
+from cluster.records.sources import ChainFactsRecord, UnrequestedSpend
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue
@@ -121,7 +121,7 @@ def _node(run: Run, chain: RecordLog, profiles: _Profiles, result: Result) -> _B
                 book.yes[spend_id] = yes
             case ChainFactsRecord(request_id=request_id, height=height):
                 book.heights[request_id] = height
-            case SpentUnheard() as spent:
+            case UnrequestedSpend() as spent:
                 book.unheard.add(spent.txid)
                 book.add(entry.wallet_id, _from_chain(spent))
             case SignedRecord() as kept:
@@ -268,7 +268,7 @@ def _from_record(record: SignedRecord) -> Spend:
     )
 
 
-def _from_chain(spent: SpentUnheard) -> Spend:
+def _from_chain(spent: UnrequestedSpend) -> Spend:
     return Spend(
         spent.txid, spent.budget_ms, spent.leaving_sats, spent.fee_sats, spent.outpoints, spent.payments, ""
     )

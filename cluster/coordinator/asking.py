@@ -9,7 +9,7 @@ machines.
 
 from __future__ import annotations
 
-from cluster.coordinator.choice import Choice
+from cluster.coordinator.choice import QuorumSelector
 from cluster.coordinator.job import Job, State, nodes_of
 from cluster.coordinator.news import PaymentNotifier
 from cluster.coordinator.presence import Presence
@@ -23,13 +23,13 @@ from cluster.wallets.wallet import Wallet
 PATIENCE_MS = 1_000
 """The minimum time that the first nodes have to complete the signature before the others are asked."""
 
-MOST_PATIENCE_MS = 5_000
+MAX_WAIT_MS = 5_000
 
 
 class ProposalFanout:
     """Tracks the last signers of each wallet and route, and asks the remaining nodes when needed."""
 
-    def __init__(self, presence: Presence, choice: Choice, replies: SigningReplies) -> None:
+    def __init__(self, presence: Presence, choice: QuorumSelector, replies: SigningReplies) -> None:
         self._presence = presence
         self._choice = choice
         self._replies = replies
@@ -64,7 +64,7 @@ class ProposalFanout:
         agreed = self._agree(job, turn.now)
         if agreed:  # only a request with no delays adjusts the timeout
             took_ms = turn.now.monotonic_ms - job.begun_at_ms
-            self._patience_ms = min(max(PATIENCE_MS, 3 * took_ms), MOST_PATIENCE_MS)
+            self._patience_ms = min(max(PATIENCE_MS, 3 * took_ms), MAX_WAIT_MS)
         signers = tuple(
             member.identity
             for i, member in enumerate(job.subject.wallet.charter.members)

@@ -15,7 +15,7 @@ from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 if TYPE_CHECKING:
     from cluster.coordinator.coordinator import Coordinator
 
-__all__ = ["awaited", "said_by_others"]
+__all__ = ["awaited", "peer_verdicts"]
 
 PEOPLE = frozenset({ASK_PEOPLE, ASK_DISTINCT})
 """The verdict codes with which a node waits for approvers instead of its owner."""
@@ -41,7 +41,7 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
     return pending
 
 
-def said_by_others(coordinator: Coordinator, node: bytes) -> list[SignedMessage]:
+def peer_verdicts(coordinator: Coordinator, node: bytes) -> list[SignedMessage]:
     """Return the other nodes' latest signed verdicts on the open requests that this node has judged."""
     jobs = [job for job in islice(coordinator.signing.jobs.open(), MOST) if node in job.verdicts]
     return [signed for job in jobs for other, (_, signed) in job.verdicts.items() if other != node]

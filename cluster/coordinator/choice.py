@@ -30,7 +30,7 @@ PREFERENCE_MS = 1_000
 """How long a ready quorum waits for a preferred one whose nodes may still reply."""
 
 
-class Choice:
+class QuorumSelector:
     """Selects the quorum for a request's next signing session."""
 
     def __init__(self, roster: Roster, presence: Presence) -> None:

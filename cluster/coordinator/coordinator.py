@@ -13,7 +13,7 @@ from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.mailbox import Mailbox
 from cluster.coordinator.offline.handler import OfflineHandler
-from cluster.coordinator.offline.known import Known
+from cluster.coordinator.offline.known import OfflineSigners
 from cluster.coordinator.offline.packing import Packer
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
@@ -28,8 +28,8 @@ from cluster.coordinator.relays import (
 )
 from cluster.coordinator.signing import SigningHandler
 from cluster.machine.complaints import Complaints
-from cluster.machine.rest import SIGNING, Rest
-from cluster.machine.restoring import sense_made_of
+from cluster.machine.rest import SIGNING, HandlerScheduler
+from cluster.machine.restoring import replaying
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
@@ -45,7 +45,7 @@ from cluster.messages.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.records.clocks import BootRecord
 from cluster.records.journal import read
 from cluster.records.log import Body, Head
@@ -93,7 +93,7 @@ class Coordinator:
         self._presence = Presence(SCHEMES)
         self.keygen = KeygenHandler(roster, self._presence)
         self.signing = SigningHandler(roster, self._presence, self.keygen.wallets, records)
-        self._known = Known()
+        self._known = OfflineSigners()
         mailbox = Mailbox()
         self.policies = PolicyForwarder(roster, mailbox, self._known.nodes)
         self._freezes = FreezeForwarder(roster, mailbox)
@@ -114,10 +114,10 @@ class Coordinator:
         self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED), self._offline)
         self.complaints = Complaints(roster)
         self.head = Head()
-        self._rest = Rest()
+        self._rest = HandlerScheduler()
         self._chain = records
         for record, head in records.standing():
-            with sense_made_of(record, head.height - 1):
+            with replaying(record, head.height - 1):
                 self._apply(read(record), record.wallet_id)
                 self.head = head
 
@@ -155,7 +155,7 @@ class Coordinator:
                     turn.head,
                     lambda entry, _: jobs.needs(entry) and self.policies.needs(entry, now.wall_ms),
                     at_ms=now.wall_ms,
-                    ended=jobs.counts_away(),
+                    ended=jobs.archived_counts(),
                 )
             )
         return self._end(turn)
@@ -310,7 +310,7 @@ class Coordinator:
             )
             for entry in self.roster.nodes
         )
-        turn.send(Kind.STATUS, message.header.sender, Status(Told.RUNNING, (), nodes))
+        turn.send(Kind.STATUS, message.header.sender, Status(StatusState.RUNNING, (), nodes))
 
     def reach(self, node: bytes, now: Now) -> str:
         """Return a node's status: `online`, `unreachable` or `version-mismatch`."""

@@ -21,7 +21,7 @@ from cluster.messages.drills import (
     DrillRound,
 )
 from cluster.messages.kinds import Body, Busy, Kind, Status
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.requests.drills import Entry, challenge, next_signers, read_request, signers_of
 from cluster.roster.roster import Roster
 from cluster.wallets.scheme import Blame
@@ -107,7 +107,7 @@ class DrillHolder:
             if self._presence.may_restore(message.header.wallet_id, self._roster):
                 self._send(Kind.BUSY, message.header.sender, Busy(10_000), message, turn)
             else:
-                rejected = Status(Told.REJECTED, ("request-wallet",), ())
+                rejected = Status(StatusState.REJECTED, ("request-wallet",), ())
                 self._send(Kind.STATUS, message.header.sender, rejected, message, turn)
             return
         if sum(other.final is None for other in self._drills.values()) >= MAX_DRILLS:

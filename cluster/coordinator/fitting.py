@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.messages.codec import Message
 from cluster.messages.kinds import KINDS, Kind
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import understand
+from cluster.requests.subject import parse_request
 from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 
@@ -30,7 +30,7 @@ def is_too_large(wallet: Wallet, route: Route, inputs: int) -> bool:
 def fault_of(wallet: Wallet, message: Message) -> str:
     """Return the error code for a request that cannot be signed, or "" if it can."""
     try:
-        subject = understand(wallet, message)
+        subject = parse_request(wallet, message)
     except BadRequest as bad:
         return bad.code
     return "request-inputs" if is_too_large(wallet, subject.route, subject.count) else ""

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.coordinator.plans import MAX_MAKINGS, Keygen, Keygens, Stage
+from cluster.coordinator.plans import MAX_KEYGENS, Keygen, Keygens, Stage
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, decode, open_inner
 from cluster.messages.kinds import (
@@ -54,7 +54,7 @@ class HeldWallets:
 
     def take(self, node: bytes, held: HeldWallet, turn: Turn) -> None:
         """Accept a missing wallet from a node. Raise BadMessage if it fails verification."""
-        if len(self._keygens.all) >= MAX_MAKINGS:
+        if len(self._keygens.all) >= MAX_KEYGENS:
             raise BadMessage("held-wallet", "the coordinator has too many wallets")
         try:
             charter = decode(held.charter, Charter)

@@ -17,18 +17,18 @@ from cluster.coordinator.job import Job, State
 from cluster.messages.codec import header_of, open_inner
 from cluster.messages.kinds import Final, Kind, SignedMessage, SignerPart
 from cluster.records.journal import (
+    ApproverReplyRecord,
     ClosedRecord,
     ComplaintRecord,
     CosigningRecord,
     FinalRecord,
-    PersonSaidRecord,
     RequestRecord,
 )
 from cluster.records.log import Body
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
 from cluster.requests.request_store import FAILED_WINDOW_MS, RequestStore, Trace
-from cluster.requests.subject import understand
+from cluster.requests.subject import parse_request
 from cluster.wallets.wallet import Wallet
 
 MAX_OPEN = 4_000
@@ -117,7 +117,7 @@ class Jobs(RequestStore[Job, JobTrace]):
     def needs(self, entry: Body) -> bool:
         """Return True if a restart must still replay this record after the selected requests are archived."""
         match entry:
-            case RequestRecord(request=word) | PersonSaidRecord(word=word):
+            case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
             case CosigningRecord() | FinalRecord() | ClosedRecord():
                 request_id = entry.request_id
@@ -143,7 +143,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         wallet = self._wallets[trace.wallet_id]
         if wallet.next_indexes != trace.next_indexes:
             wallet = replace(wallet, next_receive=next_receive, next_change=next_change)
-        subject = understand(wallet, open_inner(trace.request, Kind.REQUEST))
+        subject = parse_request(wallet, open_inner(trace.request, Kind.REQUEST))
         del self.unread[trace.request_id]
         job = Job(subject, trace.request, trace.expires_at_ms, trace.made_at_ms, State(trace.state))
         job.parts = trace.parts

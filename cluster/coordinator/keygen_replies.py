@@ -17,7 +17,7 @@ from cluster.messages.kinds import (
     NodeStatus,
     Status,
 )
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.roster.roster import Roster
 
 REPEAT_MS = 2_000
@@ -70,7 +70,9 @@ class KeygenReplies:
     def reject(message: Message, turn: Turn) -> None:
         """Tell a client that its proposal was rejected, so that it does not wait for owners who are never asked."""
         header = message.header
-        turn.send_about(header, Kind.STATUS, header.sender, Status(Told.REJECTED, ("keygen-rejected",), ()))
+        turn.send_about(
+            header, Kind.STATUS, header.sender, Status(StatusState.REJECTED, ("keygen-rejected",), ())
+        )
 
     def repeat(self, keygen: Keygen, turn: Turn, only: bytes | None = None) -> None:
         """Resend the current stage's message to each member that has not replied, or to `only` that member."""

@@ -18,19 +18,19 @@ from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     NO_ID,
+    ApproverReply,
     Kind,
     NodeStatus,
     OpenList,
     OpenRequest,
     PersonReceipt,
     PersonRelay,
-    PersonSays,
     Propose,
     SignedMessage,
     Status,
     StatusQuery,
 )
-from cluster.records.journal import PersonSaidRecord
+from cluster.records.journal import ApproverReplyRecord
 from cluster.records.log import Body
 from cluster.requests.approvals import check_person_about, read_person
 from cluster.roster.roster import Roster
@@ -48,8 +48,8 @@ LOOK_EVERY_MS = 100
 """The minimum interval between checks for replies to resend, so that they do not run for every message."""
 
 
-def _body(reply: Mail) -> PersonSays:
-    assert isinstance(reply.letter.body, PersonSays)
+def _body(reply: Mail) -> ApproverReply:
+    assert isinstance(reply.letter.body, ApproverReply)
     return reply.letter.body
 
 
@@ -108,7 +108,7 @@ class PeopleHandler:
     def says(self, message: Message, turn: Turn) -> None:
         """Store and relay an approver's approval or rejection, and respond with the request's status."""
         body, person = message.body, message.header.sender
-        assert isinstance(body, PersonSays)
+        assert isinstance(body, ApproverReply)
         job = self._jobs.whole.get(message.header.request_id)
         trace = self._jobs.trace(message.header.request_id)
         if trace is not None:
@@ -128,19 +128,19 @@ class PeopleHandler:
         """Accept an approver's reply that a node restored, as if the approver had sent it."""
         message = open_inner(signed, Kind.PERSON_SAYS)
         body = message.body
-        assert isinstance(body, PersonSays)
+        assert isinstance(body, ApproverReply)
         job = self._jobs.whole.get(message.header.request_id)
         if job is not None and not self._fault(message, body, job, turn):
             self._receive(message, body, job, turn)
 
-    def _receive(self, message: Message, body: PersonSays, job: Job, turn: Turn) -> None:
+    def _receive(self, message: Message, body: ApproverReply, job: Job, turn: Turn) -> None:
         """Store and relay a reply if it is newer than the stored one. A rejection wins a tie."""
         old = self._replies.get(job.subject.request_id, {}).get(message.header.sender)
         if old is None or (body.said_at_ms, not body.yes) > (_body(old).said_at_ms, not _body(old).yes):
-            turn.store(PersonSaidRecord(turn.now.wall_ms, message.signed, 0), job.subject.wallet.wallet_id)
+            turn.store(ApproverReplyRecord(turn.now.wall_ms, message.signed, 0), job.subject.wallet.wallet_id)
             self._relay(job, turn)
 
-    def _fault(self, message: Message, body: PersonSays, job: Job, turn: Turn) -> str:
+    def _fault(self, message: Message, body: ApproverReply, job: Job, turn: Turn) -> str:
         """Return the error code for a reply that the nodes would reject, or "" if it is valid."""
         subject = job.subject
         if job.state not in {State.OPEN, State.REFUSED}:
@@ -285,6 +285,6 @@ class PeopleHandler:
 
     def apply(self, entry: Body) -> None:
         """Update the stored replies from one record, either newly written or replayed at start."""
-        if isinstance(entry, PersonSaidRecord):
+        if isinstance(entry, ApproverReplyRecord):
             message = open_inner(entry.word, Kind.PERSON_SAYS)
             self._mailbox.put(message, message.header.request_id)

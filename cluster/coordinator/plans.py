@@ -29,17 +29,17 @@ from cluster.records.journal import (
 from cluster.records.log import Body
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.scheme import Gathering
+from cluster.wallets.scheme import KeygenCoordinator
 from cluster.wallets.scheme_table import check_new, gather
 from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys, read_wallet
 
-NOBODYS_MESSAGE = SignedMessage(b"", bytes(64))
+NO_REQUEST = SignedMessage(b"", bytes(64))
 """The placeholder request of a wallet whose proposer is unknown."""
 
 MAX_PROPOSED = 16
 """The maximum number of key generations in progress at once."""
 
-MAX_MAKINGS = 1024
+MAX_KEYGENS = 1024
 """The maximum number of proposals ever stored. A client that exhausts it should be removed from the roster."""
 
 
@@ -74,7 +74,7 @@ class Keygen:
     """The first messages that air-gapped members sent together with their consents."""
     investigating: set[int] = field(default_factory=set)
     seconds: dict[int, bytes] = field(default_factory=dict)
-    gathering: Gathering | None = None
+    gathering: KeygenCoordinator | None = None
     certificate: bytes = b""
     recovery_data: bytes = b""
     acks: dict[int, bytes] = field(default_factory=dict)
@@ -173,7 +173,7 @@ class Keygens:
         """Add a wallet that was restored from the nodes. Its proposer may be unknown."""
         subject = digest(entry.charter)
         charter = decode(entry.charter, Charter)
-        keygen = self.all.get(subject) or Keygen(charter, entry.charter, NOBODYS_MESSAGE, NO_ID, 0)
+        keygen = self.all.get(subject) or Keygen(charter, entry.charter, NO_REQUEST, NO_ID, 0)
         for request in entry.request:
             keygen.request, keygen.client = request, header_of(request.letter).sender
         self.all[subject] = keygen
@@ -210,5 +210,5 @@ class Keygens:
         if any(keygen.charter.wallet_id == charter.wallet_id for keygen in self.all.values()):
             raise RosterError("the wallet id is already in use")
         count = sum(keygen.stage not in {Stage.FAILED, Stage.COMPLETE} for keygen in self.all.values())
-        if count >= MAX_PROPOSED or len(self.all) >= MAX_MAKINGS:
+        if count >= MAX_PROPOSED or len(self.all) >= MAX_KEYGENS:
             raise RosterError("too many wallets have been proposed")

@@ -28,13 +28,13 @@ from cluster.messages.kinds import (
 )
 from cluster.messages.offline import ROUND_TRIP_MS
 from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
-from cluster.messages.states import Told
-from cluster.records.changes import ChangeEnded, ChangeHeard, ConsentRecord
+from cluster.messages.states import StatusState
+from cluster.records.changes import ChangeAnnounced, ChangeEnded, ConsentRecord
 from cluster.records.log import Body
 from cluster.requests.policy_changes import Terms, terms_of
 from cluster.roster.roster import Roster
 
-KEPT_MS = 15 * 60_000
+RETENTION_MS = 15 * 60_000
 """The longest time that an online node's announcement is kept. The node repeats it three times in this period."""
 
 MAX_KEPT_BYTES = 1024 * 1024
@@ -79,7 +79,7 @@ class PolicyForwarder:
             message = stored_message(entry.letter)
             assert isinstance(message.body, PolicyConsent)
             self._vetoes[message.body.node, entry.change_id, entry.who] = message
-        elif isinstance(entry, ChangeHeard):
+        elif isinstance(entry, ChangeAnnounced):
             message = stored_message(entry.letter)
             before = self._written_at_ms.get(message.header.sender, ())
             self._written_at_ms[message.header.sender] = (*before, entry.at_ms)[-MAX_A_DAY:]
@@ -94,7 +94,7 @@ class PolicyForwarder:
     @staticmethod
     def needs(entry: Body, wall_ms: int) -> bool:
         """Return False for the record of an expired announcement, which a restart need not replay."""
-        return not isinstance(entry, ChangeHeard) or entry.at_ms + ROUND_TRIP_MS >= wall_ms
+        return not isinstance(entry, ChangeAnnounced) or entry.at_ms + ROUND_TRIP_MS >= wall_ms
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Relay a policy message unchanged. The recipient verifies its signature."""
@@ -154,7 +154,7 @@ class PolicyForwarder:
         elif message.body.want == "change":
             announced = self._find(change_id)
             if announced is None:
-                unknown = Status(Told.REJECTED, ("change-unknown",), ())
+                unknown = Status(StatusState.REJECTED, ("change-unknown",), ())
                 turn.send(Kind.STATUS, person, unknown, request_id=change_id)
             else:
                 self._show(announced, person, turn)
@@ -193,7 +193,7 @@ class PolicyForwarder:
         is_new = old is None or (old.letter != message and old.ended is None)
         today = sum(at_ms > wall_ms - _DAY_MS for at_ms in self._written_at_ms.get(node, ()))
         if node in self._offline and is_new and today < MAX_A_DAY:
-            turn.store(ChangeHeard(wall_ms, message.signed), message.header.wallet_id)
+            turn.store(ChangeAnnounced(wall_ms, message.signed), message.header.wallet_id)
         else:
             self._add(message, wall_ms)
         for reply in self._replies(old).values() if old is not None and old.ended is None else ():
@@ -204,7 +204,7 @@ class PolicyForwarder:
         """Add an announcement, replacing its node's earlier one for the same wallet id."""
         terms, header = terms_of(message), message.header
         until_ms = min(
-            header.expires_at_ms, at_ms + (ROUND_TRIP_MS if header.sender in self._offline else KEPT_MS)
+            header.expires_at_ms, at_ms + (ROUND_TRIP_MS if header.sender in self._offline else RETENTION_MS)
         )
         old = self._find(terms.id)
         new = _Announced(terms, message, until_ms, None if old is None else old.ended)

@@ -31,7 +31,7 @@ from cluster.messages.kinds import (
     SignedMessage,
     Status,
 )
-from cluster.messages.states import Stage, Told
+from cluster.messages.states import Stage, StatusState
 
 ASKED_AT_ONCE = 4
 """The maximum number of items requested from one node at a time."""
@@ -113,7 +113,7 @@ class RebuildingHandler:
                 turn.send(Kind.HELD_ASK, node, HeldAsk((), ()))
             else:
                 status = NodeStatus(node, "online", None, heard=signed)
-                turn.reply(question, Kind.STATUS, Status(Told.RUNNING, (), (status,)))
+                turn.reply(question, Kind.STATUS, Status(StatusState.RUNNING, (), (status,)))
 
     def tick(self, turn: Turn) -> int | None:
         """Request overdue items again, and return the next wake-up time."""

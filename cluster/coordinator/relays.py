@@ -7,24 +7,24 @@ from __future__ import annotations
 from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message
-from cluster.messages.freezes import FreezeReceipt, FreezeRelay, FreezeSaid
+from cluster.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.messages.heads import BEATS_AT_ONCE
 from cluster.messages.kinds import (
     Beats,
     Busy,
     ClockAsk,
     ClockRelay,
-    ClockSaid,
+    ClockReply,
     HeadAsk,
     HeadRelay,
-    HeadSaid,
+    HeadReply,
     Heartbeat,
     Kind,
     SignedMessage,
     TrialRelay,
-    TrialSaid,
+    TrialReply,
 )
-from cluster.messages.swaps import SwapsAsk, SwapsRelay, SwapsSaid
+from cluster.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
 from cluster.requests.request_store import HasQuota
 from cluster.requests.tries import Tries
 from cluster.roster.roster import Roster
@@ -43,7 +43,7 @@ class FreezeForwarder:
     def carry(self, message: Message, turn: Turn) -> None:
         """Relay a freeze or its receipt unchanged. The recipient verifies its signature."""
         body = message.body
-        if isinstance(body, FreezeSaid):
+        if isinstance(body, FreezeRequest):
             self._receive_freeze(message, body, turn)
         elif isinstance(body, FreezeReceipt) and self._roster.role_of(body.issuer) in {"node", "person"}:
             self._receive_receipt(message, body, turn)
@@ -59,7 +59,7 @@ class FreezeForwarder:
                 if frozen.letter.header.expires_at_ms >= turn.now.wall_ms:
                     self._relay(frozen.letter, node, turn)
 
-    def _receive_freeze(self, message: Message, freeze: FreezeSaid, turn: Turn) -> None:
+    def _receive_freeze(self, message: Message, freeze: FreezeRequest, turn: Turn) -> None:
         issuer, wallet_id = message.header.sender, message.header.wallet_id
         old = self._find(issuer, wallet_id, freeze.freeze_id)
         frozen = self._mailbox.put(message, wallet_id)
@@ -86,7 +86,7 @@ class FreezeForwarder:
     def _find(self, issuer: bytes, wallet_id: bytes, freeze_id: bytes) -> Mail | None:
         mail = self._mailbox.about(Kind.FREEZE, wallet_id).get(issuer)
         freeze = None if mail is None else mail.letter.body
-        return mail if isinstance(freeze, FreezeSaid) and freeze.freeze_id == freeze_id else None
+        return mail if isinstance(freeze, FreezeRequest) and freeze.freeze_id == freeze_id else None
 
     def _relay(self, message: Message, addressee: bytes, turn: Turn) -> None:
         if addressee == message.header.sender:
@@ -156,7 +156,7 @@ class HeadForwarder:
             return
         if isinstance(body, HeadAsk):
             addressees = [node for node in self._nodes if node != message.header.sender]
-        elif isinstance(body, HeadSaid) and body.asker in self._nodes:
+        elif isinstance(body, HeadReply) and body.asker in self._nodes:
             addressees = [body.asker]
         else:
             raise BadMessage("head-stranger", "the reply is addressed to a node that is not in the roster")
@@ -176,7 +176,7 @@ class ClockForwarder:
         body = message.body
         if isinstance(body, ClockAsk):
             addressees = [node for node in self._nodes if node != message.header.sender]
-        elif isinstance(body, ClockSaid) and body.asker in self._nodes:
+        elif isinstance(body, ClockReply) and body.asker in self._nodes:
             addressees = [body.asker]
         else:
             raise BadMessage(
@@ -202,13 +202,13 @@ class TrialForwarder:
         """Relay a trial or its reply unchanged. The recipient verifies its signature."""
         header, body = message.header, message.body
         addressees = [node.identity for node in self._roster.nodes]
-        if isinstance(body, TrialSaid):
+        if isinstance(body, TrialReply):
             if self._roster.client(body.client) is None:
                 raise BadMessage(
                     "trial-stranger", "the reply is addressed to a client that is not in the roster"
                 )
             addressees = [body.client]
-        elif not self._tries.one_more(header.sender, turn.now.wall_ms):
+        elif not self._tries.try_acquire(header.sender, turn.now.wall_ms):
             turn.reply(message, Kind.BUSY, Busy(60_000))
             return
         for addressee in addressees:
@@ -227,7 +227,7 @@ class SwapForwarder:
         header, body = message.header, message.body
         if isinstance(body, SwapsAsk) and self._roster.node(body.node) is not None:
             to = body.node
-        elif isinstance(body, SwapsSaid) and self._roster.client(body.client) is not None:
+        elif isinstance(body, SwapsReply) and self._roster.client(body.client) is not None:
             to = body.client
         else:
             raise BadMessage("swaps-stranger", "the addressee is not in the roster")

@@ -18,7 +18,7 @@ from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, open_inner
 from cluster.messages.kinds import NO_ID, Kind, Request
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.requests.subject import Subject, describe
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -44,7 +44,11 @@ class RescueCoordinator(Coordinator):
         self, *, roster: Roster, roster_digest: bytes, identity: Identity, boot_id: bytes, wallet: Wallet
     ) -> None:
         super().__init__(
-            roster=roster, roster_digest=roster_digest, identity=identity, boot_id=boot_id, records=Listed()
+            roster=roster,
+            roster_digest=roster_digest,
+            identity=identity,
+            boot_id=boot_id,
+            records=MemoryLog(),
         )
         self._wallet = wallet
         self._identity = identity

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from cluster.coordinator.asking import ProposalFanout
-from cluster.coordinator.choice import Choice
+from cluster.coordinator.choice import QuorumSelector
 from cluster.coordinator.job import Job, Session, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.signing_replies import SigningReplies
@@ -31,7 +31,7 @@ from cluster.messages.kinds import (
 )
 from cluster.records.journal import ClosedRecord, ComplaintRecord, CosigningRecord, FinalRecord
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.request_store import most_sessions
+from cluster.requests.request_store import max_sessions
 from cluster.requests.subject import Signed, Subject, ended
 from cluster.wallets.scheme import Blame, Signer
 
@@ -45,7 +45,9 @@ SESSION_LIFE_MS = 8_000
 class Sessions:
     """Runs the signing sessions of the coordinator's requests."""
 
-    def __init__(self, jobs: Jobs, choice: Choice, asking: ProposalFanout, replies: SigningReplies) -> None:
+    def __init__(
+        self, jobs: Jobs, choice: QuorumSelector, asking: ProposalFanout, replies: SigningReplies
+    ) -> None:
         self._jobs = jobs
         self._choice = choice
         self._asking = asking
@@ -65,7 +67,7 @@ class Sessions:
         now = turn.now
         ready = [node for node in job.arrivals if node in nodes and job.has_nonces(node, now)]
         chosen = self._choice.quorum(job, ready, now)
-        if chosen is not None and len(job.sessions) >= most_sessions(job.subject.wallet.charter):
+        if chosen is not None and len(job.sessions) >= max_sessions(job.subject.wallet.charter):
             self.close(job, "sessions-exhausted", turn)
             self._replies.send_to_client(job, job.subject.client, turn)
             return

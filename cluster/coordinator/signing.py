@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from cluster.coordinator.asking import ProposalFanout
-from cluster.coordinator.choice import Choice
+from cluster.coordinator.choice import QuorumSelector
 from cluster.coordinator.fitting import BEHIND, COIN_BYTES, fault_of, is_too_large
 from cluster.coordinator.held_requests import HeldRequests
 from cluster.coordinator.job import Job, State
@@ -67,7 +67,7 @@ class SigningHandler:
         self._wallets = wallets
         self.jobs = Jobs(wallets, chain)
         self._replies = SigningReplies(presence)
-        choice = Choice(roster, presence)
+        choice = QuorumSelector(roster, presence)
         self._asking = ProposalFanout(presence, choice, self._replies)
         self.sessions = Sessions(self.jobs, choice, self._asking, self._replies)
         self.held = HeldRequests(roster, wallets, self.jobs, self.sessions)

@@ -20,7 +20,7 @@ from cluster.messages.kinds import (
     Propose,
     Status,
 )
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.requests.approvals import NONCE_LIFE_MS
 from cluster.wallets.charter import Charter
 
@@ -77,7 +77,7 @@ class SigningReplies:
 
     def reject(self, header: Header, code: str, turn: Turn) -> None:
         """Send a client the rejection of its request, with `code` as the reason."""
-        turn.send_about(header, Kind.STATUS, header.sender, Status(Told.REJECTED, (code,), ()))
+        turn.send_about(header, Kind.STATUS, header.sender, Status(StatusState.REJECTED, (code,), ()))
 
     def reach(self, job: Job, node: bytes, now: Now) -> str:
         """Return a node's status for a request: online, unreachable, not-asked, misbehaved or version-mismatch."""

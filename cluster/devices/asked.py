@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from cluster.machine.restoring import sense_made_of
+from cluster.machine.restoring import replaying
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind, Request, SignedMessage, SignerPart
 from cluster.records.journal import ClosedRecord, CosigningRecord, FinalRecord, RequestRecord, read
@@ -18,13 +18,13 @@ from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject, read_once
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["Asked", "asked_before", "same_request"]
+__all__ = ["ClientRequest", "requests_spending", "same_request"]
 
 _OUTCOME_KINDS = frozenset({"cosigning", "final", "closed"})
 
 
 @dataclass(slots=True)
-class Asked:
+class ClientRequest:
     """A request that this client made: its signed message and its outcome so far."""
 
     subject: Subject
@@ -47,9 +47,9 @@ class Asked:
                 pass
 
 
-def asked_before(
+def requests_spending(
     records: Iterable[Record], wallets: Mapping[bytes, Wallet], *coins: bytes
-) -> dict[bytes, Asked]:
+) -> dict[bytes, ClientRequest]:
     """Return the requests that spend one of these coins, by request id. Raise ValueError for an invalid record.
 
     Args:
@@ -58,16 +58,18 @@ def asked_before(
         contains
             these bytes, whatever its version.
     """
-    requests: dict[bytes, Asked] = {}
+    requests: dict[bytes, ClientRequest] = {}
     for height, record in enumerate(records):
         may_spend = record.kind == "request" and any(coin in record.body for coin in coins)
         if may_spend or (requests and record.kind in _OUTCOME_KINDS):
-            with sense_made_of(record, height):
+            with replaying(record, height):
                 _apply_record(record, wallets, requests)
     return requests
 
 
-def _apply_record(record: Record, wallets: Mapping[bytes, Wallet], requests: dict[bytes, Asked]) -> None:
+def _apply_record(
+    record: Record, wallets: Mapping[bytes, Wallet], requests: dict[bytes, ClientRequest]
+) -> None:
     entry = read(record)
     match entry:
         case RequestRecord(request=request):
@@ -79,14 +81,14 @@ def _apply_record(record: Record, wallets: Mapping[bytes, Wallet], requests: dic
                 subject = read_once(wallets[record.wallet_id], message.body, message.header.sender)
             except BadRequest:
                 return  # nor must a request that an earlier release accepted and this one rejects
-            requests[subject.request_id] = Asked(subject, request, message.header.expires_at_ms)
+            requests[subject.request_id] = ClientRequest(subject, request, message.header.expires_at_ms)
         case CosigningRecord() | FinalRecord() | ClosedRecord() if entry.request_id in requests:
             requests[entry.request_id].apply(entry)
         case _:
             pass
 
 
-def same_request(before: Iterable[Asked], subject: Subject, wall_ms: int) -> Asked | None:
+def same_request(before: Iterable[ClientRequest], subject: Subject, wall_ms: int) -> ClientRequest | None:
     """Return an earlier request with the same PSBT that is signed, partly signed or still open, or None.
 
     A different PSBT of the same transaction counts as a new request, or the nodes would judge something that

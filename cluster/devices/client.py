@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Unpack
 
-from cluster.devices.asked import Asked
+from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import (
     ENDED,
     ClusterView,
@@ -21,7 +21,7 @@ from cluster.devices.client_views import (
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.swap_search import SwapSearch
 from cluster.devices.trial import Trial
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.wallet_book import ClientWallets
 from cluster.devices.wallet_search import WalletSearch
 from cluster.machine.courier import Courier
 from cluster.machine.step import Now, Outgoing, Step
@@ -45,9 +45,9 @@ from cluster.messages.kinds import (
     TrialRelay,
     WalletShown,
 )
-from cluster.messages.offline import BundleAsk, BundleTold
+from cluster.messages.offline import BundleAsk, BundleReply
 from cluster.messages.statements import read_beat
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.messages.swaps import SwapsRelay
 from cluster.records.drills import DrillPassed
 from cluster.records.journal import (
@@ -76,8 +76,8 @@ class Client(Device):
 
     FAILOVER_CODES = frozenset({"final-invalid", "parts-invalid", "keygen-acks", "status-verdict"})
 
-    def __init__(self, *, book: WalletBook, **enrolled: Unpack[Enrolled]) -> None:
-        """Resume from the state in `book` (see `WalletBook.of`)."""
+    def __init__(self, *, book: ClientWallets, **enrolled: Unpack[Enrolled]) -> None:
+        """Resume from the state in `book` (see `ClientWallets.of`)."""
         super().__init__(**enrolled)
         self.book = book
         self.signing: dict[bytes, SigningView] = {}
@@ -129,7 +129,7 @@ class Client(Device):
         )
         message = SignedMessage(outgoing.letter, outgoing.signature)
         turn.store(RequestRecord(now.wall_ms, message), subject.wallet.wallet_id)
-        self.signing[subject.request_id] = SigningView(Asked(subject, message, now.wall_ms + life_ms))
+        self.signing[subject.request_id] = SigningView(ClientRequest(subject, message, now.wall_ms + life_ms))
         return subject.request_id, self._said(turn)
 
     def propose(
@@ -256,7 +256,7 @@ class Client(Device):
                 view.reset_claims()
         for plan in self.keygen.values():
             if plan.wallet is None and plan.state not in ENDED:
-                plan.state = Told.UNSENT
+                plan.state = StatusState.UNSENT
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
         """Query the status of open requests, and return the unacknowledged messages to resend unchanged."""
@@ -275,7 +275,7 @@ class Client(Device):
         for subject, plan in self.keygen.items():
             if _needs_resend(plan, wall_ms):
                 unheard.append(plan.request)
-            elif plan.wallet is None and plan.state not in {Told.FAILED, Told.REJECTED}:
+            elif plan.wallet is None and plan.state not in {StatusState.FAILED, StatusState.REJECTED}:
                 asked.append((plan.charter.wallet_id, subject))
         unheard += [drill.request for drill in self.drills.values() if not drill.over and not drill.rejected]
         # with nothing open, an empty query serves as a ping
@@ -299,7 +299,7 @@ class Client(Device):
                     self._receive(view, said, turn)
             case Status() as status if request_id in self.keygen:
                 self.keygen[request_id].receive(status)
-            case Status(state=Told.REJECTED) | DrillFinal() as said if drill is not None:
+            case Status(state=StatusState.REJECTED) | DrillFinal() as said if drill is not None:
                 self._receive_drill(drill, said, sender, turn)
             case Status() as status:
                 self._receive_cluster(status)
@@ -309,7 +309,7 @@ class Client(Device):
                 self.trials[request_id].receive(relay, self.roster.cluster_id)
             case SwapsRelay() if self._swaps is not None:
                 self._swaps.receive(message, turn)
-            case BundleTold() as told:
+            case BundleReply() as told:
                 self.courier.receive(message, told)
             case Busy():
                 self.trouble = "the coordinator is busy; retrying the request"
@@ -400,4 +400,4 @@ class Client(Device):
 
 def _needs_resend(view: SigningView | KeygenView, wall_ms: int) -> bool:
     """Return True if the request must be resent. Once it has expired, only its status can be queried."""
-    return view.state == Told.UNSENT and header_of(view.request.letter).expires_at_ms >= wall_ms
+    return view.state == StatusState.UNSENT and header_of(view.request.letter).expires_at_ms >= wall_ms

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.devices.asked import Asked
+from cluster.devices.asked import ClientRequest
 from cluster.machine.turn import MESSAGE_LIFE_MS
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.drills import DrillFinal, DrillNonces, DrillRequest
@@ -26,7 +26,7 @@ from cluster.messages.kinds import (
     Verdict,
 )
 from cluster.messages.statements import read_beat
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.requests.approvals import read_verdict
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.drills import proven
@@ -37,7 +37,9 @@ from cluster.wallets.scheme_table import SCHEMES
 from cluster.wallets.wallet import Wallet, read_wallet
 from taproot import SignedTransaction
 
-ENDED = frozenset({Told.REFUSED, Told.REJECTED, Told.EXPIRED, Told.CLOSED, Told.FAILED})
+ENDED = frozenset(
+    {StatusState.REFUSED, StatusState.REJECTED, StatusState.EXPIRED, StatusState.CLOSED, StatusState.FAILED}
+)
 """The terminal failure states of a request or a proposed wallet."""
 
 
@@ -71,8 +73,8 @@ class SigningView:
     if the second PSBT library disagrees with the first, after which no reply is accepted.
     """
 
-    asked: Asked
-    state: str = Told.UNSENT
+    asked: ClientRequest
+    state: str = StatusState.UNSENT
     codes: tuple[str, ...] = ()
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     final: SignedTransaction | None = None
@@ -103,7 +105,7 @@ class SigningView:
             try:
                 self.subject.tasks(frozenset())
             except BadRequest as bad:
-                self.state, self.codes, self.fault = Told.CLOSED, (bad.code,), bad
+                self.state, self.codes, self.fault = StatusState.CLOSED, (bad.code,), bad
         return self.fault is None
 
     def receive(self, status: Status, wall_ms: int) -> None:
@@ -128,7 +130,7 @@ class SigningView:
 
     def is_over(self, wall_ms: int) -> bool:
         """Return True if the request provably failed: it has expired, or signed refusals leave no quorum."""
-        if self.state == Told.EXPIRED and self.asked.expires_at_ms < wall_ms:
+        if self.state == StatusState.EXPIRED and self.asked.expires_at_ms < wall_ms:
             return True
         refusing = {
             node
@@ -139,7 +141,7 @@ class SigningView:
 
     def reset_claims(self) -> None:
         """Discard the coordinator's unverified claims about the request, keeping what the nodes signed."""
-        self.state, self.codes = Told.UNSENT, ()
+        self.state, self.codes = StatusState.UNSENT, ()
         for seen in self.nodes.values():
             seen.reach = "" if seen.reach == "misbehaved" else seen.reach
 
@@ -158,7 +160,7 @@ class SigningView:
             check_parts(self.subject, parts)
         except (Blame, BadRequest, ValueError) as bad:
             raise BadMessage("parts-invalid", str(bad)) from None
-        self.state, self.parts = Told.COSIGNING, self.asked.parts or parts
+        self.state, self.parts = StatusState.COSIGNING, self.asked.parts or parts
 
     def receive_final(self, final: Final) -> None:
         """Accept the final transaction. Raise BadMessage unless the signatures finalise this request into
@@ -171,7 +173,7 @@ class SigningView:
         if transaction != final.transaction:
             raise BadMessage("final-invalid", "the transaction does not match its signatures")
         self.final = SignedTransaction(transaction, self.subject.spend.txid)
-        self.state = Told.FINAL
+        self.state = StatusState.FINAL
 
 
 @dataclass(slots=True)
@@ -180,7 +182,7 @@ class KeygenView:
 
     charter: Charter
     request: SignedMessage
-    state: str = Told.UNSENT
+    state: str = StatusState.UNSENT
     codes: tuple[str, ...] = ()
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     wallet: Wallet | None = None
@@ -201,7 +203,7 @@ class KeygenView:
             raise BadMessage(trouble.code, "the recovery data does not match the charter") from None
         if not wallet.acknowledged(final.acks):
             raise BadMessage("keygen-acks", "an acknowledgement is missing")
-        self.state, self.codes, self.acks = Told.COMPLETE, (), final.acks
+        self.state, self.codes, self.acks = StatusState.COMPLETE, (), final.acks
         self.wallet = wallet.with_acks()
 
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.devices.failover import Failover
 from cluster.errors import one_line
-from cluster.machine.clocks_apart import Apart, OtherClocks, apart
+from cluster.machine.clocks_apart import ClockSkew, PeerClocks, diagnose_skew
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
@@ -46,7 +46,7 @@ class Device(ABC):
     def __init__(self, **enrolled: Unpack[Enrolled]) -> None:
         self.roster = enrolled["roster"]
         self.trouble = ""
-        self._clocks = OtherClocks()
+        self._clocks = PeerClocks()
         self._roster_digest = enrolled["roster_digest"]
         self._turning = Failover(enrolled["coordinators"])
         self._message_signer = MessageSigner(
@@ -84,9 +84,9 @@ class Device(ABC):
                 self._turning.doubt(sender)
         return self._end(turn)
 
-    def clocks_apart(self, now: Now) -> Apart:
+    def clocks_apart(self, now: Now) -> ClockSkew:
         """Compare this device's clock with the others' and return which of them, if any, are wrong."""
-        return apart({self.roster.name_of(who): ms for who, ms in self.clocks_ahead_ms(now).items()})
+        return diagnose_skew({self.roster.name_of(who): ms for who, ms in self.clocks_ahead_ms(now).items()})
 
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:
         """Return how far each coordinator's clock is ahead of this one, by identity key."""

@@ -13,7 +13,7 @@ from typing import Unpack
 
 from cluster.devices.client_views import check_versions
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
-from cluster.devices.person_book import PersonBook
+from cluster.devices.person_book import ApproverRecords
 from cluster.devices.person_changes import PolicyChangeViews
 from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView
@@ -28,6 +28,7 @@ from cluster.messages.codec import (
 )
 from cluster.messages.kinds import (
     NO_ID,
+    ApproverReply,
     Busy,
     ChangeList,
     FreezeRelay,
@@ -35,20 +36,19 @@ from cluster.messages.kinds import (
     Kind,
     OpenList,
     OpenRequest,
-    PersonSays,
     PolicyRelay,
     Propose,
     SignedMessage,
     Status,
     WalletShown,
 )
-from cluster.messages.states import Told
-from cluster.records.journal import PersonSaidRecord, RequestRecord, WalletComplete, WalletRecord
+from cluster.messages.states import StatusState
+from cluster.records.journal import ApproverReplyRecord, RequestRecord, WalletComplete, WalletRecord
 from cluster.records.log import Body
 from cluster.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.policy_changes import ReadTexts
-from cluster.requests.subject import understand
+from cluster.requests.subject import parse_request
 from cluster.roster.roster import RosterError
 from cluster.wallets.charter import Charter, check_charter
 from cluster.wallets.scheme import KeygenError
@@ -64,8 +64,8 @@ MAX_INDEX = 100_000
 class Person(Device):
     """An approver's device. It shows the open requests that one coordinator at a time reports."""
 
-    def __init__(self, *, book: PersonBook, read_texts: ReadTexts, **enrolled: Unpack[Enrolled]) -> None:
-        """Resume from the state in `book` (see `PersonBook.of`)."""
+    def __init__(self, *, book: ApproverRecords, read_texts: ReadTexts, **enrolled: Unpack[Enrolled]) -> None:
+        """Resume from the state in `book` (see `ApproverRecords.of`)."""
         super().__init__(**enrolled)
         self.book = book
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
@@ -104,7 +104,7 @@ class Person(Device):
         until_ms = min(view.expires_at_ms, said_at_ms + PERSON_LIFE_MS)
         if until_ms <= said_at_ms:
             raise ValueError("the request has expired")
-        body = PersonSays(spend_id, yes, said_at_ms)
+        body = ApproverReply(spend_id, yes, said_at_ms)
         signed = self._message_signer.send(
             Kind.PERSON_SAYS,
             self.coordinator,
@@ -117,7 +117,7 @@ class Person(Device):
         if yes and spend_id not in self.book.approved:
             # Store the whole request, so that a later spend of the same coins can be shown as its replacement.
             turn.store(RequestRecord(now.wall_ms, view.letter.signed), wallet_id)
-        turn.store(PersonSaidRecord(now.wall_ms, signed, 0), wallet_id)
+        turn.store(ApproverReplyRecord(now.wall_ms, signed, 0), wallet_id)
         self._said_at_ms = None
         return self._end(turn)
 
@@ -175,7 +175,7 @@ class Person(Device):
             for coordinator in self._turning.all:
                 wallet_id = view.subject.wallet.wallet_id
                 self._query("state", turn, coordinator, wallet_id=wallet_id, request_id=request_id)
-                if not view.kept_by():
+                if not view.acknowledged_nodes():
                     again.append(Outgoing(coordinator, view.said.letter, view.said.signature))
         return again
 
@@ -233,10 +233,12 @@ class Person(Device):
                 self._receive_request(request_id, request)
             case ChangeList() as found:
                 self.changes.receive_list(found)
-            case Status(state=Told.REJECTED, codes=codes) if self.changes.asked_for(request_id):
+            case Status(state=StatusState.REJECTED, codes=codes) if self.changes.asked_for(request_id):
                 self.changes.receive_unknown(request_id, next(iter(codes), "rejected"))
             case Status() as status:
-                if status.state == Told.REJECTED and request_id in {e.request_id for e in self.listed or ()}:
+                if status.state == StatusState.REJECTED and request_id in {
+                    e.request_id for e in self.listed or ()
+                }:
                     self.unread[request_id] = next(iter(status.codes), "rejected")
             case Busy():
                 self.trouble = "the coordinator is busy; retrying"
@@ -298,7 +300,7 @@ class Person(Device):
                 return  # fetched again once the wallet has arrived
             raise self._unreadable(request_id, "request-wallet")
         try:
-            subject = understand(wallet, inner)
+            subject = parse_request(wallet, inner)
         except BadRequest as bad:
             raise self._unreadable(request_id, bad.code) from None
         if request_id not in self.views:

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.machine.restoring import sense_made_of
+from cluster.machine.restoring import replaying
 from cluster.messages.codec import decode, open_inner
-from cluster.messages.kinds import Kind, PersonSays
+from cluster.messages.kinds import ApproverReply, Kind
 from cluster.records.changes import ChangeAnswered
-from cluster.records.journal import PersonSaidRecord, WalletRecord, read
+from cluster.records.journal import ApproverReplyRecord, WalletRecord, read
 from cluster.records.log import Body, Record
 from cluster.wallets.charter import Charter
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 
 @dataclass(slots=True)
-class PersonBook:
+class ApproverRecords:
     """An approver's state, changed only by records, whether newly written or replayed at start.
 
     Attributes:
@@ -32,11 +32,11 @@ class PersonBook:
     approved: set[bytes] = field(default_factory=set)
 
     @classmethod
-    def of(cls, records: Iterable[Record]) -> PersonBook:
+    def of(cls, records: Iterable[Record]) -> ApproverRecords:
         """Replay an approver's records in order. Raise ValueError if one is invalid."""
         book = cls()
         for height, record in enumerate(records):
-            with sense_made_of(record, height):
+            with replaying(record, height):
                 book.apply(read(record), record.wallet_id)
         return book
 
@@ -47,9 +47,9 @@ class PersonBook:
                 charter = decode(entry.charter, Charter)
                 wallet = read_wallet(charter, entry.recovery_data, known_keys(self.wallets))
                 self.wallets[wallet_id] = wallet.with_acks()
-            case PersonSaidRecord(word=word):
+            case ApproverReplyRecord(word=word):
                 body = open_inner(word, Kind.PERSON_SAYS).body
-                assert isinstance(body, PersonSays)
+                assert isinstance(body, ApproverReply)
                 self.said_ms[body.spend_id] = max(self.said_ms.get(body.spend_id, 0), body.said_at_ms)
                 self.approved |= {body.spend_id} if body.yes else set()
             case ChangeAnswered(change_id=change_id, yes=yes):

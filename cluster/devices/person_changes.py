@@ -27,12 +27,12 @@ from cluster.messages.kinds import (
 from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
 from cluster.messages.states import ChangeState
 from cluster.records.changes import ChangeAnswered
-from cluster.requests.approvals import PERSON_LIFE_MS, check_cluster, open_carried
+from cluster.requests.approvals import PERSON_LIFE_MS, check_cluster, open_relayed
 from cluster.requests.policy_changes import (
     Reading,
     ReadTexts,
     Terms,
-    in_words,
+    describe_change,
     may_send,
     read_change,
     terms_of,
@@ -71,7 +71,7 @@ class ChangeView:
     def lines(self, name: str) -> tuple[str, ...]:
         """Describe the change for the user. `name` is the node's roster name."""
         version, digest = self.change.version, self.terms.digest.hex()[:16]
-        return (f"{name} wants a looser policy: version {version}, {digest}", *in_words(self.reading))
+        return (f"{name} wants a looser policy: version {version}, {digest}", *describe_change(self.reading))
 
 
 class PolicyChangeViews:
@@ -212,7 +212,7 @@ class PolicyChangeViews:
 
     def receive(self, relay: PolicyRelay, now_ms: int) -> None:
         """Handle a node's relayed message about its policy change, or raise BadMessage. `now_ms` is wall-clock time."""
-        message = open_carried(relay, _CARRIED, "that a person hears of policies")
+        message = open_relayed(relay, _CARRIED, "that a person hears of policies")
         check_cluster(message, self._roster)
         match message.body:
             case PolicyChange():
@@ -227,7 +227,7 @@ class PolicyChangeViews:
                 self._receipts.add(key)
                 self._update_view(receipt.change_id)
             case _:
-                raise AssertionError("open_carried returned an unexpected message kind")
+                raise AssertionError("open_relayed returned an unexpected message kind")
 
     def _receive_change(self, message: Message, now_ms: int) -> None:
         """Verify a requested announcement. The analysis of its texts is costly, so it is cached."""

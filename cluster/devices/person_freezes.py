@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from cluster.devices.failover import Failover
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, open_inner
-from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
+from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.messages.kinds import Kind
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -18,7 +18,7 @@ class FreezeView:
     """An approver's view of one freeze and the nodes' receipts for it."""
 
     wallet: Wallet
-    said: FreezeSaid
+    said: FreezeRequest
     receipts: dict[bytes, FreezeReceipt] = field(default_factory=dict)
 
     @property
@@ -54,7 +54,7 @@ class FreezeRequests:
 
     def freeze(self, wallet: Wallet, wanted_ms: int, turn: Turn) -> FreezeView:
         """Ask every node to freeze a wallet for `wanted_ms`, and return the view that collects their receipts."""
-        view = FreezeView(wallet, FreezeSaid(turn.random(), wanted_ms))
+        view = FreezeView(wallet, FreezeRequest(turn.random(), wanted_ms))
         self.views[wallet.wallet_id] = view
         self._send(view, turn)
         return view

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 
 from cluster.devices.client_views import NodeView, receive_nodes
 from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import Kind, PersonReceipt, PersonSays, SignedMessage, Status
-from cluster.messages.states import Told
+from cluster.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage, Status
+from cluster.messages.states import StatusState
 from cluster.requests.subject import Subject
 
 
@@ -26,7 +26,7 @@ class RequestView:
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     receipts: dict[bytes, PersonReceipt] = field(default_factory=dict)
     said: SignedMessage | None = None
-    body: PersonSays | None = None
+    body: ApproverReply | None = None
     told: int = 1
     taken_by: set[bytes] = field(default_factory=set)
     faults: dict[bytes, str] = field(default_factory=dict)
@@ -47,7 +47,7 @@ class RequestView:
         """True if every coordinator has either rejected the reply or reported that the request has ended."""
         return len(self.faults.keys() | self.ended_at) >= self.told
 
-    def kept_by(self) -> tuple[bytes, ...]:
+    def acknowledged_nodes(self) -> tuple[bytes, ...]:
         """Return the nodes that have acknowledged the latest reply."""
         body = self.body
         return tuple(
@@ -65,10 +65,10 @@ class RequestView:
         """
         charter, is_approval = self.subject.wallet.charter, self.body is not None and self.body.yes
         enough = 1 if is_approval else charter.n - charter.t + 1
-        is_signed = self.state == Told.FINAL and len(self.ended_at) >= self.told
-        return len(self.kept_by()) >= enough or (is_approval and is_signed)
+        is_signed = self.state == StatusState.FINAL and len(self.ended_at) >= self.told
+        return len(self.acknowledged_nodes()) >= enough or (is_approval and is_signed)
 
-    def says(self, signed: SignedMessage, body: PersonSays, told: int) -> None:
+    def says(self, signed: SignedMessage, body: ApproverReply, told: int) -> None:
         """Note that a new reply is being sent to `told` coordinators, and clear their earlier responses."""
         self.said, self.body, self.told = signed, body, told
         self.taken_by.clear()
@@ -79,7 +79,7 @@ class RequestView:
         """Apply a coordinator's status, verifying the verdicts and receipts in it. `me` is the approver's
         identity key.
         """
-        if status.state == Told.REJECTED:
+        if status.state == StatusState.REJECTED:
             if self.said is not None and sender not in self.taken_by:
                 self.faults[sender] = next(iter(status.codes), "rejected")
             return
@@ -87,7 +87,7 @@ class RequestView:
         self.faults.pop(sender, None)
         if self.said is not None:
             self.taken_by.add(sender)
-        if status.state in {Told.FINAL, Told.EXPIRED, Told.CLOSED}:
+        if status.state in {StatusState.FINAL, StatusState.EXPIRED, StatusState.CLOSED}:
             self.ended_at.add(sender)
         else:
             self.ended_at.discard(sender)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from cluster.devices.asked import Asked
+from cluster.devices.asked import ClientRequest
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind, Request
 from cluster.records.journal import RequestRecord, read
@@ -16,7 +16,7 @@ from taproot import PsbtFacts, Spend, inspect_psbt
 __all__ = ["approved_before", "signed_before"]
 
 
-def signed_before(asked: Iterable[Asked], new_spend: Spend | PsbtFacts) -> tuple[Earlier, ...]:
+def signed_before(asked: Iterable[ClientRequest], new_spend: Spend | PsbtFacts) -> tuple[Earlier, ...]:
     """Return the client's signed or partly signed spends that conflict with this transaction."""
     conflicts = {}
     for request in asked:

@@ -7,10 +7,10 @@ from collections.abc import Iterable
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Kind
-from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
+from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
 from cluster.wallets.wallet import Wallet
 
-MOST_SWAPS = 200 * PAGE
+MAX_SWAPS = 200 * PAGE
 """The most swaps to fetch from each node, newest first. A malicious node could otherwise send them endlessly."""
 
 
@@ -33,7 +33,7 @@ class SwapSearch:
         assert isinstance(message.body, SwapsRelay)
         inner = open_inner(message.body.letter, Kind.SWAPS_SAID)
         header, node, page = inner.header, inner.header.sender, inner.body
-        assert isinstance(page, SwapsSaid)
+        assert isinstance(page, SwapsReply)
         if node not in self.told or (header.wallet_id, header.request_id) != (self._wallet_id, self.question):
             raise BadMessage(
                 "swaps-stranger", "the reply is for another query, or from a node that was not asked"
@@ -42,7 +42,7 @@ class SwapSearch:
             return
         self.told[node] += page.terms
         self.waiting[node] += PAGE
-        if len(page.terms) < PAGE or self.waiting[node] >= MOST_SWAPS:
+        if len(page.terms) < PAGE or self.waiting[node] >= MAX_SWAPS:
             del self.waiting[node]
         else:
             self._ask(node, message.header.sender, turn)

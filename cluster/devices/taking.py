@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
-from cluster.devices.wallet_book import WalletBook, full_name
+from cluster.devices.wallet_book import ClientWallets, full_name
 from cluster.records.held import WalletHeld
 from cluster.records.journal import CopyConfirmed, UsedRecord, WalletComplete, note
 from cluster.records.log import Body, Record
@@ -16,8 +16,8 @@ Read = tuple[Backup, Wallet]
 """A backup and its validated wallet, as returned by `judged`."""
 
 
-def taken(
-    read: Iterable[Read], book: WalletBook, at_ms: int, used: Callable[[Wallet], tuple[int, int]]
+def import_records(
+    read: Iterable[Read], book: ClientWallets, at_ms: int, used: Callable[[Wallet], tuple[int, int]]
 ) -> list[Record]:
     """Return the records that add these backups' wallets to a client's `book`.
 
@@ -48,7 +48,7 @@ def taken(
     return records
 
 
-def lacks(book: WalletBook, backup: Backup, wallet: Wallet) -> bool:
+def lacks(book: ClientWallets, backup: Backup, wallet: Wallet) -> bool:
     """Return True if a backup adds a wallet or acknowledgements. Raise BackupError if it conflicts with `book`."""
     same_id = [
         proposed for proposed in book.proposed.values() if proposed.charter.wallet_id == wallet.wallet_id
@@ -65,7 +65,7 @@ def lacks(book: WalletBook, backup: Backup, wallet: Wallet) -> bool:
     return known is None or len(known.acked) < len(wallet.acked)
 
 
-def unmistakable(book: WalletBook, new: Sequence[Read]) -> list[Read]:
+def unambiguous(book: ClientWallets, new: Sequence[Read]) -> list[Read]:
     """Return the new wallets whose name and id are unique among stored and new ones. A creator can pick any of
     either.
     """
@@ -80,7 +80,7 @@ def unmistakable(book: WalletBook, new: Sequence[Read]) -> list[Read]:
     return [item for item in new if count[item[1].charter.name] == count[item[1].wallet_id] == 1]
 
 
-def called(name: str, book: WalletBook, new: Sequence[Read]) -> list[Read]:
+def find_by_name(name: str, book: ClientWallets, new: Sequence[Read]) -> list[Read]:
     """Return the new wallet with this name or, where names are ambiguous, this full name. The list may be empty."""
-    unique = [candidate for candidate in unmistakable(book, new) if candidate[1].charter.name == name]
+    unique = [candidate for candidate in unambiguous(book, new) if candidate[1].charter.name == name]
     return unique or [candidate for candidate in new if full_name(candidate[1].charter) == name]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import Kind, TrialRelay, TrialSaid
+from cluster.messages.kinds import Kind, TrialRelay, TrialReply
 from cluster.requests.subject import Subject
 
 
@@ -14,7 +14,7 @@ class Trial:
     """A trial and each node's signed reply to it, by identity key."""
 
     subject: Subject
-    said: dict[bytes, TrialSaid] = field(default_factory=dict)
+    said: dict[bytes, TrialReply] = field(default_factory=dict)
 
     @property
     def nodes(self) -> tuple[bytes, ...]:
@@ -26,7 +26,7 @@ class Trial:
         """Store a node's relayed reply. Raise BadMessage unless it answers this trial."""
         inner: Message = open_inner(relay.letter, Kind.TRIAL_SAID)
         header, reply = inner.header, inner.body
-        assert isinstance(reply, TrialSaid)
+        assert isinstance(reply, TrialReply)
         if header.sender not in self.nodes or (header.cluster_id, header.request_id, reply.client) != (
             cluster_id,
             self.subject.request_id,

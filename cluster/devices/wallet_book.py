@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.machine.restoring import sense_made_of
+from cluster.machine.restoring import replaying
 from cluster.messages.codec import decode, encode, open_inner
 from cluster.messages.kinds import Kind, SignedMessage
 from cluster.records.drills import DrillPassed
@@ -17,8 +17,8 @@ from cluster.records.journal import (
     FinalRecord,
     KeygenFailed,
     UsedRecord,
-    WalletBorn,
     WalletComplete,
+    WalletCreationTime,
     WalletRecord,
     read,
 )
@@ -28,9 +28,9 @@ from cluster.wallets.charter import Charter
 from cluster.wallets.scheme import Known
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
-__all__ = ["Proposed", "WalletBook", "full_name"]
+__all__ = ["Proposed", "ClientWallets", "full_name"]
 
-NOBODYS_MESSAGE = SignedMessage(b"", bytes(64))
+NO_REQUEST = SignedMessage(b"", bytes(64))
 """The placeholder request of a wallet that this client imported from a backup instead of proposing it."""
 
 _NOT_OF_WALLETS = frozenset({"request", "cosigning", "closed"})
@@ -67,18 +67,18 @@ class Proposed:
 
 
 @dataclass(slots=True)
-class WalletBook:
+class ClientWallets:
     """A client's wallets by charter digest, changed only by records, whether newly written or replayed at start."""
 
     proposed: dict[bytes, Proposed] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, records: Iterable[Record]) -> WalletBook:
+    def of(cls, records: Iterable[Record]) -> ClientWallets:
         """Replay a client's records. Raise ValueError if one is invalid."""
         book = cls()
         for height, record in enumerate(records):
             if record.kind not in _NOT_OF_WALLETS:
-                with sense_made_of(record, height):
+                with replaying(record, height):
                     book.apply(read(record), record.wallet_id)
         return book
 
@@ -144,8 +144,8 @@ class WalletBook:
                 if known is None or known.wallet is None:
                     charter = decode(exact, Charter)
                     wallet = read_wallet(charter, recovery_data, self.known)
-                    self._put_last(Proposed(charter, exact, NOBODYS_MESSAGE, 0, wallet=wallet))
-            case WalletBorn(made_ms=made_ms):
+                    self._put_last(Proposed(charter, exact, NO_REQUEST, 0, wallet=wallet))
+            case WalletCreationTime(made_ms=made_ms):
                 self.of_wallet(wallet_id).made_ms = made_ms
             case CopyConfirmed(ack=ack):
                 proposed = self.of_wallet(wallet_id)

@@ -22,10 +22,10 @@ from cluster.messages.kinds import (
     StatusQuery,
     WalletShown,
 )
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.requests.approvals import CLOCK_SKEW_MS
 from cluster.roster.roster import Roster
-from cluster.wallets.backup import VERSION, Backup, BackupError, in_order, judged, others_of
+from cluster.wallets.backup import VERSION, Backup, BackupError, in_order, others_of, validate_backup
 from cluster.wallets.charter import Charter
 from cluster.wallets.used import vouched_indexes
 from cluster.wallets.wallet import Wallet
@@ -83,7 +83,7 @@ class WalletSearch:
             case WalletShown() as shown if message.header.wallet_id in self._missing(coordinator):
                 self._shown.setdefault(coordinator, {})[message.header.wallet_id] = _read(shown)
                 self._fetch(self._missing(coordinator)[MAX_FETCHED - 1 : MAX_FETCHED], coordinator, turn)
-            case Status(state=Told.REJECTED):
+            case Status(state=StatusState.REJECTED):
                 self.behind.add(coordinator)
             case Status(nodes=nodes):
                 for node in nodes:
@@ -135,7 +135,7 @@ class WalletSearch:
             others = others_of(charter, wallets)
             backup = Backup(VERSION, encoded_roster, entry.charter, entry.recovery_data, entry.acks, others)
             try:
-                wallet = judged(backup)
+                wallet = validate_backup(backup)
             except BackupError:
                 continue
             # so at least one honest member acknowledged it

@@ -28,7 +28,7 @@ from cluster.messages.kinds import (
 from cluster.messages.statements import read_statement
 from cluster.requests.approvals import read_approval
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Signed, Subject, understand
+from cluster.requests.subject import Signed, Subject, parse_request
 from cluster.roster.roster import Roster
 from cluster.wallets.backup import Backup, BackupError
 from cluster.wallets.scheme import Blame, Signer
@@ -145,7 +145,7 @@ def _read(evidence: Evidence) -> _Case:
         raise NotProven("the request is about another wallet")
     used = wallet.with_acks().with_used(evidence.next_receive, evidence.next_change)
     try:
-        subject = understand(used, request)
+        subject = parse_request(used, request)
     except BadRequest as bad:
         raise NotProven(f"the request is invalid ({bad})") from None
     return _Case(roster, used, subject, messages)

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from cluster.errors import ConfigError
-from cluster.transport.admission import Waiting, hang_up, network_of
+from cluster.transport.admission import Waiting, network_of, shut_down_connection
 from cluster.transport.bucket import Bucket
 
 __all__ = ["Listener"]
@@ -63,7 +63,7 @@ class Listener(socket.socket):
         surplus = self._unauthenticated.surplus()
         if surplus is not None:
             self.turned_away += 1
-            hang_up(surplus)
+            shut_down_connection(surplus)
         return tracked, address
 
     def _exceeds_rate(self, network: str) -> bool:

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from cluster.errors import Misbehaviour, Refused, StateError, Waiting
-from cluster.joining.plan import Read
-from cluster.joining.retries import MOST_TRIES, tries
+from cluster.joining.plan import CheckedPlan
+from cluster.joining.retries import MAX_ATTEMPTS, tries
 from cluster.messages.states import Stage
 from cluster.wallets.wallet import Wallet
 from taproot import RECEIVE, WalletPath
@@ -84,7 +84,7 @@ class Finish:
 class Keygen:
     """Follows the key generation of the wallet that the owner approved in a pairing, through all its retries."""
 
-    def __init__(self, plan: Read) -> None:
+    def __init__(self, plan: CheckedPlan) -> None:
         self.wallet_name = plan.charter.name
         self.attempts = tries(plan.charter, plan.roster)
         self._has_approved = False
@@ -153,6 +153,6 @@ def wallet_declined(name: str) -> Refused:
 def attempts_exhausted() -> StateError:
     """Return the error for a paired wallet whose key generation failed in every attempt."""
     return StateError(
-        f"key generation failed {MOST_TRIES} times; propose another wallet with `assent keygen`",
+        f"key generation failed {MAX_ATTEMPTS} times; propose another wallet with `assent keygen`",
         code="keygen-attempts-exhausted",
     )

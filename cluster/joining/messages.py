@@ -22,11 +22,11 @@ __all__ = [
     "JOINING_VERSION",
     "MAX_DEVICES",
     "TROUBLE",
-    "Heard",
-    "Said",
+    "ServerReply",
+    "DeviceMessage",
     "Trouble",
     "is_approval",
-    "read_said",
+    "read_device_message",
     "signed",
     "approval_message",
 ]
@@ -81,7 +81,7 @@ TROUBLE: dict[str, str] = {
 assert set(TROUBLE) == set(get_args(Trouble)) - {""}
 
 
-class Said(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DeviceMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A device's message to the pairing server. Fields of steps that it has not reached are empty."""
 
     version: int
@@ -102,7 +102,7 @@ class Signed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     signature: Bytes64
 
 
-class Heard(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ServerReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The pairing server's reply: the devices present and expected, then the plan and each device's progress.
 
     `openings`, `yes` (the approvals) and `kept` (True once the plan is stored) are in the plan's device order.
@@ -133,16 +133,16 @@ def is_approval(identity: bytes, plan: bytes, yes: bytes) -> bool:
     return _verifies(identity, approval_message(plan), yes)
 
 
-def signed(said: Said, identity: Identity) -> bytes:
+def signed(said: DeviceMessage, identity: Identity) -> bytes:
     """Encode and sign a device's message."""
     exact = encode(said)
     return encode(Signed(exact, identity.sign(_MESSAGE_DOMAIN + exact)))
 
 
-def read_said(message: bytes) -> tuple[Said, PublicPart]:
+def read_device_message(message: bytes) -> tuple[DeviceMessage, PublicPart]:
     """Decode a device's message and its public part. Raise ValueError if either is malformed or wrongly signed."""
     outer = decode(message, Signed)
-    said = decode(outer.said, Said)
+    said = decode(outer.said, DeviceMessage)
     try:
         part = read_public_part(said.part)
     except RosterError as error:

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from cluster.errors import ClusterError, ConfigError, Misbehaviour, PeerError, UsageError
 from cluster.joining.invitation import Invitation
-from cluster.joining.participant import Me, PairingOver, Participant
-from cluster.joining.plan import ProfileOf, Read, could_be_words
+from cluster.joining.participant import OwnIdentity, PairingOver, Participant
+from cluster.joining.plan import CheckedPlan, ProfileOf, could_be_words
 from cluster.joining.planning import PairingSetup
 from cluster.joining.progress import Progress
 from cluster.roster.roster import NAME
@@ -96,7 +96,7 @@ class Send:
 class Compare:
     """Show the plan and codes to the owner, then call `enter_code` for each device in `asked`, or else `reject`."""
 
-    plan: Read
+    plan: CheckedPlan
     common_words: tuple[str, ...]
     own_code: tuple[str, ...]
     asked: tuple[str, ...]
@@ -116,7 +116,7 @@ class Compare:
 class Accept:
     """Store the plan's roster and policy, and `progress` with or after them. Then call `accepted`."""
 
-    plan: Read
+    plan: CheckedPlan
     progress: Progress
 
 
@@ -124,7 +124,7 @@ class Accept:
 class Done:
     """The pairing is complete. `message` tells the server so; it may have shut down and need not reply."""
 
-    plan: Read
+    plan: CheckedPlan
     message: bytes
 
 
@@ -164,7 +164,7 @@ class Pairing:
     @classmethod
     def begin(
         cls,
-        me: Me,
+        me: OwnIdentity,
         progress: Progress,
         opening: bytes,
         profile_of: ProfileOf,
@@ -289,7 +289,7 @@ class Pairing:
             self._report(DevicesPresent(reply.names, reply.wanted))
         return Send(self.participant.send())
 
-    def _compare(self, plan: Read) -> Compare:
+    def _compare(self, plan: CheckedPlan) -> Compare:
         participant, openings = self.participant, self.progress.unanswered
         assert participant.words is not None
         asked = tuple(name for name, _ in participant.asked)

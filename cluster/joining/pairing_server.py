@@ -11,21 +11,28 @@ from dataclasses import dataclass, field
 
 from msgspec import Struct
 
-from cluster.joining.messages import JOINING_VERSION, Heard, Said, Trouble, is_approval, read_said
-from cluster.joining.plan import Plan, commitment, could_be_words, plan_digest, seats_of
+from cluster.joining.messages import (
+    JOINING_VERSION,
+    DeviceMessage,
+    ServerReply,
+    Trouble,
+    is_approval,
+    read_device_message,
+)
+from cluster.joining.plan import Plan, commitment, could_be_words, devices_of, plan_digest
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32
 from cluster.roster.public_part import PublicPart, read_public_part, roster_of
 from cluster.roster.roster import Roster, RosterError
 
-__all__ = ["Sitting", "PairingServer", "PairingServerRecord", "Wanted"]
+__all__ = ["DeviceState", "PairingServer", "PairingServerRecord", "ExpectedDevices"]
 
 PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes]], Plan]
 """Builds the plan from the public parts, in order of arrival, and the commitments, in the plan's device order."""
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class ExpectedDevices:
     """How many nodes and approvers the server expects, and until when it admits new devices."""
 
     host: bytes
@@ -42,7 +49,7 @@ class Wanted:
         return self.nodes + self.people
 
 
-class Sitting(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DeviceState(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Everything that one device has sent so far. `file` is its encoded public part."""
 
     file: bytes
@@ -56,7 +63,7 @@ class PairingServerRecord(Struct, array_like=True, frozen=True, forbid_unknown_f
     """The server state that must survive a restart after the first approval, as a device may have stored the roster."""
 
     plan: bytes
-    sitting: tuple[Sitting, ...]
+    sitting: tuple[DeviceState, ...]
 
 
 @dataclass(slots=True)
@@ -64,17 +71,19 @@ class PairingServer:
     """The server side of one pairing. It calls `make` to build the plan once all devices have joined."""
 
     meeting: bytes
-    wanted: Wanted
+    wanted: ExpectedDevices
     make: PlanOf
     plan: bytes = b""
     trouble: Trouble = ""
     who: str = ""
     _parts: dict[bytes, PublicPart] = field(default_factory=dict)
-    _devices: dict[bytes, Sitting] = field(default_factory=dict)
+    _devices: dict[bytes, DeviceState] = field(default_factory=dict)
     _order: tuple[bytes, ...] = ()
 
     @classmethod
-    def again(cls, pairing: bytes, wanted: Wanted, make: PlanOf, kept: PairingServerRecord) -> PairingServer:
+    def again(
+        cls, pairing: bytes, wanted: ExpectedDevices, make: PlanOf, kept: PairingServerRecord
+    ) -> PairingServer:
         """Restore the server from its stored record."""
         server = cls(pairing, wanted, make, kept.plan)
         for device in kept.sitting:
@@ -108,7 +117,7 @@ class PairingServer:
         if not message:
             return self._reply(self._admission_error(now_ms))
         try:
-            said, part = read_said(message)
+            said, part = read_device_message(message)
         except ValueError:
             return self._reply("unreadable")
         error = self._process(said, part, now_ms)
@@ -120,7 +129,7 @@ class PairingServer:
             return "full"
         return "expired" if now_ms >= self.wanted.ends_at_ms else ""
 
-    def _process(self, said: Said, part: PublicPart, now_ms: int) -> Trouble:
+    def _process(self, said: DeviceMessage, part: PublicPart, now_ms: int) -> Trouble:
         known = self._devices.get(part.identity)
         if said.version != JOINING_VERSION:
             return "version"
@@ -136,7 +145,9 @@ class PairingServer:
             return "other-plan"
         return self._abort("words-differ", part) if said.refuses else self._merge(known, said, part)
 
-    def _admit(self, known: Sitting | None, said: Said, part: PublicPart, now_ms: int) -> Trouble:
+    def _admit(
+        self, known: DeviceState | None, said: DeviceMessage, part: PublicPart, now_ms: int
+    ) -> Trouble:
         """Admit a device or update its commitment, and build the plan once the last device has joined."""
         error = self._admission_error(now_ms) if known is None else ""
         if not error and (known is None or known.file != said.part):
@@ -144,11 +155,11 @@ class PairingServer:
         if error:
             return error
         self._parts[part.identity] = part
-        self._devices[part.identity] = Sitting(said.part, said.commitment)
+        self._devices[part.identity] = DeviceState(said.part, said.commitment)
         if len(self._parts) == self.wanted.devices:
             parts = tuple(self._parts.values())
             roster = roster_of((*parts, *self.wanted.beside), bytes(32))
-            commitments = [self._devices[seat.identity].commitment for seat in seats_of(roster)]
+            commitments = [self._devices[seat.identity].commitment for seat in devices_of(roster)]
             self.plan = encode(self.make(parts, commitments))
             self._order = _order_of(self.plan)
         return ""
@@ -172,13 +183,13 @@ class PairingServer:
             return "unfit"
         return ""
 
-    def _merge(self, known: Sitting, said: Said, part: PublicPart) -> Trouble:
+    def _merge(self, known: DeviceState, said: DeviceMessage, part: PublicPart) -> Trouble:
         """Merge a message into the device's state. A replayed older message removes nothing."""
         if said.opening and commitment(part.identity, said.opening) != known.commitment:
             return "unreadable"
         if said.yes and not is_approval(part.identity, plan_digest(self.plan), said.yes):
             return "unreadable"
-        self._devices[part.identity] = Sitting(
+        self._devices[part.identity] = DeviceState(
             known.file,
             known.commitment,
             said.opening or known.opening,
@@ -199,7 +210,7 @@ class PairingServer:
         devices = [self._devices[identity] for identity in self._order] if sends_plan else []
         openings = tuple(device.opening for device in devices)
         return encode(
-            Heard(
+            ServerReply(
                 JOINING_VERSION,
                 trouble,
                 self.who if self.trouble else who,
@@ -216,4 +227,4 @@ class PairingServer:
 
 def _order_of(plan: bytes) -> tuple[bytes, ...]:
     """Return the identity keys of an encoded plan's devices, in order."""
-    return tuple(seat.identity for seat in seats_of(decode(decode(plan, Plan).roster, Roster)))
+    return tuple(seat.identity for seat in devices_of(decode(decode(plan, Plan).roster, Roster)))

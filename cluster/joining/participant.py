@@ -12,19 +12,27 @@ from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.joining.messages import (
     JOINING_VERSION,
     TROUBLE,
-    Heard,
-    Said,
+    DeviceMessage,
+    ServerReply,
     approval_message,
     is_approval,
     signed,
 )
-from cluster.joining.plan import ProfileOf, Read, Words, commitment, could_be_words, match_words, read_plan
+from cluster.joining.plan import (
+    CheckedPlan,
+    ProfileOf,
+    Words,
+    commitment,
+    could_be_words,
+    match_words,
+    read_plan,
+)
 from cluster.joining.planning import PairingSetup
 from cluster.messages.codec import Identity, decode
 from cluster.messages.types import Bytes32, Bytes64
 from cluster.roster.public_part import PublicPart
 
-__all__ = ["Agreed", "Me", "PairingOver", "NameTaken", "Participant", "read_heard"]
+__all__ = ["Agreed", "OwnIdentity", "PairingOver", "NameTaken", "Participant", "read_server_reply"]
 
 
 class PairingOver(Refused):
@@ -53,7 +61,7 @@ _ERRORS: dict[str, Callable[[str], Refused]] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Me:
+class OwnIdentity:
     """This device's public part, its signed encoding (`file`) and its identity key."""
 
     part: PublicPart
@@ -75,14 +83,14 @@ class Participant:
     """One device's view of a pairing. It reveals its opening for one plan only, and never stores the opening."""
 
     meeting: bytes
-    me: Me
+    me: OwnIdentity
     profile_of: ProfileOf
     opening: bytes = field(repr=False)
     """32 random bytes, or b"" when resuming after the owner's approval."""
     commitment: bytes = b""
-    read: Read | None = None
+    read: CheckedPlan | None = None
     words: Words | None = None
-    heard: Heard | None = None
+    heard: ServerReply | None = None
     yes: bytes = b""
     refuses: bool = False
     kept: bool = False
@@ -94,7 +102,7 @@ class Participant:
         self.commitment = self.commitment or commitment(self.me.part.identity, self.opening)
 
     @classmethod
-    def again(cls, pairing: bytes, me: Me, profile_of: ProfileOf, agreed: Agreed) -> Participant:
+    def again(cls, pairing: bytes, me: OwnIdentity, profile_of: ProfileOf, agreed: Agreed) -> Participant:
         """Restore a participant from its stored approval. It only has to collect the other approvals."""
         read = read_plan(agreed.plan, me.part, agreed.commitment, agreed.wanted, profile_of)
         return cls(pairing, me, profile_of, b"", agreed.commitment, read, yes=agreed.yes)
@@ -102,7 +110,7 @@ class Participant:
     def send(self) -> bytes:
         """Return the next signed message for the server. It reveals the opening once a plan has been received."""
         plan, opening = (b"", b"") if self.read is None else (self.read.digest, self.opening)
-        said = Said(
+        said = DeviceMessage(
             JOINING_VERSION,
             self.meeting,
             self.me.file,
@@ -117,7 +125,7 @@ class Participant:
 
     def receive(self, answer: bytes) -> None:
         """Process the server's reply. Raise Refused if it reports an error, or Misbehaviour if it is inconsistent."""
-        heard = read_heard(answer)
+        heard = read_server_reply(answer)
         if self.heard is not None and heard.wanted != self.heard.wanted:
             raise Misbehaviour(
                 "the first device changed the number of devices during the pairing",
@@ -185,10 +193,10 @@ class Participant:
         )
 
 
-def read_heard(answer: bytes) -> Heard:
+def read_server_reply(answer: bytes) -> ServerReply:
     """Decode the server's reply. Raise PeerError if it is unreadable, or Refused if it carries an error code."""
     try:
-        heard = decode(answer, Heard)
+        heard = decode(answer, ServerReply)
     except ValueError:
         raise PeerError(
             "cannot read the first device's reply; install the same version of Assent on both devices",

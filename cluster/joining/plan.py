@@ -31,7 +31,7 @@ __all__ = [
     "ONE_OWNER",
     "PLAN_VERSION",
     "Plan",
-    "Read",
+    "CheckedPlan",
     "Words",
     "commitment",
     "could_be_words",
@@ -66,7 +66,7 @@ class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Read:
+class CheckedPlan:
     """A validated plan, decoded for one of its devices."""
 
     exact: bytes
@@ -81,7 +81,7 @@ class Read:
     @property
     def seats(self) -> tuple[Entry, ...]:
         """The devices in the pairing: the nodes, then the approvers."""
-        return seats_of(self.roster)
+        return devices_of(self.roster)
 
     @property
     def wallet(self) -> bytes:
@@ -95,7 +95,7 @@ class Read:
         return tuple((self.place + step) % len(self.seats) for step in range(1, count + 1))
 
 
-def seats_of(roster: Roster) -> tuple[Entry, ...]:
+def devices_of(roster: Roster) -> tuple[Entry, ...]:
     """Return the devices that take part in a pairing: the nodes, then the approvers."""
     return (*roster.nodes, *roster.people)
 
@@ -112,7 +112,7 @@ def plan_digest(exact: bytes) -> bytes:
 
 def read_plan(
     exact: bytes, part: PublicPart, own_commitment: bytes, wanted: int, profile_of: ProfileOf
-) -> Read:
+) -> CheckedPlan:
     """Decode and validate a plan before the opening is revealed. Raise Misbehaviour if it is unacceptable."""
     try:
         plan = decode(exact, Plan)
@@ -124,12 +124,12 @@ def read_plan(
         profiles = tuple(profile_of(text) for text in plan.policies)
         if any(profile.network.value != roster.network for profile in profiles):
             raise ValueError("a policy is for another network")
-        index = [seat.identity for seat in seats_of(roster)].index(part.identity)
+        index = [seat.identity for seat in devices_of(roster)].index(part.identity)
         if plan.commitments[index] != own_commitment:
             raise ValueError("it lists a commitment that this device did not make")
     except ValueError as error:
         raise Misbehaviour(f"the first device sent an invalid plan: {error}", code="invalid-plan") from None
-    return Read(exact, plan_digest(exact), plan, roster, charter, profiles, index)
+    return CheckedPlan(exact, plan_digest(exact), plan, roster, charter, profiles, index)
 
 
 def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> None:
@@ -146,7 +146,7 @@ def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> N
     if roster.clients[0].person or any(node.role != node.name for node in roster.nodes):
         # Policies refer to roles, and never count the approval of a person whose own client made the request.
         raise ValueError("it assigns a role that the summary would not show")
-    if any(could_be_words(seat.name) for seat in seats_of(roster)):
+    if any(could_be_words(seat.name) for seat in devices_of(roster)):
         raise ValueError("a device's name could be mistaken for a confirmation code")
     if [member.identity for member in charter.members] != [node.identity for node in roster.nodes]:
         raise ValueError("not every device is a member of the wallet")
@@ -176,7 +176,7 @@ def could_be_words(name: str) -> bool:
     return sum(part[:4] in prefixes for part in name.split("-")) >= OWN
 
 
-def match_words(read: Read, openings: Sequence[bytes]) -> Words:
+def match_words(read: CheckedPlan, openings: Sequence[bytes]) -> Words:
     """Derive the words to compare. Raise Misbehaviour if an opening is missing or does not match its commitment."""
     if len(openings) != len(read.seats):
         raise Misbehaviour("the first device omitted a device's opening", code="opening-missing")

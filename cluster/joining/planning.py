@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from cluster.errors import Misbehaviour
-from cluster.joining.plan import PLAN_VERSION, Plan, Read
+from cluster.joining.plan import PLAN_VERSION, CheckedPlan, Plan
 from cluster.messages.codec import encode
 from cluster.roster.public_part import PublicPart, own_entry, roster_of
 from cluster.roster.roster import ROSTER_VERSION, NodeEntry, Roster, RosterError
@@ -20,7 +20,7 @@ __all__ = [
     "SET_UPS",
     "TREASURER",
     "PairingSetup",
-    "Wish",
+    "RequestedWallet",
     "built_in_name",
     "make_plan",
     "ready_policy",
@@ -47,7 +47,7 @@ LEAST_TREASURERS = 2
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
+class RequestedWallet:
     """The wallet that the first device's owner requested."""
 
     set_up: str
@@ -66,16 +66,16 @@ class PairingSetup:
     devices, the codes would match, and only the first device could notice.
     """
 
-    wish: Wish
+    wish: RequestedWallet
     nodes: int
     people: int
     beside: tuple[PublicPart, ...]
     profiles: Mapping[str, str]
     """The text of each built-in policy, by name."""
 
-    def check(self, read: Read) -> None:
+    def check(self, read: CheckedPlan) -> None:
         """Raise Misbehaviour unless the plan has the requested wallet and policies, and this device's own parties."""
-        planned = Wish(read.plan.set_up, read.charter.name, read.charter.t, self.wish.offline)
+        planned = RequestedWallet(read.plan.set_up, read.charter.name, read.charter.t, self.wish.offline)
         if (planned, len(read.roster.nodes), len(read.roster.people)) != (self.wish, self.nodes, self.people):
             raise Misbehaviour(
                 "the plan is for a different wallet than this device requested", code="plan-other-wallet"
@@ -96,7 +96,7 @@ class PairingSetup:
 
 
 def make_plan(
-    wish: Wish,
+    wish: RequestedWallet,
     parts: Sequence[PublicPart],
     beside: Sequence[PublicPart],
     commitments: Sequence[bytes],
@@ -122,7 +122,9 @@ def make_plan(
     return Plan(PLAN_VERSION, wish.set_up, encode(roster), encode(charter), policies, tuple(commitments))
 
 
-def _policies(wish: Wish, latest: str, roster: Roster, profiles: Mapping[str, str]) -> tuple[str, ...]:
+def _policies(
+    wish: RequestedWallet, latest: str, roster: Roster, profiles: Mapping[str, str]
+) -> tuple[str, ...]:
     """Return each node's policy, given that `latest` joined last. Air-gapped signers get one that needs no clock."""
     each, last = SET_UPS[wish.set_up]
     has_last = len(roster.nodes) > 2 and not (wish.offline and last == _DRAWER)
@@ -132,7 +134,7 @@ def _policies(wish: Wish, latest: str, roster: Roster, profiles: Mapping[str, st
     )
 
 
-def _charter(wish: Wish, roster: Roster, wallet_id: bytes) -> Charter:
+def _charter(wish: RequestedWallet, roster: Roster, wallet_id: bytes) -> Charter:
     """Return the charter of a threshold wallet of all nodes, with no other way to spend."""
     return Charter(
         version=ROSTER_VERSION,

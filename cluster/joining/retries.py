@@ -13,9 +13,9 @@ from cluster.roster.roster import Roster, digest, wallet_keys
 from cluster.wallets.charter import Charter, CharterMember
 from curve import tagged_hash
 
-__all__ = ["MOST_TRIES", "tries"]
+__all__ = ["MAX_ATTEMPTS", "tries"]
 
-MOST_TRIES = 4
+MAX_ATTEMPTS = 4
 
 
 def tries(charter: Charter, roster: Roster) -> dict[bytes, Charter]:
@@ -23,7 +23,7 @@ def tries(charter: Charter, roster: Roster) -> dict[bytes, Charter]:
     charters: dict[bytes, Charter] = {}
     while True:
         charters[subject := digest(encode(charter))] = charter
-        if len(charters) == MOST_TRIES:
+        if len(charters) == MAX_ATTEMPTS:
             return charters
         charter = replace(
             charter,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.joining.plan import Read
+from cluster.joining.plan import CheckedPlan
 from cluster.joining.planning import built_in_name
 from policy.explaining.prose import tier_words
 from policy.profile.profile import Profile
@@ -23,7 +23,7 @@ def policy_words(profile: Profile) -> tuple[str, ...]:
     return tuple(tier_words(tier, profile.zone).partition(": ")[2] for tier in profile.tiers)
 
 
-def built_in_policies(plan: Read, built_in: Mapping[str, str]) -> dict[str, str]:
+def built_in_policies(plan: CheckedPlan, built_in: Mapping[str, str]) -> dict[str, str]:
     """Return the name of each node's policy, for the nodes that have one of the `built_in` texts."""
     names = {
         node.name: built_in_name(plan.plan.set_up, node, text, plan.roster, built_in)
@@ -32,7 +32,7 @@ def built_in_policies(plan: Read, built_in: Mapping[str, str]) -> dict[str, str]
     return {node: name for node, name in names.items() if name}
 
 
-def custom_policies(plan: Read, built_in: Mapping[str, str]) -> dict[str, str]:
+def custom_policies(plan: CheckedPlan, built_in: Mapping[str, str]) -> dict[str, str]:
     """Return the text of each node's policy, for the nodes that have none of the `built_in` texts."""
     known = built_in_policies(plan, built_in)
     return {

@@ -16,7 +16,7 @@ from cluster.records.clocks import SpendsMoved
 from cluster.records.journal import SignedRecord, read
 from cluster.records.log import Body
 from cluster.records.past import RecordLog, coin_mark, payee_mark
-from cluster.records.sources import SpentUnheard
+from cluster.records.sources import UnrequestedSpend
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from taproot import OutPoint
@@ -58,7 +58,7 @@ class Books:
             book = cached.book.with_booking(_in_wall_time(booking, cached.ahead_ms))
             self._cached[wallet_id] = replace(cached, book=book)
 
-    def add_unheard(self, record: SpentUnheard, wallet_id: bytes) -> None:
+    def add_unheard(self, record: UnrequestedSpend, wallet_id: bytes) -> None:
         """Book a spend that was made without a request to this node. It is never archived."""
         booking = self._booking(record)
         self._unrequested.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
@@ -174,7 +174,7 @@ def _in_wall_time(booking: Booking, ahead_ms: int) -> Booking:
 
 
 def _booking(record: Body) -> Booking:
-    if isinstance(record, SpentUnheard):
+    if isinstance(record, UnrequestedSpend):
         coins = tuple(OutPoint(txid, vout) for txid, vout in record.outpoints)
         return Booking(
             record.txid,

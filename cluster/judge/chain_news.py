@@ -39,7 +39,7 @@ class WalletOnChain:
 
 
 @dataclass(frozen=True, slots=True)
-class ChainNews:
+class ChainReport:
     """One report from the chain backend at `where`.
 
     `tip_hash` is in display byte order. If `fault` is set, it is the reason why the report must not be used.
@@ -54,7 +54,7 @@ class ChainNews:
 
 
 def facts_for(
-    news: ChainNews, wallet_id: bytes, spend: Spend, spend_id: bytes, book: Book
+    news: ChainReport, wallet_id: bytes, spend: Spend, spend_id: bytes, book: Book
 ) -> ChainFacts | None:
     """Return the blockchain facts for one spend, or None if the backend has no data on the wallet."""
     wallet = news.wallets.get(wallet_id)
@@ -71,7 +71,7 @@ def facts_for(
 
 
 def _unconfirmed_sats(
-    news: ChainNews, wallet: WalletOnChain, book: Book, spend_id: bytes, outpoints: set[OutPoint]
+    news: ChainReport, wallet: WalletOnChain, book: Book, spend_id: bytes, outpoints: set[OutPoint]
 ) -> int:
     """Return the total that this node has signed but is still unconfirmed. Of conflicting spends, the largest
     counts.

@@ -52,7 +52,7 @@ class GrantBody(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 @dataclass(frozen=True, slots=True)
-class Kept:
+class ActiveGrant:
     """A grant that has not been revoked, with the id of its wallet."""
 
     wallet_id: bytes
@@ -71,14 +71,14 @@ class Grants:
     def __init__(self, owner: bytes) -> None:
         """Accept only grants signed by `owner`, the node's identity key (32 bytes)."""
         self._owner = owner
-        self._active: dict[bytes, Kept] = {}
+        self._active: dict[bytes, ActiveGrant] = {}
         self._seen_ids: set[bytes] = set()
 
     def of(self, wallet_id: bytes) -> tuple[Grant, ...]:
         """Return the wallet's grants that have not been revoked, including expired ones."""
         return tuple(active.grant for active in self._active.values() if active.wallet_id == wallet_id)
 
-    def find(self, grant_id: bytes) -> Kept:
+    def find(self, grant_id: bytes) -> ActiveGrant:
         """Return the grant with this id. Raises ValueError if it is unknown or revoked."""
         active = self._active.get(grant_id)
         if active is None:
@@ -90,7 +90,7 @@ class Grants:
         return active
 
     @property
-    def all(self) -> tuple[Kept, ...]:
+    def all(self) -> tuple[ActiveGrant, ...]:
         """Every grant that has not been revoked."""
         return tuple(self._active.values())
 
@@ -114,7 +114,7 @@ class Grants:
 
     def check_new(
         self, encoded: bytes, signature: bytes, roles: Callable[[bytes], tuple[str, ...]], now_ms: int
-    ) -> Kept:
+    ) -> ActiveGrant:
         """Verify and return a new grant. Raises ValueError if it cannot be accepted now.
 
         `roles` returns the roles of a wallet's nodes, or nothing for an unknown wallet.
@@ -137,7 +137,7 @@ class Grants:
             raise ValueError(f"this node has reached its limit of {MAX_LIVE} active grants; revoke one first")
         return active
 
-    def _verify(self, encoded: bytes, signature: bytes) -> Kept:
+    def _verify(self, encoded: bytes, signature: bytes) -> ActiveGrant:
         try:
             VerifyKey(self._owner).verify(GRANT_DOMAIN + encoded, signature)
         except (BadSignatureError, ValueError):
@@ -152,4 +152,4 @@ class Grants:
             must_sign=body.must_sign,
             made_at_ms=body.made_at_ms,
         )
-        return Kept(body.wallet_id, grant)
+        return ActiveGrant(body.wallet_id, grant)

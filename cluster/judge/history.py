@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from cluster.judge.judgement import NO_REPLIES
 from cluster.judge.policy_judge import PolicyJudge
-from cluster.machine.restoring import sense_made_of
+from cluster.machine.restoring import replaying
 from cluster.machine.step import Now
 from cluster.messages.codec import Message, open_inner
 from cluster.messages.kinds import Kind
@@ -26,7 +26,7 @@ from cluster.records.journal import (
 )
 from cluster.records.log import Record
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import understand
+from cluster.requests.subject import parse_request
 from cluster.wallets.wallet import Wallet
 from policy.trying.simulate import Event
 from policy.verdict import Outcome
@@ -55,7 +55,7 @@ def history_of(
     outcomes: dict[bytes, Outcome] = {}
     signed: set[bytes] = set()
     for height, record in enumerate(records):
-        with sense_made_of(record, height):
+        with replaying(record, height):
             entry = read(record)
             judge.apply(entry, record.wallet_id)
             if record.wallet_id != wallet.wallet_id:
@@ -80,7 +80,7 @@ def history_of(
 
 
 def _event(request: _Request, wallet: Wallet, judge: PolicyJudge, outcome: Outcome, *, signed: bool) -> Event:
-    subject = understand(wallet, request.message)
+    subject = parse_request(wallet, request.message)
     # Restore the freeze state that the wallet had when the request arrived.
     freeze_state = (
         FrozenRecord(request.at_ms, request.frozen) if request.frozen else ThawedRecord(request.at_ms)

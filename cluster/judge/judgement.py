@@ -10,12 +10,12 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from cluster.judge.chain_news import ChainNews
+from cluster.judge.chain_news import ChainReport
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.profiles import Profiles
 from cluster.judge.shadow import ShadowVerdict
-from cluster.judge.swaps import SwapBook
+from cluster.judge.swaps import NodeSwaps
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
 from cluster.records.clocks import RecoveredRecord
@@ -117,7 +117,7 @@ class PersonReply(Struct, frozen=True):
     at_ms: int
 
 
-class Words(Struct, frozen=True):
+class Replies(Struct, frozen=True):
     """The replies about one spend at this node, and the start of its delay on the policy clock, if it has one."""
 
     owner: OwnerReply | None = None
@@ -125,7 +125,7 @@ class Words(Struct, frozen=True):
     waiting_since_ms: int | None = None
 
 
-NO_REPLIES = Words()
+NO_REPLIES = Replies()
 """The value for a spend with no replies and no delay."""
 
 
@@ -136,14 +136,14 @@ class Judge(Protocol):
     def profiles(self) -> Profiles:
         """The active profiles."""
 
-    def judge(self, subject: Subject, replies: Words, now: Now) -> Judgement:
+    def judge(self, subject: Subject, replies: Replies, now: Now) -> Judgement:
         """Judge a request with the current policy, budgets and clock. Any failure gives a refusal."""
 
-    def facts(self, subject: Subject, replies: Words, now: Now) -> Facts:
+    def facts(self, subject: Subject, replies: Replies, now: Now) -> Facts:
         """Return everything that the policy would use to judge the request now."""
 
     @property
-    def swaps(self) -> SwapBook:
+    def swaps(self) -> NodeSwaps:
         """The swaps that this node has stored."""
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
@@ -158,7 +158,7 @@ class Judge(Protocol):
     def see_clock(self, now: Now) -> None:
         """Update the policy clock from a reading of the system clocks."""
 
-    def see_chain(self, news: ChainNews | None) -> None:
+    def see_chain(self, news: ChainReport | None) -> None:
         """Use this blockchain report from now on. None means that there is no trusted report."""
 
     @property

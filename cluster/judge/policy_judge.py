@@ -11,14 +11,14 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from cluster.judge.books import Books
-from cluster.judge.chain_news import ChainNews, facts_for
+from cluster.judge.chain_news import ChainReport, facts_for
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
-from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Words
+from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Replies
 from cluster.judge.listed import ShiftedDates
 from cluster.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.judge.shadow import Shadow
-from cluster.judge.swaps import SwapBook
+from cluster.judge.swaps import NodeSwaps
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
 from cluster.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord, SpendsMoved
@@ -26,7 +26,7 @@ from cluster.records.journal import GrantRecord, GrantRevoked, PolicyRecord, Sig
 from cluster.records.log import Body
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
-from cluster.records.sources import SpentUnheard
+from cluster.records.sources import UnrequestedSpend
 from cluster.requests.intents import intended
 from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
@@ -63,7 +63,7 @@ class PolicyJudge:
         self._roles = {node.identity: node.role for node in roster.nodes}
         self.profiles = Profiles(read, roster.network)
         self._books = Books(chain)
-        self.swaps = SwapBook(chain)
+        self.swaps = NodeSwaps(chain)
         self.grants = Grants(me)
         self.shadow = Shadow(lambda *texts: self.profiles.read_whole(Texts(*texts)))
         self.holds = Holds(roster)
@@ -77,7 +77,7 @@ class PolicyJudge:
         self._hour = NO_HOUR
         self._in_doubt_ms: int | None = None
         self._pending_move: SpendsMoved | None = None
-        self._chain_report: ChainNews | None = None
+        self._chain_report: ChainReport | None = None
 
     # Records.
 
@@ -106,11 +106,11 @@ class PolicyJudge:
                     self._exhausted_ms = max(self._exhausted_ms or 0, policy_ms)
             case HourRecord():
                 self._hour = Hour(entry.ahead_ms, entry.bound_ms, entry.by_peers)
-            case SignedRecord(budget_ms=budget_ms) | SpentUnheard(budget_ms=budget_ms):
+            case SignedRecord(budget_ms=budget_ms) | UnrequestedSpend(budget_ms=budget_ms):
                 self._last_ms = max(self._last_ms or 0, budget_ms)
                 if self._clock is not None and self._clock.in_doubt and self._in_doubt_ms is None:
                     self._pending_move = SpendsMoved(entry.at_ms, budget_ms, budget_ms, None)
-                if isinstance(entry, SpentUnheard):
+                if isinstance(entry, UnrequestedSpend):
                     self._books.add_unheard(entry, wallet_id)
             case SpendsMoved():
                 self._pending_move = None
@@ -206,7 +206,7 @@ class PolicyJudge:
 
     # Judging.
 
-    def see_chain(self, news: ChainNews | None) -> None:
+    def see_chain(self, news: ChainReport | None) -> None:
         """Use this blockchain report from now on. None means that there is no trusted report."""
         self._chain_report = news
 
@@ -218,7 +218,7 @@ class PolicyJudge:
         """Return why the wallet is frozen at this node, or "" if it is not."""
         return self.holds.why(wallet_id, None if self._clock is None else self._clock.now_ms)
 
-    def judge(self, subject: Subject, replies: Words, now: Now) -> Judgement:
+    def judge(self, subject: Subject, replies: Replies, now: Now) -> Judgement:
         """Judge a request with the current policy, budgets and clock. A node without a profile refuses.
 
         The `policy` package works in wall time, so policy clock times are converted on the way in and out.
@@ -271,7 +271,7 @@ class PolicyJudge:
         second = judge(profile, replace(facts, book=facts.book.supposing(other)))
         return int(second.outcome) <= int(first.outcome)
 
-    def facts(self, subject: Subject, replies: Words, now: Now) -> Facts:
+    def facts(self, subject: Subject, replies: Replies, now: Now) -> Facts:
         """Return everything that the policy would use to judge the request now."""
         wallet = subject.wallet
         self.see_clock(now)
@@ -311,7 +311,7 @@ class PolicyJudge:
         listed, ahead_ms = self.profiles.listed_since(wallet_id), self._ahead_ms
         return ShiftedDates(listed, ahead_ms) if ahead_ms else listed
 
-    def _approver_replies(self, replies: Words) -> tuple[PersonSaid, ...]:
+    def _approver_replies(self, replies: Replies) -> tuple[PersonSaid, ...]:
         """Return the approvers' replies with their names and roles, omitting anyone who is not in the roster."""
         known = [(self._roster.person(reply.identity), reply) for reply in replies.people]
         return tuple(

@@ -44,7 +44,7 @@ class Texts:
 
 
 @dataclass(frozen=True, slots=True)
-class Weighing:
+class ProfileComparison:
     """The effect of a proposed profile: the diff, its digest, and the active profile's digest (zeros if none)."""
 
     diff: Diff
@@ -145,7 +145,7 @@ class Profiles:
 
     # Proposed profiles.
 
-    def weigh(self, texts: Texts, wallet_id: bytes) -> Weighing:
+    def weigh(self, texts: Texts, wallet_id: bytes) -> ProfileComparison:
         """Compare a proposed profile with the active one. Raises ValueError if it is invalid or for another network."""
         profile = self.read_whole(texts)
         if profile.network.value != self._network:
@@ -153,7 +153,7 @@ class Profiles:
                 f"this profile is for {profile.network.value}, but this node runs on {self._network}"
             )
         old = self.profile_for(wallet_id)
-        return Weighing(compare(old, profile), profile.digest, NO_ID if old is None else old.digest)
+        return ProfileComparison(compare(old, profile), profile.digest, NO_ID if old is None else old.digest)
 
     def read(self, texts: Texts) -> Profile:
         """Parse a profile for inspection, allowing missing payee files. Raises ValueError if it is invalid."""

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from cluster.judge.profiles import ReadPolicy
 from cluster.messages.kinds import MAX_CODES, Decision
 from cluster.records.log import NO_WALLET, Body
-from cluster.records.shadows import ShadowEnded, ShadowListsRecord, ShadowRecord, ShadowSaid
+from cluster.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from policy.judging.facts import Facts
 from policy.judging.judge import judge
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
@@ -33,13 +33,13 @@ class ShadowVerdict:
     codes: tuple[str, ...]
     note: str = ""
 
-    def entry(self, at_ms: int, request_id: bytes) -> ShadowSaid:
+    def entry(self, at_ms: int, request_id: bytes) -> ShadowDifference:
         """Return the record of this difference."""
-        return ShadowSaid(at_ms, request_id, int(self.decision), int(self.said), self.codes, self.note)
+        return ShadowDifference(at_ms, request_id, int(self.decision), int(self.said), self.codes, self.note)
 
 
 @dataclass(frozen=True, slots=True)
-class Drafting:
+class SetShadow:
     """The owner's command to set the shadow policy, or with empty text to remove it. `NO_WALLET` sets the default."""
 
     text: str
@@ -65,7 +65,7 @@ class Shadow:
         self._records: dict[bytes, ShadowRecord] = {}
         self._parsed: dict[bytes, Profile] = {}
         self._recorded: dict[bytes, set[tuple[bytes, int, int]]] = {}
-        self._differences: dict[bytes, list[ShadowSaid]] = {}
+        self._differences: dict[bytes, list[ShadowDifference]] = {}
 
     # Records.
 
@@ -77,7 +77,7 @@ class Shadow:
                 self._records[wallet_id] = entry
             case ShadowEnded():
                 self._forget(wallet_id)
-            case ShadowSaid():
+            case ShadowDifference():
                 key = self._key_for(wallet_id)
                 if key is not None:
                     recorded = self._recorded.setdefault(key, set())
@@ -99,7 +99,7 @@ class Shadow:
         """The drafts by wallet id. The default draft is under `NO_WALLET`."""
         return dict(self._records)
 
-    def said(self, wallet_id: bytes) -> tuple[ShadowSaid, ...]:
+    def said(self, wallet_id: bytes) -> tuple[ShadowDifference, ...]:
         """Return the recent differences of the draft stored under this wallet id, oldest first."""
         return tuple(self._differences.get(wallet_id, ()))
 

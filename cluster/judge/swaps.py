@@ -15,7 +15,7 @@ from taproot import OutPoint, Spend
 from taproot.swaps import write_swap
 
 
-class SwapBook:
+class NodeSwaps:
     """The terms and lockups of a node's swaps."""
 
     def __init__(self, chain: RecordLog) -> None:

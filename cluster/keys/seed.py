@@ -26,7 +26,7 @@ __all__ = [
     "ENTROPY_BYTES",
     "Seed",
     "Keys",
-    "LineKeys",
+    "ConnectionKeys",
     "Secrets",
     "IdentityKey",
     "TransportKey",
@@ -149,7 +149,7 @@ class Secrets:
     signing_key: SecretScalar = field(repr=False)
 
 
-class LineKeys(Protocol):
+class ConnectionKeys(Protocol):
     """The keys that a device needs to talk to coordinators, either its own or borrowed from its running node."""
 
     def identity(self) -> Identity:

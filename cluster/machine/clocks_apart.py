@@ -14,7 +14,7 @@ from statistics import median_low
 from cluster.machine.step import Now
 from cluster.machine.turn import MESSAGE_LIFE_MS
 
-__all__ = ["Apart", "OtherClocks", "apart", "apart_words"]
+__all__ = ["ClockSkew", "PeerClocks", "diagnose_skew", "format_skew"]
 
 FRESH_MS = 60_000
 """How long a peer's reported time is used."""
@@ -22,7 +22,7 @@ FRESH_MS = 60_000
 _UNITS = ((86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute"))
 
 
-class OtherClocks:
+class PeerClocks:
     """The time that each peer last reported, and when the report arrived on the local monotonic clock."""
 
     def __init__(self) -> None:
@@ -42,7 +42,7 @@ class OtherClocks:
 
 
 @dataclass(frozen=True, slots=True)
-class Apart:
+class ClockSkew:
     """A diagnosis of which clocks are wrong.
 
     `own_ms` is how far the local clock is ahead (negative: behind; 0: it is not wrong), according to the peers
@@ -55,21 +55,21 @@ class Apart:
 
     def __str__(self) -> str:
         if not self.own_ms:
-            wrong = (f"the clock of {name} is {apart_words(ms)}" for name, ms in self.others.items())
+            wrong = (f"the clock of {name} is {format_skew(ms)}" for name, ms in self.others.items())
             return "; ".join(wrong) + ": set it there" if self.others else ""
         reference = "the others: set it" if len(self.by) > 1 else f"that of {self.by[0]}: set the wrong one"
-        return f"this clock is {apart_words(self.own_ms)} {'of ' if self.own_ms > 0 else ''}{reference}"
+        return f"this clock is {format_skew(self.own_ms)} {'of ' if self.own_ms > 0 else ''}{reference}"
 
 
-def apart(ahead_ms: Mapping[str, int]) -> Apart:
+def diagnose_skew(ahead_ms: Mapping[str, int]) -> ClockSkew:
     """Diagnose the skew from each peer's offset. If most peers are off, the local clock is taken to be wrong."""
     wrong = {name: ms for name, ms in ahead_ms.items() if abs(ms) > MESSAGE_LIFE_MS}
     if 2 * len(wrong) > len(ahead_ms):
-        return Apart(-median_low(wrong.values()), tuple(wrong))
-    return Apart(others=wrong)
+        return ClockSkew(-median_low(wrong.values()), tuple(wrong))
+    return ClockSkew(others=wrong)
 
 
-def apart_words(ahead_ms: int) -> str:
+def format_skew(ahead_ms: int) -> str:
     """Format a clock offset, such as "9 days behind"."""
     size, unit = next(
         candidate for candidate in _UNITS if abs(ahead_ms) >= 2 * candidate[0] or candidate[1] == "minute"

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message, header_of
 from cluster.messages.kinds import NO_ID, Kind
-from cluster.messages.offline import BundleAsk, BundleTold, Outcome
+from cluster.messages.offline import BundleAsk, BundleReply, Outcome
 
 _BEST_FIRST = tuple(Outcome)
 
@@ -17,7 +17,7 @@ class Courier:
 
     def __init__(self) -> None:
         self.errand = NO_ID
-        self._replies: dict[bytes, BundleTold | None] = {}
+        self._replies: dict[bytes, BundleReply | None] = {}
 
     def ask(self, ask: BundleAsk, coordinators: Iterable[bytes], turn: Turn) -> None:
         """Send `ask` to every coordinator.
@@ -31,13 +31,13 @@ class Courier:
         for coordinator in self._replies:
             turn.send(Kind.BUNDLE_ASK, coordinator, ask, session_id=self.errand)
 
-    def receive(self, message: Message, reply: BundleTold) -> None:
+    def receive(self, message: Message, reply: BundleReply) -> None:
         """Keep a coordinator's reply if it belongs to the current request."""
         if message.header.session_id == self.errand and message.header.sender in self._replies:
             self._replies[message.header.sender] = reply
 
     @property
-    def told(self) -> BundleTold | None:
+    def told(self) -> BundleReply | None:
         """The best reply so far, in the order of `Outcome`."""
         replies = (reply for reply in self._replies.values() if reply is not None)
         return min(replies, key=lambda reply: _BEST_FIRST.index(reply.outcome), default=None)

@@ -16,7 +16,7 @@ MAX_IDLE_MS = 250
 """The longest time for which timers are skipped. Some handlers check the time without setting a deadline."""
 
 
-class Rest:
+class HandlerScheduler:
     """Runs the handlers when a timer expires or an event may affect them."""
 
     def __init__(self) -> None:

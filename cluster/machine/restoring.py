@@ -14,7 +14,7 @@ _REPLAY_ERRORS = (ValueError, LookupError, StopIteration, BadMessage, BadRequest
 
 
 @contextmanager
-def sense_made_of(record: Record, height: int) -> Iterator[None]:
+def replaying(record: Record, height: int) -> Iterator[None]:
     """Turn an error raised while replaying `record` into a ValueError that names its height and kind."""
     try:
         yield

@@ -13,7 +13,7 @@ class ClockAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     attempt: Count
 
 
-class ClockSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ClockReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's wall time, in reply to the ClockAsk with this sender (identity key), boot id and attempt."""
 
     asker: Bytes32

@@ -18,7 +18,7 @@ from nacl.exceptions import BadSignatureError
 
 from cluster.messages.kinds import (
     KINDS,
-    MAX_LETTER_BYTES,
+    MAX_MESSAGE_BYTES,
     NO_ID,
     PROTOCOL_VERSION,
     Body,
@@ -137,9 +137,9 @@ def open_message(message: bytes, signature: bytes, sender: bytes) -> Message:
     Raises:
         BadMessage: the size, signature, encoding, version or sender is invalid.
     """
-    if len(message) > MAX_LETTER_BYTES:
+    if len(message) > MAX_MESSAGE_BYTES:
         raise BadMessage(
-            "letter-oversize", f"the message has {len(message)} bytes, and the limit is {MAX_LETTER_BYTES}"
+            "letter-oversize", f"the message has {len(message)} bytes, and the limit is {MAX_MESSAGE_BYTES}"
         )
     if not verify_signature(sender, message, signature):
         raise BadMessage("letter-signature", "the signature does not match the sender's key")
@@ -151,9 +151,9 @@ def open_message(message: bytes, signature: bytes, sender: bytes) -> Message:
 
 def header_of(message: bytes) -> Header:
     """Return a message's header without verifying the signature. Raises BadMessage if it cannot be parsed."""
-    if len(message) > MAX_LETTER_BYTES:
+    if len(message) > MAX_MESSAGE_BYTES:
         raise BadMessage(
-            "letter-oversize", f"the message has {len(message)} bytes, and the limit is {MAX_LETTER_BYTES}"
+            "letter-oversize", f"the message has {len(message)} bytes, and the limit is {MAX_MESSAGE_BYTES}"
         )
     try:
         return _frames.decode(message).header

@@ -10,7 +10,7 @@ FREEZE_LIFE_MS = 3_600_000
 """The lifetime of a freeze message, and thus the longest that a coordinator can delay its effect."""
 
 
-class FreezeSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class FreezeRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A request to freeze the wallet in the header for `wanted_ms`, counted from when a node receives it.
 
     `freeze_id` stays the same when the request is resent to nodes that were unreachable.

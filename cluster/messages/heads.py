@@ -62,7 +62,7 @@ class HeadAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     attempt: Count
 
 
-class HeadSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class HeadReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A reply to a HeadAsk: the asker's own signed heartbeats and verdicts, which prove how far its record log
     had grown.
     """

@@ -13,7 +13,7 @@ from enum import IntEnum
 
 from msgspec import Struct
 
-from cluster.messages.clocks import ClockAsk, ClockRelay, ClockSaid
+from cluster.messages.clocks import ClockAsk, ClockRelay, ClockReply
 from cluster.messages.drills import (
     DrillFinal,
     DrillNonces,
@@ -22,8 +22,8 @@ from cluster.messages.drills import (
     DrillPsigs,
     DrillRequest,
 )
-from cluster.messages.freezes import FreezeReceipt, FreezeRelay, FreezeSaid
-from cluster.messages.heads import Beats, HeadAsk, HeadRelay, HeadSaid, Heartbeat, WalletBeat
+from cluster.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
+from cluster.messages.heads import Beats, HeadAsk, HeadRelay, HeadReply, Heartbeat, WalletBeat
 from cluster.messages.held import (
     HeldAsk,
     HeldFinal,
@@ -47,8 +47,15 @@ from cluster.messages.keygen import (
     KeygenStart,
     RecoveryAck,
 )
-from cluster.messages.offline import Bundle, BundleAnswer, BundleAsk, BundleTold, Pool, Reserve, Reserved
-from cluster.messages.people import OpenList, OpenRequest, PersonReceipt, PersonRelay, PersonSays, WalletShown
+from cluster.messages.offline import Bundle, BundleAnswer, BundleAsk, BundleReply, Pool, Reserve, Reserved
+from cluster.messages.people import (
+    ApproverReply,
+    OpenList,
+    OpenRequest,
+    PersonReceipt,
+    PersonRelay,
+    WalletShown,
+)
 from cluster.messages.policies import (
     ChangeList,
     PolicyChange,
@@ -82,8 +89,8 @@ from cluster.messages.signing import (
     Withdraw,
 )
 from cluster.messages.status import NodeStatus, Status, StatusQuery
-from cluster.messages.swaps import SwapsAsk, SwapsRelay, SwapsSaid
-from cluster.messages.trials import TrialRelay, TrialSaid
+from cluster.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
+from cluster.messages.trials import TrialRelay, TrialReply
 from cluster.messages.types import (
     MAX_NODES,
     MAX_NOTE_CHARS,
@@ -104,7 +111,7 @@ from cluster.messages.types import (
 
 __all__ = [
     "PROTOCOL_VERSION", "MAX_INPUTS", "MAX_PSBT_BYTES", "MAX_NOTE_CHARS", "MAX_NODES", "MAX_CODES",
-    "MAX_FINAL_BYTES", "MAX_LETTER_BYTES", "NO_ID", "KINDS", "Kind", "KindRule",
+    "MAX_FINAL_BYTES", "MAX_MESSAGE_BYTES", "NO_ID", "KINDS", "Kind", "KindRule",
     "Bytes16", "Bytes32", "Bytes33", "Bytes64", "Bytes66", "Code", "Count", "Millis", "Note", "Header", "Body",
     "SignedMessage", "WalletState", "Hello", "Request", "Propose", "Decision", "Roles", "Digests", "Verdict",
     "NonceRequest", "Nonces", "OrderEntry", "Order", "PartialSignatures", "Gone", "Busy", "Withdraw", "Final",
@@ -112,12 +119,12 @@ __all__ = [
     "StatusQuery", "NodeStatus", "Status", "KeygenRequest", "KeygenPropose", "KeygenConsent", "KeygenStart",
     "KeygenMessage", "KeygenCertificate", "KeygenFault", "RecoveryAck", "KeygenFinal", "PolicyChange",
     "PolicyConsent", "PolicyEnded", "PolicyReceipt", "PolicyRelay", "ChangeList",
-    "PersonSays", "PersonRelay", "PersonReceipt", "OpenRequest", "OpenList", "WalletShown",
-    "ClockAsk", "ClockSaid", "ClockRelay", "FreezeSaid", "FreezeReceipt", "FreezeRelay",
+    "ApproverReply", "PersonRelay", "PersonReceipt", "OpenRequest", "OpenList", "WalletShown",
+    "ClockAsk", "ClockReply", "ClockRelay", "FreezeRequest", "FreezeReceipt", "FreezeRelay",
     "HeldWalletId", "HeldList", "HeldAsk", "HeldWallet", "HeldRequest", "HeldReply", "HeldParts", "HeldFinal",
-    "WalletBeat", "Heartbeat", "Beats", "HeadAsk", "HeadSaid", "HeadRelay",
+    "WalletBeat", "Heartbeat", "Beats", "HeadAsk", "HeadReply", "HeadRelay",
     "DrillRequest", "DrillPropose", "DrillNonces", "DrillOrder", "DrillPsigs", "DrillFinal",
-    "TrialRelay", "TrialSaid",
+    "TrialRelay", "TrialReply",
 ]  # fmt: skip
 
 PROTOCOL_VERSION = 1
@@ -231,16 +238,16 @@ Body = (
     | Gone | Busy | Withdraw | PartlySigned | Cosigned
     | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
     | KeygenFault | RecoveryAck | KeygenFinal
-    | PersonSays | PersonRelay | PersonReceipt | OpenList | WalletShown
+    | ApproverReply | PersonRelay | PersonReceipt | OpenList | WalletShown
     | PolicyChange | PolicyConsent | PolicyEnded | PolicyReceipt | PolicyRelay | ChangeList
-    | ClockAsk | ClockSaid | ClockRelay
-    | FreezeSaid | FreezeReceipt | FreezeRelay
+    | ClockAsk | ClockReply | ClockRelay
+    | FreezeRequest | FreezeReceipt | FreezeRelay
     | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldReply | HeldParts | HeldFinal
-    | Heartbeat | Beats | HeadAsk | HeadSaid | HeadRelay
+    | Heartbeat | Beats | HeadAsk | HeadReply | HeadRelay
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
-    | TrialRelay | TrialSaid
-    | SwapsAsk | SwapsRelay | SwapsSaid
-    | Reserve | Reserved | BundleAsk | BundleTold | Bundle | BundleAnswer | Pool
+    | TrialRelay | TrialReply
+    | SwapsAsk | SwapsRelay | SwapsReply
+    | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool
 )  # fmt: skip
 """The body of any message."""
 
@@ -317,9 +324,9 @@ KINDS: dict[Kind, KindRule] = {
     ),
     Kind.POLICY_ENDED: _rule(PolicyEnded, _SMALL, "node", "the end of the change", "is ignored"),
     Kind.CLOCK_ASK: _rule(ClockAsk, _SMALL, "node", "nothing", "another answer, rate-limited"),
-    Kind.CLOCK_SAID: _rule(ClockSaid, _SMALL, "node", "nothing", "is ignored"),
+    Kind.CLOCK_SAID: _rule(ClockReply, _SMALL, "node", "nothing", "is ignored"),
     Kind.CLOCK_RELAY: _rule(ClockRelay, _SMALL, "coordinator", "nothing", "as the inner message"),
-    Kind.FREEZE: _rule(FreezeSaid, 1024, "node person", "a node's own freeze", "the stored receipt"),
+    Kind.FREEZE: _rule(FreezeRequest, 1024, "node person", "a node's own freeze", "the stored receipt"),
     Kind.FREEZE_RELAY: _rule(FreezeRelay, 2 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.FREEZE_RECEIPT: _rule(FreezeReceipt, 1024, "node", "the freeze", "replaces the older one"),
     Kind.HELD_LIST: _rule(HeldList, _MEDIUM, "node", "nothing", "replaces the older one"),
@@ -332,7 +339,7 @@ KINDS: dict[Kind, KindRule] = {
     Kind.HEARTBEAT: _rule(Heartbeat, 8 * 1024, "node", "nothing", "is ignored"),
     Kind.BEATS: _rule(Beats, 272 * 1024, "coordinator", "nothing", "as the inner messages"),
     Kind.HEAD_ASK: _rule(HeadAsk, _SMALL, "node", "the boot record", "another answer, rate-limited"),
-    Kind.HEAD_SAID: _rule(HeadSaid, 40 * 1024, "node", "nothing", "is ignored"),
+    Kind.HEAD_SAID: _rule(HeadReply, 40 * 1024, "node", "nothing", "is ignored"),
     Kind.HEAD_RELAY: _rule(HeadRelay, 41 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.DRILL_REQUEST: _rule(DrillRequest, 1024, "client", "nothing", "the result, once the drill is over"),
     Kind.DRILL_PROPOSE: _rule(DrillPropose, 2 * 1024, "coordinator", "nothing", "the same live nonce"),
@@ -342,14 +349,14 @@ KINDS: dict[Kind, KindRule] = {
     Kind.DRILL_FINAL: _rule(DrillFinal, 180 * 1024, "coordinator", "nothing", "is ignored"),
     Kind.TRIAL: _rule(Request, 536 * 1024, "client", "nothing", "another answer, within the client's quota"),
     Kind.TRIAL_RELAY: _rule(TrialRelay, 540 * 1024, "coordinator", "nothing", "as the inner message"),
-    Kind.TRIAL_SAID: _rule(TrialSaid, _SMALL, "node", "nothing", "replaces the older one"),
+    Kind.TRIAL_SAID: _rule(TrialReply, _SMALL, "node", "nothing", "replaces the older one"),
     Kind.SWAPS_ASK: _rule(SwapsAsk, 1024, "client", "nothing", "another answer"),
     Kind.SWAPS_RELAY: _rule(SwapsRelay, 232 * 1024, "coordinator", "nothing", "as the inner message"),
-    Kind.SWAPS_SAID: _rule(SwapsSaid, 228 * 1024, "node", "the swaps", "is ignored"),
+    Kind.SWAPS_SAID: _rule(SwapsReply, 228 * 1024, "node", "the swaps", "is ignored"),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
     Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),
-    Kind.BUNDLE_TOLD: _rule(BundleTold, _LARGE, "coordinator", "the nonces drawn from pools", "is ignored"),
+    Kind.BUNDLE_TOLD: _rule(BundleReply, _LARGE, "coordinator", "the nonces drawn from pools", "is ignored"),
     Kind.BUNDLE: _rule(
         Bundle, 990 * 1024, "", "the nonces drawn from pools", "the stored partial signatures"
     ),
@@ -360,7 +367,7 @@ KINDS: dict[Kind, KindRule] = {
     Kind.POLICY_RELAY: _rule(PolicyRelay, 513 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.POLICY_RECEIPT: _rule(PolicyReceipt, 1024, "node", "the approver's consent", "is ignored"),
     Kind.CHANGE_LIST: _rule(ChangeList, 128 * 1024, "coordinator", "nothing", "replaces the older one"),
-    Kind.PERSON_SAYS: _rule(PersonSays, 1024, "person", "the reply", "the stored state of that request"),
+    Kind.PERSON_SAYS: _rule(ApproverReply, 1024, "person", "the reply", "the stored state of that request"),
     Kind.PERSON_RELAY: _rule(
         PersonRelay, 2 * 1024, "coordinator", "the approver's reply", "the stored receipt"
     ),
@@ -370,5 +377,5 @@ KINDS: dict[Kind, KindRule] = {
 }
 """The rules for every kind of message. The size limit applies to the header and body together."""
 
-MAX_LETTER_BYTES = max(rule.cap for rule in KINDS.values())
+MAX_MESSAGE_BYTES = max(rule.cap for rule in KINDS.values())
 """The size limit of the largest kind of message."""

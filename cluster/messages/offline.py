@@ -22,13 +22,13 @@ MAX_POOL = 1024
 MAX_LISTED = 16
 """The most policy changes, or open requests, listed in one message."""
 
-MAX_CARRIED = 512
+MAX_BUNDLED = 512
 """The most messages in one field of a bundle or its answer."""
 
 _LATEST_MS = 2**43
 """The year 2248. A bundle's time is bounded because it is stored in records, also as a count of minutes."""
 
-Messages = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_CARRIED)]
+Messages = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_BUNDLED)]
 Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
 Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
 
@@ -154,7 +154,7 @@ class Outcome(StrEnum):
     SENSELESS = "senseless"
 
 
-class BundleTold(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class BundleReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's reply to a BundleAsk, with the `nodes` that it concerns or waits for and the `open`
     requests.
     """

@@ -15,7 +15,7 @@ MAX_ACKS = 128
 """The most acknowledgements of a wallet, one per member."""
 
 
-class PersonSays(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ApproverReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """An approver's approval or rejection of the request in the header, and thus of its spend. The latest reply
     counts.
 

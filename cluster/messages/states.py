@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 
-class Told(StrEnum):
+class StatusState(StrEnum):
     """The states in a `Status` that a device acts on. The first two are local, used until a `Status` arrives."""
 
     UNSENT = "unsent"

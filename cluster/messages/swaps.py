@@ -27,7 +27,7 @@ class SwapsRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     letter: SignedMessage
 
 
-class SwapsSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class SwapsReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """One page of a node's swap terms, newest first, after skipping `skip`."""
 
     client: Bytes32

@@ -14,12 +14,12 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.messages.codec import decode, encode
-from cluster.messages.kinds import MAX_LETTER_BYTES, Bytes32, Bytes64, Millis
+from cluster.messages.kinds import MAX_MESSAGE_BYTES, Bytes32, Bytes64, Millis
 
 TRANSCRIPT_HEAD = b"assent transcript 1\n"
 """The first line of a transcript, with the format version."""
 
-MAX_FRAME_BYTES = MAX_LETTER_BYTES + 1024
+MAX_FRAME_BYTES = MAX_MESSAGE_BYTES + 1024
 """The size limit of a frame."""
 
 LENGTH_BYTES = 4
@@ -37,7 +37,7 @@ class Frame(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     heard: bool
     sender: Bytes32
     addressee: Bytes32
-    letter: Annotated[bytes, Meta(max_length=MAX_LETTER_BYTES)]
+    letter: Annotated[bytes, Meta(max_length=MAX_MESSAGE_BYTES)]
     signature: Bytes64
 
 

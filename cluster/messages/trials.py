@@ -16,7 +16,7 @@ class TrialRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     letter: SignedMessage
 
 
-class TrialSaid(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class TrialReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The decision that a node would make on the request now. `again` is True if the same payment would fit
     twice.
 

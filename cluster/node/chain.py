@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.judge.chain_news import ChainNews, Spent
+from cluster.judge.chain_news import ChainReport, Spent
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn
@@ -17,7 +17,7 @@ from cluster.messages.kinds import NO_ID, Busy, Kind
 from cluster.node.ticket import Ticket
 from cluster.node.tickets import Tickets
 from cluster.records.log import Body
-from cluster.records.sources import ChainFactsRecord, ChainSeen, SpentUnheard
+from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.requests.subject import spend_id_of
 from cluster.wallets.wallet import Wallet
 from policy.profile.wording import sats
@@ -66,19 +66,19 @@ class ChainHandler:
         self._waits_until_ms: int | None = None
         self.newest: ChainSeen | None = None
         self.counted_to: int | None = None
-        self.news: ChainNews | None = None
+        self.news: ChainReport | None = None
         self.fault = ""
 
     def apply(self, entry: Body) -> None:
         """Apply one record to the state, live or during replay."""
         if isinstance(entry, ChainSeen):
             self.newest, self.counted_to = entry, entry.height
-        elif isinstance(entry, SpentUnheard):
+        elif isinstance(entry, UnrequestedSpend):
             self._unrequested[entry.txid] = entry.at_ms
 
-    def needs(self, entry: ChainSeen | SpentUnheard) -> bool:
+    def needs(self, entry: ChainSeen | UnrequestedSpend) -> bool:
         """Return True if start-up must replay this record."""
-        return isinstance(entry, SpentUnheard) or entry == self.newest
+        return isinstance(entry, UnrequestedSpend) or entry == self.newest
 
     def expect(self, now: Now) -> None:
         """Note that a backend is configured and its first report is due."""
@@ -101,7 +101,7 @@ class ChainHandler:
         lately = any(now_ms - at_ms < _ALARM_LIFE_MS for at_ms in self._unrequested.values())
         return (*([self.fault] if self.fault else []), *([UNREQUESTED_SPEND] if lately else []))
 
-    def receive(self, news: ChainNews, turn: Turn) -> None:
+    def receive(self, news: ChainReport, turn: Turn) -> None:
         """Process a report from the backend. If it is plausible, use it for judging and count unrequested spends."""
         self._waits_until_ms = None
         self.news, self._is_counted = news, False
@@ -134,7 +134,7 @@ class ChainHandler:
         ):
             turn.store(ChainSeen(now_ms, where, news.height, news.tip_ms, ""))
 
-    def _fault_of(self, news: ChainNews, now_ms: int) -> str:
+    def _fault_of(self, news: ChainReport, now_ms: int) -> str:
         if news.fault:
             return SPLIT
         newest = self.newest
@@ -144,7 +144,7 @@ class ChainHandler:
             return WENT_BACK
         return STANDS_STILL if self._has_blocks and now_ms - news.tip_ms > _MAX_BLOCK_GAP_MS else ""
 
-    def _count_all(self, news: ChainNews, turn: Turn) -> None:
+    def _count_all(self, news: ChainReport, turn: Turn) -> None:
         """Count every unrequested spend in the report, so that the backend need not report it again."""
         for wallet_id, known in news.wallets.items():
             for spent in known.spends:
@@ -167,7 +167,7 @@ class ChainHandler:
         return self._tickets.knows_spend(spend_ids, wallet_id, [point for point, *_ in spent.coins])
 
     def _count(self, wallet_id: bytes, spent: Spent, height: int, turn: Turn) -> None:
-        entry = SpentUnheard(
+        entry = UnrequestedSpend(
             turn.now.wall_ms,
             spent.txid,
             self._judge.budget_time(turn.now),

@@ -16,13 +16,13 @@ from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message
-from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeSaid
+from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRequest
 from cluster.messages.kinds import Kind
 from cluster.node.owner_commands import Freeze, Thaw
 from cluster.records.freezes import FreezeIssued, FreezeMoved, FreezeReceived
 from cluster.records.journal import FrozenRecord, ThawedRecord
 from cluster.records.log import Body
-from cluster.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_carried
+from cluster.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_relayed
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.budget.clock import SPREAD_MS
@@ -102,15 +102,15 @@ class FreezeHandler:
 
     def receive(self, message: Message, turn: Turn) -> bool:
         """Handle another party's freeze, or a receipt for this node's. Return True if a new freeze took effect."""
-        inner = open_carried(message.body, _RELAYED_KINDS, "about a freeze")
+        inner = open_relayed(message.body, _RELAYED_KINDS, "about a freeze")
         check_cluster(inner, self._roster)
         if isinstance(inner.body, FreezeReceipt):
             self._receipt(inner, inner.body)
             return False
-        assert isinstance(inner.body, FreezeSaid)
+        assert isinstance(inner.body, FreezeRequest)
         return self._receive(inner, inner.body, turn)
 
-    def _receive(self, inner: Message, freeze: FreezeSaid, turn: Turn) -> bool:
+    def _receive(self, inner: Message, freeze: FreezeRequest, turn: Turn) -> bool:
         header, issuer = inner.header, inner.header.sender
         if issuer == self._me or self._roster.role_of(issuer) not in {"node", "person"}:
             raise BadMessage(
@@ -125,7 +125,7 @@ class FreezeHandler:
             turn.send(Kind.FREEZE_RECEIPT, coordinator, receipt, wallet_id=header.wallet_id)
         return is_new
 
-    def _accept(self, inner: Message, freeze: FreezeSaid, turn: Turn) -> tuple[str, Hold | None, bool]:
+    def _accept(self, inner: Message, freeze: FreezeRequest, turn: Turn) -> tuple[str, Hold | None, bool]:
         """Store the freeze if allowed. Return the receipt code, the issuer's freeze here, and True if it is new."""
         header, policy_ms = inner.header, self._judge.budget_time(turn.now)
         if header.wallet_id not in self._wallets:
@@ -145,7 +145,7 @@ class FreezeHandler:
         self._store_freeze(inner, freeze, until_ms, turn)
         return "frozen", holds.find(header.wallet_id, header.sender, freeze.freeze_id), True
 
-    def _store_freeze(self, inner: Message, freeze: FreezeSaid, until_ms: int, turn: Turn) -> None:
+    def _store_freeze(self, inner: Message, freeze: FreezeRequest, until_ms: int, turn: Turn) -> None:
         wallet_id, issuer = inner.header.wallet_id, inner.header.sender
         policy_ms = self._judge.budget_time(turn.now)
         sure = self._judge.clock_vouched
@@ -174,7 +174,7 @@ class FreezeHandler:
             if issued.said_ms is not None and turn.now.monotonic_ms - issued.said_ms < REPEAT_MS:
                 continue
             issued.said_ms = turn.now.monotonic_ms
-            freeze = FreezeSaid(issued.freeze_id, issued.wanted_ms)
+            freeze = FreezeRequest(issued.freeze_id, issued.wanted_ms)
             for coordinator in turn.coordinators:
                 turn.send(
                     Kind.FREEZE, coordinator, freeze, wallet_id=issued.wallet_id, life_ms=FREEZE_LIFE_MS

@@ -8,8 +8,8 @@ from typing import Protocol
 from cluster.judge.judgement import Judge
 from cluster.machine.complaints import Complaints
 from cluster.machine.courier import Courier
-from cluster.machine.rest import Rest
-from cluster.machine.restoring import sense_made_of
+from cluster.machine.rest import HandlerScheduler
+from cluster.machine.restoring import replaying
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Identity, Message, MessageSigner, MessageVerifier
@@ -37,7 +37,7 @@ from cluster.records.log import NO_ANCHOR, Anchored, Head
 from cluster.records.log import Body as Entry
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
-from cluster.records.sources import ChainFactsRecord, ChainSeen, SpentUnheard
+from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.records.swaps import SwapLocked, SwapRecord
 from cluster.roster.roster import Roster
 
@@ -98,7 +98,7 @@ class Handlers:
         self.head = Head()
         self._hello_at_ms: int | None = None
         self._last: Now | None = None
-        self._rest = Rest()
+        self._rest = HandlerScheduler()
         self._replay()
 
     def _by_kind(self) -> dict[int, _Handler]:
@@ -117,7 +117,7 @@ class Handlers:
         match entry:
             case ClockRecord() | ComplaintRecord() | SnapshotRecord() | ChainFactsRecord():
                 return False
-            case ChainSeen() | SpentUnheard():
+            case ChainSeen() | UnrequestedSpend():
                 return self.chain.needs(entry)
             case SwapRecord() | SwapLocked():
                 return self._judge.swaps.needs(entry, wallet_id)
@@ -136,7 +136,7 @@ class Handlers:
         """Replay the stored records in order, then finish the state that depends on all of them."""
         newest_ms = 0
         for record, head in self._log.standing():
-            with sense_made_of(record, head.height - 1):
+            with replaying(record, head.height - 1):
                 entry = read(record)
                 self._apply(entry, record.wallet_id)
                 newest_ms = max(newest_ms, entry.at_ms)

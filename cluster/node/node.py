@@ -10,27 +10,27 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.judge.chain_news import ChainNews
+from cluster.judge.chain_news import ChainReport
 from cluster.judge.profiles import Texts
-from cluster.judge.shadow import Drafting
+from cluster.judge.shadow import SetShadow
 from cluster.machine.complaints import proof_in
 from cluster.machine.rest import SIGNING
 from cluster.machine.step import Now, Question, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_message
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
-from cluster.messages.offline import BundleAsk, BundleTold, Reserve
+from cluster.messages.offline import BundleAsk, BundleReply, Reserve
 from cluster.node.granting import apply_grant_command
 from cluster.node.handlers import Handlers
 from cluster.node.owner_commands import (
     AddressesUsed,
+    BackupShown,
     ClockConfirmed,
-    CopyShown,
     Freeze,
     GrantEnded,
     GrantGiven,
     NothingToAnswer,
-    OwnerSays,
+    OwnerCommand,
     PolicyProposed,
     QuarantineEnded,
     Thaw,
@@ -71,11 +71,11 @@ class Node(Handlers):
             self.complaints.add(sender, bad.code, turn, proof_in(sender, message, signature, bad.code))
         return self._step(turn)
 
-    def answer(self, answer: OwnerSays, now: Now, entropy: bytes) -> Step:
+    def answer(self, answer: OwnerCommand, now: Now, entropy: bytes) -> Step:
         """Handle an owner command. Raises NothingToAnswer, with the state unchanged, if it cannot be carried out."""
         turn = self._turn(now, entropy)
         try:
-            if isinstance(answer, CopyShown):
+            if isinstance(answer, BackupShown):
                 self.keygen.confirm_copy(answer.wallet_id, answer.acknowledgement, turn)
             elif isinstance(answer, PolicyProposed):
                 texts = Texts(answer.text, answer.base, answer.payees)
@@ -91,7 +91,7 @@ class Node(Handlers):
             elif isinstance(answer, GrantGiven | GrantEnded):
                 apply_grant_command(answer, self._judge.grants, self.keygen, turn)
                 self.signing.verdicts.judge_all(turn)
-            elif isinstance(answer, Drafting | AddressesUsed):
+            elif isinstance(answer, SetShadow | AddressesUsed):
                 self._store_setting(answer, turn)
             elif self.policies.knows(answer.subject):
                 self.policies.answer(answer.subject, answer.yes, turn)
@@ -111,7 +111,7 @@ class Node(Handlers):
         """Run the timers: renew approvals, expire requests and send Hello."""
         return self._end(self._turn(now, entropy))
 
-    def receive_chain(self, news: ChainNews, now: Now, entropy: bytes) -> Step:
+    def receive_chain(self, news: ChainReport, now: Now, entropy: bytes) -> Step:
         """Handle a report from the node's chain backend, and judge open requests again."""
         turn = self._turn(now, entropy)
         self.chain.receive(news, turn)
@@ -125,7 +125,7 @@ class Node(Handlers):
         self.drills.forget_nonces()
         return self._end(turn)
 
-    def heed_vault(self, now: Now, entropy: bytes) -> Step:
+    def on_vault_locked(self, now: Now, entropy: bytes) -> Step:
         """Wipe all nonces and judge open requests again, because the owner has locked the share."""
         turn = self._turn(now, entropy)
         self.signing.forget_nonces()
@@ -137,7 +137,7 @@ class Node(Handlers):
         """Store a snapshot that archives ended requests, which bounds memory use and start-up time."""
         turn, tickets = self._turn(now, entropy), self.signing.tickets
         tickets.choose(now.wall_ms)
-        ended, deeds, booked = tickets.counts_away(), self.heads.deeds, self._judge.choose(now)
+        ended, deeds, booked = tickets.archived_counts(), self.heads.deeds, self._judge.choose(now)
         turn.store(
             snapshot_of(
                 self._log.standing(),
@@ -191,7 +191,7 @@ class Node(Handlers):
 
     # Internals.
 
-    def _store_setting(self, command: Drafting | AddressesUsed, turn: Turn) -> None:
+    def _store_setting(self, command: SetShadow | AddressesUsed, turn: Turn) -> None:
         """Set or remove the shadow policy, or mark addresses as used. Neither changes a verdict."""
         if isinstance(command, AddressesUsed):
             self._holding.send_used(command, turn)
@@ -201,7 +201,7 @@ class Node(Handlers):
         if command.text:
             texts = Texts(command.text, command.base, command.payees)
             self._judge.profiles.weigh(texts, command.wallet_id)
-            command = Drafting(
+            command = SetShadow(
                 command.text, command.base, command.wallet_id, self._judge.profiles.lists_of(texts)
             )
         turn.store(command.entry(turn.now.wall_ms), command.wallet_id)
@@ -321,7 +321,7 @@ class Node(Handlers):
             self.beats.receive(message.body, turn)
         elif isinstance(message.body, Reserve):
             self._reserving.receive(message, message.body, turn)
-        elif isinstance(message.body, BundleTold):
+        elif isinstance(message.body, BundleReply):
             self.courier.receive(message, message.body)
         elif (
             kind is not Kind.PROPOSE

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.judge.shadow import Drafting
+from cluster.judge.shadow import SetShadow
 from cluster.records.log import NO_WALLET
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 
@@ -15,12 +15,12 @@ __all__ = [
     "AddressesUsed",
     "Answer",
     "ClockConfirmed",
-    "CopyShown",
+    "BackupShown",
     "Freeze",
     "GrantEnded",
     "GrantGiven",
     "NothingToAnswer",
-    "OwnerSays",
+    "OwnerCommand",
     "PolicyProposed",
     "QuarantineEnded",
     "Thaw",
@@ -46,7 +46,7 @@ class Answer:
 
 
 @dataclass(frozen=True, slots=True)
-class CopyShown:
+class BackupShown:
     """The owner's proof of a wallet backup, as the `Wallet.acknowledgement` computed from it."""
 
     wallet_id: bytes
@@ -123,9 +123,9 @@ class QuarantineEnded:
     peer: bytes = NO_WALLET
 
 
-OwnerSays = (
+OwnerCommand = (
     Answer
-    | CopyShown
+    | BackupShown
     | PolicyProposed
     | ClockConfirmed
     | QuarantineEnded
@@ -134,6 +134,6 @@ OwnerSays = (
     | GrantGiven
     | GrantEnded
     | AddressesUsed
-    | Drafting
+    | SetShadow
 )
 """Any owner command."""

@@ -17,12 +17,12 @@ from cluster.messages.codec import BadMessage, Message, stored_message
 from cluster.messages.kinds import Kind, PolicyChange, PolicyConsent, PolicyEnded
 from cluster.messages.offline import ROUND_TRIP_MS
 from cluster.messages.states import ChangeState
-from cluster.records.changes import ChangeAnswered, ChangeEnded, ChangeHeard
+from cluster.records.changes import ChangeAnnounced, ChangeAnswered, ChangeEnded
 from cluster.records.log import NO_WALLET, Body
 from cluster.requests.policy_changes import (
     Reading,
     Terms,
-    in_words,
+    describe_change,
     may_send,
     read_change,
     roles_of,
@@ -38,7 +38,7 @@ DAY_MS = 24 * 3_600_000
 
 
 @dataclass(slots=True)
-class Heard:
+class PeerChange:
     """A change announced by another node, with the time of its first receipt and its local state.
 
     `until_ms` is the wall time at which its latest announcement expires. A change that is no longer announced
@@ -84,7 +84,7 @@ class PeerChanges:
         self._me = me
         self._judge = judge
         self._wallets = wallets
-        self.heard: dict[bytes, Heard] = {}
+        self.heard: dict[bytes, PeerChange] = {}
         self._readings: dict[bytes, Reading] = {}
         self._unreadable: dict[bytes, _Unreadable] = {}
 
@@ -93,7 +93,7 @@ class PeerChanges:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Apply one record to the state, live or during replay."""
         match entry:
-            case ChangeHeard(letter=inner):
+            case ChangeAnnounced(letter=inner):
                 self._add(_announcement_of(stored_message(inner), entry.at_ms))
             case ChangeAnswered(change_id=change_id, yes=yes) if change_id in self.heard:
                 self.heard[change_id].answered = yes
@@ -102,7 +102,7 @@ class PeerChanges:
             case _:
                 pass
 
-    def _add(self, heard: Heard) -> None:
+    def _add(self, heard: PeerChange) -> None:
         """Add a change, dropping its node's oldest beyond `MAX_PEER_CHANGES`."""
         terms = heard.terms
         theirs = [change for change in self.heard.values() if change.terms.node == terms.node]
@@ -150,13 +150,13 @@ class PeerChanges:
         except BadMessage as bad:
             self._unreadable[heard.terms.id] = _Unreadable(heard.terms.node, turn.now.wall_ms, bad.code)
             raise
-        turn.store(ChangeHeard(turn.now.wall_ms, message.signed), heard.terms.wallet_id)
+        turn.store(ChangeAnnounced(turn.now.wall_ms, message.signed), heard.terms.wallet_id)
         self._readings[heard.terms.id] = reading
         turn.notify(Notice(heard.terms.id, self._wallet_name(heard), self._headline(heard)))
         if self.asked(heard):
             turn.ask(self._question(heard))
 
-    def _repeat(self, known: Heard, turn: Turn) -> None:
+    def _repeat(self, known: PeerChange, turn: Turn) -> None:
         if known.answered is not None and not known.over:
             self._send(known, known.answered, turn)
 
@@ -203,18 +203,18 @@ class PeerChanges:
             turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), heard.terms.wallet_id)
         self._send(heard, yes, turn)
 
-    def _send(self, heard: Heard, yes: bool, turn: Turn) -> None:
+    def _send(self, heard: PeerChange, yes: bool, turn: Turn) -> None:
         body = PolicyConsent(heard.terms.node, heard.terms.id, yes)
         for coordinator in self._coordinators:
             turn.send(Kind.POLICY_CONSENT, coordinator, body, wallet_id=heard.terms.wallet_id)
 
     # Queries.
 
-    def asked(self, heard: Heard) -> bool:
+    def asked(self, heard: PeerChange) -> bool:
         """Return True if this node's owner may consent and has not yet replied."""
         return "consent" in self.rights(heard)
 
-    def rights(self, heard: Heard) -> list[str]:
+    def rights(self, heard: PeerChange) -> list[str]:
         """Return the replies still open to this node's owner: any of `consent` and `cancel`."""
         if heard.over or heard.answered is False:
             return []
@@ -233,7 +233,7 @@ class PeerChanges:
             if change.until_ms >= wall_ms and self.asked(change)
         )
 
-    def reading(self, heard: Heard) -> Reading:
+    def reading(self, heard: PeerChange) -> Reading:
         """Return this node's own comparison of the two profiles. Raises ValueError if they do not load."""
         reading = self._readings.get(heard.terms.id)
         if reading is None:
@@ -243,39 +243,39 @@ class PeerChanges:
                 raise ValueError(str(bad)) from None
         return reading
 
-    def lines(self, heard: Heard) -> tuple[str, ...]:
+    def lines(self, heard: PeerChange) -> tuple[str, ...]:
         """Describe the change for the owner, from the locally computed diff."""
         try:
             reading = self.reading(heard)
         except ValueError as error:
             return (self._headline(heard), f"this node can no longer load the profiles: {error}")
-        return (self._headline(heard), *in_words(reading))
+        return (self._headline(heard), *describe_change(reading))
 
     # Internals.
 
-    def _question(self, heard: Heard) -> Question:
+    def _question(self, heard: PeerChange) -> Question:
         return Question(heard.terms.id, self._wallet_name(heard), self.lines(heard), heard.until_ms)
 
-    def _headline(self, heard: Heard) -> str:
+    def _headline(self, heard: PeerChange) -> str:
         name = self._roster.name_of(heard.terms.node)
         return (
             f"{name} wants a looser policy: version {heard.change.version}, {heard.terms.digest.hex()[:16]}"
         )
 
-    def _wallet_name(self, heard: Heard) -> str:
+    def _wallet_name(self, heard: PeerChange) -> str:
         wallet = self._wallets.get(heard.terms.wallet_id)
         known = "" if wallet is None else wallet.charter.name
         return "every wallet" if heard.terms.wallet_id == NO_WALLET else known
 
-    def _compare(self, heard: Heard) -> Reading:
+    def _compare(self, heard: PeerChange) -> Reading:
         """Parse and compare both profiles. Raises BadMessage unless they load and match their digests."""
         return read_change(heard.change, lambda *texts: self._judge.profiles.read(Texts(*texts)))
 
 
-def _announcement_of(message: Message, at_ms: int) -> Heard:
+def _announcement_of(message: Message, at_ms: int) -> PeerChange:
     assert isinstance(message.body, PolicyChange)  # guaranteed by the message's kind
     # Cap the expiry. An air-gapped signer takes its time from the coordinator, and an announcement dated far
     # ahead would replace every later change.
-    return Heard(
+    return PeerChange(
         terms_of(message), message.body, at_ms, min(message.header.expires_at_ms, at_ms + ROUND_TRIP_MS)
     )

@@ -9,11 +9,11 @@ from __future__ import annotations
 from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message
-from cluster.messages.kinds import Kind, PersonReceipt, PersonSays, SignedMessage
+from cluster.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage
 from cluster.node.ticket import Ticket
 from cluster.node.tickets import Tickets
 from cluster.node.verdicts import Verdicts
-from cluster.records.journal import PersonSaidRecord
+from cluster.records.journal import ApproverReplyRecord
 from cluster.requests.approvals import check_person_about, read_person
 from cluster.roster.roster import Roster
 
@@ -46,12 +46,12 @@ class People:
 
     def _store_reply(self, ticket: Ticket, reply: Message, turn: Turn) -> None:
         body, subject = reply.body, ticket.subject
-        assert isinstance(body, PersonSays)
+        assert isinstance(body, ApproverReply)
         # Date the reply from when it was signed, so that a coordinator cannot extend its validity by delaying
         # it.
         age_ms = max(0, turn.now.wall_ms - body.said_at_ms)
         policy_ms = max(0, self._judge.budget_time(turn.now) - age_ms)
-        turn.store(PersonSaidRecord(turn.now.wall_ms, reply.signed, policy_ms), subject.wallet.wallet_id)
+        turn.store(ApproverReplyRecord(turn.now.wall_ms, reply.signed, policy_ms), subject.wallet.wallet_id)
         for other in self._tickets.live():
             if other.subject.spend_id == subject.spend_id:
                 self._verdicts.again(other, turn, "person-said")

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from cluster.judge.judgement import PersonReply
 from cluster.messages.codec import Message
-from cluster.messages.kinds import PersonSays, SignedMessage
+from cluster.messages.kinds import ApproverReply, SignedMessage
 
 MAX_REPLIES = 64
 """The most replies per approver and spend, since each is stored. After that, only a rejection is accepted."""
@@ -67,7 +67,7 @@ class PeopleReplies:
     def is_newer(self, message: Message) -> bool:
         """Return True if the reply is newer than the stored one and within the limit. A rejection wins a tie."""
         body = message.body
-        assert isinstance(body, PersonSays)
+        assert isinstance(body, ApproverReply)
         old = self.stated(body.spend_id, message.header.sender)
         if old is None:
             return True
@@ -80,7 +80,7 @@ class PeopleReplies:
     ) -> None:
         """Keep a reply that passed `is_newer`, dated `policy_ms`. An approval expires no later than its request."""
         body, header = message.body, message.header
-        assert isinstance(body, PersonSays)
+        assert isinstance(body, ApproverReply)
         old = self.stated(body.spend_id, header.sender)
         rejection = old.active_rejection if old is not None and body.yes else None
         self._stated.setdefault(body.spend_id, {})[header.sender] = StoredApproverReply(

@@ -23,8 +23,8 @@ from cluster.records.journal import (
     KeygenSecond,
     SignedRecord,
     UsedRecord,
-    WalletBorn,
     WalletComplete,
+    WalletCreationTime,
     WalletRecord,
 )
 from cluster.records.log import Body
@@ -108,7 +108,7 @@ class Plans:
             case WalletRecord(charter=exact, recovery_data=sealed):
                 plan = self._take_wallet(exact, sealed, wallet_id)
                 plan.made_ms = entry.at_ms if plan.request else 0
-            case WalletBorn(made_ms=made_ms):
+            case WalletCreationTime(made_ms=made_ms):
                 self.of_wallet(wallet_id).made_ms = made_ms
             case CopyConfirmed(ack=ack):
                 plan = self.of_wallet(wallet_id)

@@ -14,7 +14,7 @@ from cluster.node.own_changes import Changes
 from cluster.node.peer_changes import PeerChanges
 from cluster.node.plans import Plan
 from cluster.records.log import NO_WALLET, Body
-from cluster.requests.approvals import open_carried
+from cluster.requests.approvals import open_relayed
 from cluster.requests.policy_changes import impossible_consents, rule_of
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -84,7 +84,7 @@ class PolicyHandler:
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle a relayed message about a policy change from another node or an approver."""
-        inner = open_carried(message.body, _RELAYED_KINDS, "about a policy")
+        inner = open_relayed(message.body, _RELAYED_KINDS, "about a policy")
         if inner.header.kind is Kind.POLICY_CHANGE:
             self.heard.receive_change(inner, turn)
         elif inner.header.kind is Kind.POLICY_CONSENT:

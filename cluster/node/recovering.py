@@ -16,10 +16,10 @@ from cluster.wallets.backup import Backup, BackupError, every_wallet
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys
 
-__all__ = ["records_again"]
+__all__ = ["recovery_records"]
 
 
-def records_again(
+def recovery_records(
     read: Sequence[tuple[Backup, Wallet]],
     keys: Keys,
     entry: NodeEntry,

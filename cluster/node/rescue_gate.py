@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from cluster.judge.judgement import Judge
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Busy, Gone, Hello, Kind, NonceRequest, PersonRelay, Propose, SignedMessage
-from cluster.messages.offline import BundleTold, Reserve
+from cluster.messages.offline import BundleReply, Reserve
 from cluster.messages.signing import Final, Order
 from cluster.node.tickets import Tickets
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject, understand
+from cluster.requests.subject import Subject, parse_request
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue
@@ -64,7 +64,7 @@ class RescueGate:
         if message.header.kind in _NODE_RELAY_KINDS:
             return
         match message.body:
-            case Hello() | Busy() | Gone() | BundleTold():
+            case Hello() | Busy() | Gone() | BundleReply():
                 return
             case Propose(request=request):
                 self._check_proposal(request)
@@ -79,7 +79,7 @@ class RescueGate:
         if wallet is None:
             return  # the request is refused later for its unknown wallet
         try:
-            spend = understand(wallet, inner).spend
+            spend = parse_request(wallet, inner).spend
         except BadRequest as bad:
             raise _refusal(f"an invalid request ({bad.code})") from None
         if not may_rescue(self._judge, wallet.wallet_id, spend):

@@ -6,7 +6,7 @@ from cluster.machine.turn import Topic, Turn
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import Kind, OrderEntry, PolicyConsent
 from cluster.messages.offline import MAX_LISTED, ChangeSeen, Reserve, Reserved
-from cluster.node.peer_changes import Heard, PeerChanges
+from cluster.node.peer_changes import PeerChange, PeerChanges
 from cluster.node.signing import SigningHandler
 from cluster.node.vault import reserved_for
 from cluster.peers.heartbeats import BeatHandler
@@ -55,7 +55,7 @@ class ReserveHandler:
         )
 
 
-def _seen(heard: Heard, turn: Turn) -> ChangeSeen:
+def _seen(heard: PeerChange, turn: Turn) -> ChangeSeen:
     terms, consent = heard.terms, None
     if heard.answered is not None:
         reply = PolicyConsent(terms.node, terms.id, heard.answered)

@@ -8,7 +8,7 @@ from cluster.judge.judgement import NO_REPLIES, Judge
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Kind
-from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
+from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
 from cluster.requests.request_store import HasQuota
 from cluster.requests.subject import Subject
 from cluster.requests.tries import Tries
@@ -37,10 +37,10 @@ class SwapHandler:
         assert isinstance(query, SwapsAsk)
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
             raise BadMessage("request-stranger", "the query is not from an enrolled client")
-        if header.expires_at_ms < turn.now.wall_ms or not self._tries.one_more(
+        if header.expires_at_ms < turn.now.wall_ms or not self._tries.try_acquire(
             header.sender, turn.now.wall_ms
         ):
             return
         terms = islice(self._judge.swaps.terms_of(header.wallet_id), query.skip, query.skip + PAGE)
-        reply = SwapsSaid(header.sender, query.skip, tuple(terms))
+        reply = SwapsReply(header.sender, query.skip, tuple(terms))
         turn.send_about(header, Kind.SWAPS_SAID, message.header.sender, reply)

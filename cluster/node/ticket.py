@@ -32,7 +32,7 @@ from cluster.records.journal import JudgedRecord, SignedRecord, WaitRecord
 from cluster.requests.approvals import VERDICT_LIFE_MS
 from cluster.requests.psbt_id import psbt_id
 from cluster.requests.request_store import MAY_BE_SIGNED, Trace, used_up
-from cluster.requests.subject import Subject, understand
+from cluster.requests.subject import Subject, parse_request
 from cluster.wallets.wallet import Wallet
 from policy.judging.facts import ChainFacts
 
@@ -83,7 +83,7 @@ class Ticket:
     def read(self) -> Subject:
         """Parse the PSBT on first use and return the result. Most replayed requests have ended and never need it."""
         if self._subject is None:
-            self._subject = understand(self.wallet, self.letter)
+            self._subject = parse_request(self.wallet, self.letter)
         return self._subject
 
     @property

@@ -8,19 +8,19 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
-from cluster.judge.judgement import Judge, Judgement, OwnerReply, Words
+from cluster.judge.judgement import Judge, Judgement, OwnerReply, Replies
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, header_of, stored_message
 from cluster.messages.held import HeldParts, HeldReply, HeldRequest
 from cluster.messages.kinds import (
     NO_ID,
+    ApproverReply,
     Decision,
     Gone,
     HeldFinal,
     Kind,
     Nonces,
     PartialSignatures,
-    PersonSays,
     Verdict,
     Withdraw,
 )
@@ -31,11 +31,11 @@ from cluster.node.waits import Waits
 from cluster.records.held import SessionRecord
 from cluster.records.journal import (
     AnswerRecord,
+    ApproverReplyRecord,
     ClosedRecord,
     FinalRecord,
     JudgedRecord,
     NoticeRecord,
-    PersonSaidRecord,
     RequestRecord,
     SignedRecord,
     UnlockedAnswerRecord,
@@ -133,7 +133,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
     # Replies.
 
-    def words(self, ticket: Ticket, wall_ms: int) -> Words:
+    def words(self, ticket: Ticket, wall_ms: int) -> Replies:
         """Return the owner's and approvers' replies that currently apply to a request, and the start of its
         delay.
 
@@ -153,7 +153,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         )
         people = self.people.of(spend_id, psbt_id, wall_ms, begun=begun, freezes=freezes)
         since_ms = self._waits.since_ms(spend_id, ticket)
-        return Words(reply.word if reply is not None and is_valid else None, people, since_ms)
+        return Replies(reply.word if reply is not None and is_valid else None, people, since_ms)
 
     def _freeze_count(self, ticket: Ticket) -> int:
         """Return the number of freezes that an approval must postdate: all of them, or 0 for a rescue."""
@@ -207,7 +207,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     def needs(self, entry: Body) -> bool:
         """Return True if start-up must replay this record once the selected requests are archived."""
         match entry:
-            case RequestRecord(request=word) | PersonSaidRecord(word=word):
+            case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
             case WaitRecord(spend_id=spend_id):
                 return spend_id in self._waits.spend_ids
@@ -250,9 +250,9 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 self._judged(self.whole[entry.request_id], entry)
             case AnswerRecord():
                 self._answered(self.whole[entry.request_id], entry)
-            case PersonSaidRecord(word=word):
+            case ApproverReplyRecord(word=word):
                 message = stored_message(word)
-                assert isinstance(message.body, PersonSays)
+                assert isinstance(message.body, ApproverReply)
                 freezes = self._judge.holds.count_at(wallet_id, message.body.said_at_ms)
                 ticket = self.whole[message.header.request_id]
                 self._replied_spends[ticket.request_id] = message.body.spend_id

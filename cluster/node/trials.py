@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from cluster.judge.judgement import NO_REPLIES, Judge
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import MAX_CODES, Decision, Kind, Request, TrialRelay, TrialSaid
+from cluster.messages.kinds import MAX_CODES, Decision, Kind, Request, TrialRelay, TrialReply
 from cluster.node.tickets import Tickets
 from cluster.peers.heads import HeadHandler
 from cluster.requests.bad_request import BadRequest
@@ -55,23 +55,23 @@ class TrialHandler:
             return
         turn.send_about(header, Kind.TRIAL_SAID, message.header.sender, self._evaluate(wallet, inner, turn))
 
-    def _evaluate(self, wallet: Wallet, inner: Message, turn: Turn) -> TrialSaid:
+    def _evaluate(self, wallet: Wallet, inner: Message, turn: Turn) -> TrialReply:
         client = inner.header.sender
         now_ms = turn.now.wall_ms  # a client that is over its request quota gets no trials either
-        if not self._tries.one_more(client, now_ms) or self._tickets.crowded(client, now_ms):
-            return TrialSaid(client, Decision.WAIT, (TRIAL_BUSY,), again=False)
+        if not self._tries.try_acquire(client, now_ms) or self._tickets.crowded(client, now_ms):
+            return TrialReply(client, Decision.WAIT, (TRIAL_BUSY,), again=False)
         assert isinstance(inner.body, Request)
         try:
             subject = describe(wallet, inner.body, client)
         except BadRequest as bad:
-            return TrialSaid(client, Decision.REFUSE, (bad.code,), again=False)
+            return TrialReply(client, Decision.REFUSE, (bad.code,), again=False)
         if wallet.charter.participant(self._me) not in subject.route.nodes:
-            return TrialSaid(client, Decision.REFUSE, ("request-leaf",), again=False)
+            return TrialReply(client, Decision.REFUSE, ("request-leaf",), again=False)
         return self._judged(subject, turn)
 
-    def _judged(self, subject: Subject, turn: Turn) -> TrialSaid:
+    def _judged(self, subject: Subject, turn: Turn) -> TrialReply:
         held = self._heads.held(subject.wallet.wallet_id)
         judgement = held or self._judge.judge(subject, NO_REPLIES, turn.now)
         again = held is None and judgement.decision is not Decision.REFUSE
         again = again and self._judge.fits_again(subject, turn.now)
-        return TrialSaid(subject.client, judgement.decision, judgement.codes[:MAX_CODES], again)
+        return TrialReply(subject.client, judgement.decision, judgement.codes[:MAX_CODES], again)

@@ -23,7 +23,16 @@ from cluster.wallets.frost import FrostShare
 from cluster.wallets.musig2 import Musig2Share
 from cluster.wallets.outputs import participant_keys
 from cluster.wallets.routes import other_ids
-from cluster.wallets.scheme import KeygenError, KeygenParticipant, Known, Nonces, Part, Share, Signer, at_once
+from cluster.wallets.scheme import (
+    KeygenError,
+    KeygenParticipant,
+    Known,
+    Nonces,
+    Part,
+    Share,
+    Signer,
+    sign_at_once,
+)
 from cluster.wallets.scheme_table import secret_scheme_of
 from cluster.wallets.single import SingleShare
 from cluster.wallets.wallet import Wallet, read_wallet
@@ -161,7 +170,7 @@ class Vault:
         for i, task in enumerate(tasks):
             nonce, seed = self._drawn(wallet, seed)
             parts.append(
-                at_once(nonce, me, [Signer(s.participant, (s.pubnonces[i],)) for s in others], [task])
+                sign_at_once(nonce, me, [Signer(s.participant, (s.pubnonces[i],)) for s in others], [task])
             )
         return tuple(pubnonces[0] for pubnonces, _ in parts), tuple(psigs[0] for _, psigs in parts)
 

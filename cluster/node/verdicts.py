@@ -44,7 +44,7 @@ from cluster.records.journal import (
 from cluster.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.offers import NONCES_USED
-from cluster.requests.subject import request_number, understand
+from cluster.requests.subject import parse_request, request_number
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
@@ -107,7 +107,7 @@ class Verdicts:
             self._busy(inner, coordinator, 60_000, turn)
             return
         try:
-            subject = understand(wallet, inner)
+            subject = parse_request(wallet, inner)
         except BadRequest as bad:
             self._send_refusal(inner, coordinator, (bad.code,), turn)
             return

@@ -11,11 +11,11 @@ from cluster.messages.codec import BadMessage
 from cluster.messages.kinds import NO_ID, KeygenFault, Kind, SignedMessage
 from cluster.messages.offline import Drilled
 from cluster.messages.states import Stage
-from cluster.node.owner_commands import Answer, CopyShown, PolicyProposed, QuarantineEnded
+from cluster.node.owner_commands import Answer, BackupShown, PolicyProposed, QuarantineEnded
 from cluster.node.plans import Plan
 from cluster.offline import changes
 from cluster.offline.owner import Owner
-from cluster.offline.round_trip import OfflineRun, refusing
+from cluster.offline.round_trip import OfflineRun, rejecting_bad_messages
 from cluster.offline.signing import sign
 from cluster.records.drills import DrillPassed, DrillSigned
 from cluster.requests.drills import alone, round_id
@@ -35,11 +35,11 @@ class RunOptions:
     older: bool = False
 
 
-def attend(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
+def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
     """Process a bundle and the owner's options. Return the signed answer, or None if there is nothing to send back."""
     if not options.older:
         run.check_age()
-    with refusing():
+    with rejecting_bad_messages():
         if not run.begin():
             _resolve_rollback(run, owner)
         _receive(run, owner)
@@ -68,7 +68,7 @@ def _resolve_rollback(run: OfflineRun, owner: Owner) -> None:
         raise StateError(
             f"{reason}; nothing will be signed until you fix this or accept the loss", code="rollback"
         )
-    run.owner_says(QuarantineEnded())
+    run.apply_owner_command(QuarantineEnded())
 
 
 def _receive(run: OfflineRun, owner: Owner) -> None:
@@ -89,11 +89,11 @@ def _advance_keygen(run: OfflineRun, owner: Owner) -> None:
     named = {message.header.request_id for message in run.brought.letters}
     for plan in [known for known in keygen.plans.values() if known.digest in named]:
         if plan.stage is Stage.PROPOSED and plan.expires_at_ms >= run.now.wall_ms:
-            run.owner_says(Answer(plan.digest, owner.wants_wallet(plan, keygen.question(plan))))
+            run.apply_owner_command(Answer(plan.digest, owner.wants_wallet(plan, keygen.question(plan))))
         if plan.stage is Stage.AGREED:
             run.do(partial(keygen.deal_ahead, plan, run.maker))
         if plan.stage is Stage.MADE:
-            run.owner_says(CopyShown(plan.charter.wallet_id, owner.keeps_copy(plan)))
+            run.apply_owner_command(BackupShown(plan.charter.wallet_id, owner.keeps_copy(plan)))
         _report_stage(plan, owner)
 
 
@@ -106,11 +106,11 @@ def _report_stage(plan: Plan, owner: Owner) -> None:
 
 
 def _advance_policies(run: OfflineRun, owner: Owner) -> None:
-    changes.go_on(run, owner)
+    changes.advance_changes(run, owner)
     for question in run.node.policies.questions(run.now.wall_ms):
         approved = owner.consents(question)
         if approved is not None:
-            run.owner_says(Answer(question.subject, approved))
+            run.apply_owner_command(Answer(question.subject, approved))
 
 
 def _drill(run: OfflineRun, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled:

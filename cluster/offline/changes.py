@@ -18,7 +18,7 @@ from cluster.offline.round_trip import OfflineRun
 from policy.profile.wording import remaining
 
 
-def go_on(run: OfflineRun, owner: Owner) -> None:
+def advance_changes(run: OfflineRun, owner: Owner) -> None:
     """Apply the other nodes' reports to each pending policy change, and show the owner its status."""
     changes = run.node.policies.own
     for pending in list(changes.pending.values()):
@@ -43,7 +43,7 @@ def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
     if before is not None and (before.texts.text, before.texts.base) == (proposal.text, proposal.base):
         return  # repeating the command must not restart the cooldown
     try:
-        run.owner_says(proposal)
+        run.apply_owner_command(proposal)
     except NothingToAnswer as why:
         raise ConfigError(str(why)) from None
     pending = changes.pending.get(proposal.wallet_id)

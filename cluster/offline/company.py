@@ -9,7 +9,7 @@ from cluster.messages.codec import BadMessage, encode, open_inner
 from cluster.messages.kinds import NO_ID, Kind
 from cluster.messages.offline import Bundle, Pool, Quorum, Reserved
 from cluster.requests.approvals import Approval, check_cluster, read_approval
-from cluster.requests.bundles import most_quorums, seat_of
+from cluster.requests.bundles import max_quorums, seat_of
 from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
 from cluster.wallets.routes import Route
@@ -19,7 +19,7 @@ from policy.quorum import Conditions, Seat
 
 
 @dataclass(frozen=True, slots=True)
-class Company:
+class VerifiedQuorum:
     """A verified quorum: all `signers`, the nonces and seats of the `others`, and the online nodes'
     `approvals`.
 
@@ -53,9 +53,9 @@ class Company:
 
 def verify_quorums(
     bundle: Bundle, reserved: Mapping[bytes, Reserved], subject: Subject, roster: Roster, me: int
-) -> list[Company]:
+) -> list[VerifiedQuorum]:
     """Verify and return all quorums in a bundle. Raise BadMessage if any fails verification."""
-    if not 0 < len(bundle.quorums) <= most_quorums(subject.count):
+    if not 0 < len(bundle.quorums) <= max_quorums(subject.count):
         raise BadMessage("bundle-quorum", "it lists no quorum, or too many")
     approvals, pools = _approvals(reserved, subject, bundle.made_at_ms), _pools(bundle, subject, roster)
     members, verified = subject.wallet.charter.members, []
@@ -75,7 +75,7 @@ def verify_quorums(
         digest = tagged_hash(
             "assent/company", bundle.pool or NO_ID, session_binding(others, ()), encode(quorum)
         )
-        verified.append(Company(signers, tuple(others), tuple(seats), online, first, digest))
+        verified.append(VerifiedQuorum(signers, tuple(others), tuple(seats), online, first, digest))
     return verified
 
 

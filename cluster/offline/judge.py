@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.judge.judgement import Words
+from cluster.judge.judgement import Replies
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
 from cluster.requests.subject import Subject
@@ -14,6 +14,6 @@ from policy.judging.facts import Facts
 class OfflineJudge(PolicyJudge):
     """A `PolicyJudge` that estimates the block height from the lock times of the transactions that it signs."""
 
-    def facts(self, subject: Subject, words: Words, now: Now) -> Facts:
+    def facts(self, subject: Subject, words: Replies, now: Now) -> Facts:
         """Return the inputs for policy evaluation, marked as coming from an air-gapped signer."""
         return replace(super().facts(subject, words, now), is_offline=True)

@@ -35,7 +35,7 @@ class PoolStorage(Protocol):
         """Replace the wallet's stored pool, and return only once the write is durable."""
 
 
-class Kept(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class StoredPool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A stored nonce pool. `sealed` is the encrypted seed of nonce number `used` and all later ones."""
 
     digest: Bytes32
@@ -68,14 +68,14 @@ class Pools:
         self._storage = drawer
         moves = (record for record, _ in chain.standing() if record.kind == "pool-moved")
         self._marks = {record.wallet_id: decode(record.body, PoolMoved).mark for record in moves}
-        self.moved: dict[bytes, Kept] = {}
+        self.moved: dict[bytes, StoredPool] = {}
         """The pools that were created or used in this run, by wallet id."""
 
-    def find(self, wallet_id: bytes, lineage: int) -> Kept | None:
+    def find(self, wallet_id: bytes, lineage: int) -> StoredPool | None:
         """Return the wallet's pool, or None. A pool that may have been rolled back is destroyed."""
         data = self._storage.read(wallet_id)
         try:
-            pool = decode(data, Kept)
+            pool = decode(data, StoredPool)
         except ValueError:
             return None
         if (pool.mark, pool.lineage) != (self._marks.get(wallet_id), lineage):
@@ -93,7 +93,7 @@ class Pools:
         # Mixing in the log head keeps the seed unique even if the random source repeats.
         entropy = tagged_hash("assent/pool/entropy", turn.random(), turn.head.hash)
         sealed, pubnonces = self._vault.new_pool(wallet, size, entropy)
-        self._store(wallet, Kept(pool_digest(pubnonces), turn.lineage, size, 0, sealed), turn)
+        self._store(wallet, StoredPool(pool_digest(pubnonces), turn.lineage, size, 0, sealed), turn)
         return Pool((turn.lineage, turn.head.height), pubnonces)
 
     def use_up(self, wallet: Wallet, first: int, count: int, turn: Turn) -> bytes:
@@ -110,7 +110,7 @@ class Pools:
         self._store(wallet, replace(pool, used=first + count, sealed=rest), turn)
         return sealed
 
-    def _store(self, wallet: Wallet, pool: Kept, turn: Turn) -> None:
+    def _store(self, wallet: Wallet, pool: StoredPool, turn: Turn) -> None:
         self._storage.write(wallet.wallet_id, encode(pool))
         turn.store(PoolMoved(turn.now.wall_ms, pool.mark), wallet.wallet_id)
         self._marks[wallet.wallet_id], self.moved[wallet.wallet_id] = pool.mark, pool

@@ -20,20 +20,20 @@ from cluster.messages.codec import BadMessage, Message, decode, header_of, store
 from cluster.messages.kinds import NO_ID, Header, Kind, Propose, SignedMessage
 from cluster.messages.offline import Bundle, BundleAnswer, Drilled, Reserved, SignedOffline
 from cluster.node.node import Node
-from cluster.node.owner_commands import OwnerSays
+from cluster.node.owner_commands import OwnerCommand
 from cluster.node.vault import Vault
 from cluster.offline.pool import Pools, PoolStorage
 from cluster.records.log import Record
 from cluster.records.offline import OfflineRunRecord
 from cluster.records.past import RecordLog
-from cluster.requests.bundles import BACK, read_bundle, read_reserved
+from cluster.requests.bundles import ANSWER_KINDS, read_bundle, read_reserved
 from cluster.roster.roster import Roster
 
 T = TypeVar("T")
 
 
 @contextmanager
-def refusing(what: str = "bundle") -> Iterator[None]:
+def rejecting_bad_messages(what: str = "bundle") -> Iterator[None]:
     """Convert a BadMessage raised in the block into a UsageError that tells the user to export again."""
     try:
         yield
@@ -57,7 +57,7 @@ class VerifiedBundle:
         """Verify and parse a bundle, without using any secret. Raise UsageError if it is invalid or for another
         node.
         """
-        with refusing():
+        with rejecting_bad_messages():
             header, bundle, messages = read_bundle(signed, roster, me)
             reserved = dict(read_reserved(item, roster, me, header.request_id) for item in bundle.reserved)
             asked = (
@@ -125,8 +125,8 @@ class OfflineRun:
         def compare(turn: Turn) -> None:
             for peer, report in self.brought.reserved.items():
                 if report.statement is not None:
-                    node.heads.handed_back(peer, report.statement, turn)
-            node.heads.stand_alone(turn)
+                    node.heads.check_own_statement(peer, report.statement, turn)
+            node.heads.confirm_offline(turn)
 
         self.do(compare)
         for wallet_id in () if node.heads.quarantine is None else node.keygen.wallets:
@@ -139,7 +139,7 @@ class OfflineRun:
             lambda turn: self.node.handle(self.maker, message.signed.letter, message.signed.signature, turn)
         )
 
-    def owner_says(self, reply: OwnerSays) -> None:
+    def apply_owner_command(self, reply: OwnerCommand) -> None:
         """Pass the owner's reply or command to the node. Raise NothingToAnswer if it does not apply."""
         self._apply_step(self.node.answer(reply, self.now, self.premises.entropy()))
 
@@ -167,7 +167,7 @@ class OfflineRun:
         news = [
             message
             for message in self.said
-            if message.header.kind in BACK and message.header.kind is not Kind.HEARTBEAT
+            if message.header.kind in ANSWER_KINDS and message.header.kind is not Kind.HEARTBEAT
         ]
         if not (news or self.verdict or self.drilled):
             return None

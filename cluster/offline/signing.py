@@ -13,7 +13,7 @@ from cluster.messages.offline import SignedOffline
 from cluster.messages.statements import statement_of
 from cluster.node.owner_commands import NothingToAnswer
 from cluster.node.ticket import State, Ticket
-from cluster.offline.company import Company, verify_quorums
+from cluster.offline.company import VerifiedQuorum, verify_quorums
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun
 from cluster.records.journal import SignedRecord
@@ -75,18 +75,18 @@ def _ask(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
             raise Refused("nothing more was signed; any earlier answer from this device remains valid")
         return
     try:
-        run.owner_says(answer)
+        run.apply_owner_command(answer)
     except NothingToAnswer as why:
         raise Refused(f"nothing was signed: {why}") from None
 
 
 def _acceptable_quorums(
-    run: OfflineRun, ticket: Ticket, quorums: Sequence[Company], turn: Turn
-) -> list[Company]:
+    run: OfflineRun, ticket: Ticket, quorums: Sequence[VerifiedQuorum], turn: Turn
+) -> list[VerifiedQuorum]:
     """Return the quorums that this node's policy accepts, skipping supersets of those already chosen."""
     node, judgement = run.node, ticket.judgement
     mine = seat_of(node.roster, node.me, judgement.policy_digest)
-    chosen: list[Company] = []
+    chosen: list[VerifiedQuorum] = []
     faults: list[str] = []
     for quorum in quorums:
         rolled_back = node.beats.approved((approval.verdict_message for approval in quorum.approvals), turn)
@@ -102,7 +102,9 @@ def _acceptable_quorums(
     return chosen
 
 
-def _within_pool(run: OfflineRun, ticket: Ticket, chosen: list[Company], owner: Owner) -> list[Company]:
+def _within_pool(
+    run: OfflineRun, ticket: Ticket, chosen: list[VerifiedQuorum], owner: Owner
+) -> list[VerifiedQuorum]:
     """Return the quorums whose pool nonces are still available, after the owner's written code rules out a rollback."""
     pool = run.pools.find(ticket.wallet_id, run.node.heads.lineage)
     if pool is None or pool.digest != run.brought.bundle.pool:
@@ -129,11 +131,11 @@ def _within_pool(run: OfflineRun, ticket: Ticket, chosen: list[Company], owner: 
     return usable
 
 
-def _stored_signature(ticket: Ticket, quorum: Company) -> SignedRecord | None:
+def _stored_signature(ticket: Ticket, quorum: VerifiedQuorum) -> SignedRecord | None:
     return next((record for record in ticket.signed.values() if record.order_digest == quorum.digest), None)
 
 
-def _sign_quorums(run: OfflineRun, ticket: Ticket, chosen: Sequence[Company]) -> list[SignedOffline]:
+def _sign_quorums(run: OfflineRun, ticket: Ticket, chosen: Sequence[VerifiedQuorum]) -> list[SignedOffline]:
     """Sign for each quorum. A signer whose nonces cancel another's invalidates only the quorums that include it."""
     parts, faults = [], []
     for quorum in chosen:
@@ -146,7 +148,7 @@ def _sign_quorums(run: OfflineRun, ticket: Ticket, chosen: Sequence[Company]) ->
     return parts
 
 
-def _answer_for(run: OfflineRun, ticket: Ticket, quorum: Company, turn: Turn) -> SignedOffline:
+def _answer_for(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, turn: Turn) -> SignedOffline:
     record = _stored_signature(ticket, quorum) or _sign_and_store(run, ticket, quorum, turn)
     write = partial(turn.write, ticket, addressee=run.maker, session_id=record.session_id)
     return SignedOffline(
@@ -156,7 +158,7 @@ def _answer_for(run: OfflineRun, ticket: Ticket, quorum: Company, turn: Turn) ->
     )
 
 
-def _sign_and_store(run: OfflineRun, ticket: Ticket, quorum: Company, turn: Turn) -> SignedRecord:
+def _sign_and_store(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, turn: Turn) -> SignedRecord:
     node, vault, subject, me = run.node, run.premises.vault, ticket.subject, _own_index(run, ticket)
     node.signing.verdicts.judge_again(ticket, turn)
     if not ticket.judgement.approves:

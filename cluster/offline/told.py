@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.errors import ClusterError, NonceError, NoQuorum, PeerError, Refused, UsageError, Waiting
-from cluster.messages.offline import BundleTold, Outcome
+from cluster.messages.offline import BundleReply, Outcome
 from cluster.roster.roster import Roster
 
 _ERRORS: dict[Outcome, tuple[type[ClusterError], str]] = {
@@ -36,7 +36,7 @@ _HALF_SIGNED = (
 )
 
 
-def trouble(reply: BundleTold, roster: Roster, *, is_import: bool) -> ClusterError:
+def bundle_error(reply: BundleReply, roster: Roster, *, is_import: bool) -> ClusterError:
     """Return the error that explains why an export gave no bundle, or an import no transaction."""
     errors = _ERRORS | {Outcome.AWAITED: _HALF_SIGNED if is_import else _NOT_YET}
     error, text = errors.get(reply.outcome, (PeerError, "unexpected reply from the coordinator"))
@@ -44,6 +44,6 @@ def trouble(reply: BundleTold, roster: Roster, *, is_import: bool) -> ClusterErr
     return error(text.format(who=names(reply, roster) or "none", open=listed))
 
 
-def names(reply: BundleTold, roster: Roster) -> str:
+def names(reply: BundleReply, roster: Roster) -> str:
     """Return the comma-separated names of the nodes that the reply lists."""
     return ", ".join(node.name for node in roster.nodes if node.identity in reply.nodes)

@@ -16,9 +16,9 @@ from dataclasses import dataclass
 from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
-from cluster.messages.kinds import ClockAsk, ClockSaid, Kind
+from cluster.messages.kinds import ClockAsk, ClockReply, Kind
 from cluster.peers.answer_rate import ReplyLimiter
-from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_carried
+from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_relayed
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.budget.clock import peers_agree
@@ -69,21 +69,21 @@ class ClockHandler:
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle a relayed clock query or reply from another node."""
-        inner = open_carried(message.body, _RELAYED_KINDS, "about a clock")
+        inner = open_relayed(message.body, _RELAYED_KINDS, "about a clock")
         check_peer(inner, self._me, self._roster, "clock-stranger")
         if isinstance(inner.body, ClockAsk):
             expired = inner.header.expires_at_ms + CLOCK_SKEW_MS < turn.now.wall_ms
             if not expired and self._answering.due(inner, inner.body.attempt, turn.now.monotonic_ms):
                 self._answer(inner, inner.body.attempt, turn)
-        elif isinstance(inner.body, ClockSaid):
+        elif isinstance(inner.body, ClockReply):
             self._receive(inner.header.sender, inner.body, turn)
 
     def _answer(self, query: Message, attempt: int, turn: Turn) -> None:
-        reply = ClockSaid(query.header.sender, query.header.boot_id, attempt, turn.now.wall_ms)
+        reply = ClockReply(query.header.sender, query.header.boot_id, attempt, turn.now.wall_ms)
         for coordinator in turn.coordinators:
             turn.send(Kind.CLOCK_SAID, coordinator, reply)
 
-    def _receive(self, peer: bytes, reply: ClockSaid, turn: Turn) -> None:
+    def _receive(self, peer: bytes, reply: ClockReply, turn: Turn) -> None:
         """Keep a peer's reply if it answers this run's latest query, and otherwise ignore it."""
         asked = (self._me, self._boot_id, self._attempts)
         if (reply.asker, reply.asker_boot_id, reply.attempt) == asked:

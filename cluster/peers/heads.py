@@ -17,7 +17,7 @@ from cluster.judge.judgement import Judge, Judgement
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message
-from cluster.messages.kinds import NO_ID, Decision, HeadAsk, HeadSaid, Kind, SignedMessage
+from cluster.messages.kinds import NO_ID, Decision, HeadAsk, HeadReply, Kind, SignedMessage
 from cluster.messages.statements import read_statement
 from cluster.peers.answer_rate import ReplyLimiter
 from cluster.peers.heartbeats import BeatHandler
@@ -26,7 +26,7 @@ from cluster.records.heads import LineageRecord, QuarantineRecord
 from cluster.records.log import NO_ANCHOR, Anchored, Body, Head, Record
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
-from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_carried
+from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_relayed
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
@@ -213,9 +213,9 @@ class HeadHandler:
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle a relayed log head query or reply from another node."""
-        inner = open_carried(message.body, _RELAYED_KINDS, "about a head")
+        inner = open_relayed(message.body, _RELAYED_KINDS, "about a head")
         check_peer(inner, self._me, self._roster, "head-stranger")
-        if isinstance(inner.body, HeadSaid):
+        if isinstance(inner.body, HeadReply):
             self._receive(inner.header.sender, inner.body, turn)
         elif isinstance(inner.body, HeadAsk):
             expired = inner.header.expires_at_ms + CLOCK_SKEW_MS < turn.now.wall_ms
@@ -224,26 +224,26 @@ class HeadHandler:
 
     def _answer(self, asker: bytes, boot_id: bytes, turn: Turn) -> None:
         statements = self._beats.peers[asker].lives.statements
-        reply = HeadSaid(asker, boot_id, tuple(statement.letter for statement in statements))
+        reply = HeadReply(asker, boot_id, tuple(statement.letter for statement in statements))
         for coordinator in turn.coordinators:
             turn.send(Kind.HEAD_SAID, coordinator, reply)
 
-    def _receive(self, peer: bytes, reply: HeadSaid, turn: Turn) -> None:
+    def _receive(self, peer: bytes, reply: HeadReply, turn: Turn) -> None:
         """Check the statements in a peer's reply. A reply to another node or an earlier run is ignored."""
         if (reply.asker, reply.asker_boot_id) != (self._me, self._boot_id):
             return
         for signed in reply.statements:
-            self.handed_back(peer, signed, turn)
+            self.check_own_statement(peer, signed, turn)
         self._query.answered.add(peer)
 
-    def handed_back(self, peer: bytes, signed: SignedMessage, turn: Turn) -> None:
+    def check_own_statement(self, peer: bytes, signed: SignedMessage, turn: Turn) -> None:
         """Check the log against one of this node's own statements, as returned by a peer."""
         statement = read_statement(signed, self._roster.cluster_id)
         if statement.node != self._me:
             raise BadMessage("head-stranger", "the returned statement was not signed by this node")
         self._compare(peer, statement.lineage, Head(statement.height, statement.head), signed, turn)
 
-    def stand_alone(self, turn: Turn) -> None:
+    def confirm_offline(self, turn: Turn) -> None:
         """Finish the check on an air-gapped signer, which has only its bundle's statements and its anchor, if any."""
         if self._rebuilt:
             self._start_lineage(turn)

@@ -10,7 +10,7 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge
-from cluster.machine.clocks_apart import Apart, OtherClocks, apart
+from cluster.machine.clocks_apart import ClockSkew, PeerClocks, diagnose_skew
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import MESSAGE_LIFE_MS, Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
@@ -81,7 +81,7 @@ class BeatHandler:
         self.peers = {entry.identity: Peer(Lives()) for entry in roster.nodes if entry.identity != me}
         self._sent: dict[bytes, tuple[int, int]] = {}
         self._beats = 0
-        self.clocks = OtherClocks()
+        self.clocks = PeerClocks()
         self._clock_alarm_raised = False
         self._looked_at_ms: int | None = None
         self._linked_ms: int | None = None
@@ -313,7 +313,7 @@ class BeatHandler:
             raise ValueError("that node is not marked as untrusted")
         turn.store(PeerTrusted(turn.now.wall_ms, node))
 
-    def clocks_apart(self, now: Now) -> Apart:
+    def clocks_apart(self, now: Now) -> ClockSkew:
         """Diagnose which clocks are wrong, from the times in coordinators' greetings and fresh heartbeats."""
         ahead_ms = self.clocks.ahead_ms(now)
         for node, peer in self.peers.items():
@@ -321,7 +321,7 @@ class BeatHandler:
             # so it counts.
             if peer.beat is not None and peer.beat.clock_ms - now.wall_ms > MESSAGE_LIFE_MS:
                 ahead_ms.setdefault(node, peer.beat.clock_ms - now.wall_ms)
-        return apart({self._roster.name_of(who): ms for who, ms in ahead_ms.items()})
+        return diagnose_skew({self._roster.name_of(who): ms for who, ms in ahead_ms.items()})
 
     def tick(self, turn: Turn) -> None:
         """Raise an alarm for a wrong local clock or a silent peer, once per occurrence."""

@@ -17,11 +17,11 @@ from cluster.airgap.qr import modules
 from cluster.airgap.series import Series, series
 from cluster.errors import Misbehaviour, PeerError, StateError, UsageError
 from cluster.messages.codec import decode, encode
-from cluster.messages.offline import BundleAsk, BundleTold, Outcome
+from cluster.messages.offline import BundleAsk, BundleReply, Outcome
 from cluster.messages.types import SignedMessage
 from cluster.offline.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
-from cluster.offline.round_trip import VerifiedBundle, refusing
-from cluster.offline.told import names, trouble
+from cluster.offline.round_trip import VerifiedBundle, rejecting_bad_messages
+from cluster.offline.told import bundle_error, names
 from cluster.phone.node import PhoneNode
 from cluster.phone.world import ROUND_TRIP, Journal, World
 from cluster.requests.bundles import read_answer, read_bundle
@@ -39,7 +39,7 @@ class RoundTripRecord(Struct, array_like=True, frozen=True):
 
     bundle: SignedMessage
     answer: SignedMessage | None = None
-    told: BundleTold | None = None
+    told: BundleReply | None = None
 
 
 class Carrying:
@@ -66,8 +66,8 @@ class Carrying:
                 code="already-signed",
             )
         if reply.bundle is None:
-            raise trouble(reply, self._roster, is_import=False)
-        with refusing():
+            raise bundle_error(reply, self._roster, is_import=False)
+        with rejecting_bad_messages():
             header, _, _ = read_bundle(reply.bundle, self._roster, next(iter(nodes), None))
         if header.request_id.hex() != request:
             raise Misbehaviour("the coordinator sent the bundle of a different request", code="wrong-bundle")
@@ -126,7 +126,7 @@ class Carrying:
             raise StateError("this phone has no answer to submit; scan the air-gapped signer's answer first")
         reply = await self._ask(BundleAsk(answer=record.answer))
         if self._stored(request) == record:  # the owner may have restarted the round trip meanwhile
-            await self._store(request, replace(record, told=BundleTold(reply.outcome, reply.nodes)))
+            await self._store(request, replace(record, told=BundleReply(reply.outcome, reply.nodes)))
         return {}
 
     async def forget(self, request: str) -> Facts:
@@ -140,14 +140,14 @@ class Carrying:
             raise UsageError(
                 "this is not an answer; scan the output of `assent offline sign`", code="not-an-answer"
             )
-        with refusing("answer"):
+        with rejecting_bad_messages("answer"):
             header, _, _ = read_answer(content.answer, self._roster)
         if header.request_id.hex() != request:
             raise UsageError("this answer belongs to a different request", code="wrong-request")
         return content.answer
 
     def _read(self, bundle: SignedMessage) -> VerifiedBundle:
-        with refusing():
+        with rejecting_bad_messages():
             return VerifiedBundle.read(
                 bundle, self._roster, read_bundle(bundle, self._roster, None)[0].addressee
             )
@@ -162,7 +162,7 @@ class Carrying:
         await self._journal.commit(things={ROUND_TRIP + request: b"" if record is None else encode(record)})
         self._frames = {}
 
-    async def _ask(self, asked: BundleAsk) -> BundleTold:
+    async def _ask(self, asked: BundleAsk) -> BundleReply:
         node, world = self._node.node, self._world
         async with self._lock:
             await self._node.running.do(lambda now, entropy: node.carry(asked, now, entropy))

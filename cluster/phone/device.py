@@ -7,7 +7,7 @@ from typing import Literal
 from msgspec import Struct
 
 from cluster.errors import StateError, WrongPassphrase
-from cluster.joining.participant import Me
+from cluster.joining.participant import OwnIdentity
 from cluster.joining.party import part_of
 from cluster.joining.planning import TREASURER
 from cluster.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
@@ -86,12 +86,12 @@ def unsealed(device: DeviceRecord, secret: bytes) -> Seed:
         ) from None
 
 
-def me_of(device: DeviceRecord, seed: Seed) -> Me:
+def me_of(device: DeviceRecord, seed: Seed) -> OwnIdentity:
     """Return the identity with which this phone takes part in a pairing."""
     roles = (TREASURER,) if device.role == "person" else ()
     part = part_of(seed, device.role, device.name, device.network, roles=roles)
     identity = seed.keys(device.network).identity()
-    return Me(part, write_public_part(part, identity), identity)
+    return OwnIdentity(part, write_public_part(part, identity), identity)
 
 
 def _key(secret: bytes) -> bytes:

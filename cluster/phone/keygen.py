@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.admin.requests import ConfirmCopy, GetBackup
 from cluster.joining.keygen import Approve, ConfirmBackup, Finish, Keygen, NodeView, Wait, first_address
-from cluster.joining.plan import Read
+from cluster.joining.plan import CheckedPlan
 from cluster.messages.states import Stage
 from cluster.phone.node import PhoneNode
 from cluster.phone.world import Journal, World
@@ -19,7 +19,9 @@ BACKUP = "backup/"
 POLL_MS = 100
 
 
-async def generate_key(node: PhoneNode, plan: Read, journal: Journal, world: World) -> dict[str, object]:
+async def generate_key(
+    node: PhoneNode, plan: CheckedPlan, journal: Journal, world: World
+) -> dict[str, object]:
     """Take part in generating the approved wallet's key, and return its name, first address and backup.
 
     The node's seed must be unlocked. Raises the errors of `Keygen.step`; calling again after Waiting resumes.

@@ -25,7 +25,7 @@ from cluster.phone.parcel import Papers
 from cluster.phone.running import SIGNATURE_BYTES, Running
 from cluster.phone.vault import AskingJudge, LentVault, locked
 from cluster.phone.world import Journal, World
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.records.log import GENESIS, NO_ANCHOR, Anchored, Head
 from cluster.records.snapshots import EVERY
 from cluster.requests.subject import request_number
@@ -92,7 +92,7 @@ class PhoneNode:
         self._roster_exact = roster_exact
         self.sealing_key = keys.sealing_key()
         self._vault = LentVault(locked, keys.sealing_key())
-        records = Listed(journal.records)
+        records = MemoryLog(journal.records)
         judge = AskingJudge(roster, self.identity.public, profile_of_texts, records)
         judge.vault = self._vault
         self.node = Node(
@@ -135,7 +135,7 @@ class PhoneNode:
         with self.lent(seed):
             if request.get("do") == "lend":
                 self._held_until_ms = self._world.now().monotonic_ms + HELD_MS
-                await self.running.do(self.node.heed_vault)
+                await self.running.do(self.node.on_vault_locked)
                 return {"lent_ms": HELD_MS}
             if request.get("do") == "copy":
                 wallet = called(text_of(request, "wallet"), self.wallets)
@@ -212,7 +212,7 @@ class PhoneNode:
         self._vault.take_back()
         self._lent.wipe()
         self._lent = None
-        await self.running.do(self.node.heed_vault)
+        await self.running.do(self.node.on_vault_locked)
 
     async def tick(self) -> int:
         """Lock the share if nothing needs it, run timers and derive addresses. Return the milliseconds to the

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.errors import ClusterError, PeerError, StateError
 from cluster.joining.gateway import PairingSeal
 from cluster.joining.invitation import Invitation
-from cluster.joining.messages import Heard
+from cluster.joining.messages import ServerReply
 from cluster.joining.pairing import (
     Abort,
     Accept,
@@ -24,8 +24,8 @@ from cluster.joining.pairing import (
     ServerSilent,
     check_network,
 )
-from cluster.joining.participant import Me, read_heard
-from cluster.joining.plan import Read
+from cluster.joining.participant import OwnIdentity, read_server_reply
+from cluster.joining.plan import CheckedPlan
 from cluster.joining.progress import PROGRESS_VERSION, Progress
 from cluster.joining.summary import custom_policies, policy_words
 from cluster.judge.profiles import Profiles, Texts
@@ -62,9 +62,9 @@ def progress_of(journal: Journal) -> Progress:
     )
 
 
-async def look(world: World, invitation: Invitation) -> Heard:
+async def look(world: World, invitation: Invitation) -> ServerReply:
     """Return the state of a pairing without joining it. Raise ClusterError if it cannot be joined."""
-    reply = read_heard(await _ask(world, invitation, b""))
+    reply = read_server_reply(await _ask(world, invitation, b""))
     check_network(reply.network)
     return reply
 
@@ -82,7 +82,12 @@ class PhonePairing:
     """One phone's part in a pairing."""
 
     def __init__(
-        self, world: World, journal: Journal, me: Me, invitation: Invitation, built_in: Mapping[str, str]
+        self,
+        world: World,
+        journal: Journal,
+        me: OwnIdentity,
+        invitation: Invitation,
+        built_in: Mapping[str, str],
     ) -> None:
         """Begin or resume a pairing. `built_in` has the text of each built-in policy, by name."""
         self._world, self._journal, self._invitation, self._built_in = world, journal, invitation, built_in
@@ -106,7 +111,7 @@ class PhonePairing:
             "one_owner": comparison.assumes_one_owner,
         }
 
-    async def approve(self, codes: Mapping[str, str]) -> Read | str:
+    async def approve(self, codes: Mapping[str, str]) -> CheckedPlan | str:
         """Check the typed codes and finish the pairing. Return the plan, or the name of a device to retype the code of.
 
         Raises:
@@ -168,7 +173,7 @@ class PhonePairing:
                 return
             await self._world.pause(POLL_MS)
 
-    def _first_records(self, plan: Read) -> Sequence[Record]:
+    def _first_records(self, plan: CheckedPlan) -> Sequence[Record]:
         """Return the records of the roster and, for a node, of its policy."""
         now_ms = self._world.now().wall_ms
         records = [note(RosterRecord(now_ms, plan.plan.roster))]
@@ -189,7 +194,7 @@ class PhonePairing:
             case _:
                 pass  # the page warns of repeated openings next to the codes
 
-    def _describe(self, plan: Read) -> dict[str, object]:
+    def _describe(self, plan: CheckedPlan) -> dict[str, object]:
         custom = custom_policies(plan, self._built_in)
         policies = [
             {

@@ -25,13 +25,13 @@ from cluster.records.log import Record
 from cluster.records.swaps import SwapLocked
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.phone_requests import (
-    Draw,
-    Drawn,
+    DraftPayment,
+    GetBalance,
     Holdings,
-    Look,
     Pay,
+    PaymentAccepted,
+    PaymentDraft,
     PhoneRequest,
-    Taken,
     Wanted,
     read_result,
     write_phone_request,
@@ -75,7 +75,7 @@ class Paying:
         wallet = called(name, self.running.wallets)
         key = HOLDINGS + wallet.wallet_id.hex()
         if fresh:
-            _, holdings = await self._ask(wallet, Look(), Holdings)
+            _, holdings = await self._ask(wallet, GetBalance(), Holdings)
             await self.journal.commit(
                 things={key: encode(HoldingsRecord(self.world.now().wall_ms, holdings))}
             )
@@ -93,7 +93,7 @@ class Paying:
         self._shown = None
         wallet = called(name, self.running.wallets)
         typed = Typed.read(to, amount, wallet.public.network)
-        client, drawn = await self._ask(wallet, Draw(typed.to, typed.sats, within), Drawn)
+        client, drawn = await self._ask(wallet, DraftPayment(typed.to, typed.sats, within), PaymentDraft)
         try:
             subject = describe(wallet, Request(drawn.psbt, "", NO_ID, None, ""), client)
         except BadRequest as error:
@@ -147,7 +147,7 @@ class Paying:
         since = len(self.journal.records)
         with node.lent(seed):
             try:
-                await self._ask(subject.wallet, Pay(token), Taken)
+                await self._ask(subject.wallet, Pay(token), PaymentAccepted)
             except PeerError as error:
                 raise PeerError(
                     f"{error}; the payment may have started anyway, so check the history before you pay again"
@@ -184,7 +184,9 @@ class Paying:
             await self.world.pause(50)
         return b""
 
-    async def _ask(self, wallet: Wallet, wish: Look | Draw | Pay, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+    async def _ask(
+        self, wallet: Wallet, wish: GetBalance | DraftPayment | Pay, kind: type[Wanted]
+    ) -> tuple[bytes, Wanted]:
         roster = self.running.roster
         question = write_phone_request(
             PhoneRequest(wallet.wallet_id, self.world.random(16), wish), self.running.identity, roster

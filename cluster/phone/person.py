@@ -10,7 +10,7 @@ from cluster.admin.app_views import invoices_of, payments_of
 from cluster.admin.request_fields import text_of
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.devices.person import Person
-from cluster.devices.person_book import PersonBook
+from cluster.devices.person_book import ApproverRecords
 from cluster.devices.person_requests import RequestView
 from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, StateError, UsageError
@@ -49,7 +49,7 @@ class PhonePerson:
         self.sealing_key = seed.keys(roster.network).sealing_key()
         coordinator = roster.coordinators[0].identity
         self.person = Person(
-            book=PersonBook.of(journal.records),
+            book=ApproverRecords.of(journal.records),
             read_texts=profile_of_texts,
             roster=roster,
             roster_digest=digest(roster_exact),
@@ -80,7 +80,8 @@ class PhonePerson:
 
     def _shown(self) -> object:
         views = [
-            (key, view.state, view.kept_by(), self._others(view)) for key, view in self.person.views.items()
+            (key, view.state, view.acknowledged_nodes(), self._others(view))
+            for key, view in self.person.views.items()
         ]
         return views, len(self.person.wallets), len(self.person.unread)
 
@@ -202,6 +203,6 @@ class PhonePerson:
             "payments": to_builtins(payments_of(spend)),
             "invoices": to_builtins(invoices_of(spend)),
             "said": None if view.body is None else view.body.yes,
-            "kept_by": sorted(self.roster.name_of(node) for node in view.kept_by()),
+            "kept_by": sorted(self.roster.name_of(node) for node in view.acknowledged_nodes()),
             **unusual.facts(),
         }

@@ -8,7 +8,7 @@ from cluster.errors import ConfigError
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
-from cluster.node.recovering import records_again
+from cluster.node.recovering import recovery_records
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord, sealed
 from cluster.phone.parcel import Papers
 from cluster.phone.world import World
@@ -48,7 +48,7 @@ def again(
     records = [note(RosterRecord(at_ms, papers.roster))]
     if node is not None and papers.backups:
         backups = [read_backup(file.encode()) for file in papers.backups]
-        records = records_again(backups, keys, node, at_ms=at_ms, random=world.random)
+        records = recovery_records(backups, keys, node, at_ms=at_ms, random=world.random)
         records += [
             note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
         ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.errors import Misbehaviour, UsageError
-from cluster.requests.phone_requests import MOST_SATS
+from cluster.requests.phone_requests import MAX_SATS
 from policy.profile.units import SATS, NotAQuantity
 from taproot import CHANGE, NODE, Network, Spend, SpendOutput, address_to_script, script_to_address
 from taproot.invoices import NotProven, is_lightning, read_invoice
@@ -39,7 +39,7 @@ class Typed:
             sats = SATS.parse(amount) if amount else asked_sats(to)
         except NotAQuantity as error:
             raise UsageError(f"Invalid amount: {error}", code="invalid-amount") from None
-        if not sats or sats > MOST_SATS:
+        if not sats or sats > MAX_SATS:
             raise UsageError("Enter an amount above zero and at most 21 million BTC.", code="invalid-amount")
         return cls(script_to_address(script, network) or "", script, sats)
 

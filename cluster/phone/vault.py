@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.judge.judgement import Judgement, Words
+from cluster.judge.judgement import Judgement, Replies
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.keys.seed import Secrets
 from cluster.machine.step import Now
@@ -69,7 +69,7 @@ class AskingJudge(PolicyJudge):
 
     vault: LentVault
 
-    def judge(self, subject: Subject, words: Words, now: Now) -> Judgement:
+    def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         """Apply the policy, and turn an approval into a question unless the owner approved and the share is
         unlocked.
         """

@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING
 
 from chain.source import ChainFault, Disagreement, Source, Tip, unsigned
 from cluster.errors import ClusterError
-from cluster.judge.chain_news import ChainNews, Spent, WalletOnChain
+from cluster.judge.chain_news import ChainReport, Spent, WalletOnChain
 from cluster.process.config import Config
 from cluster.process.driver import system_clock
 from cluster.process.party import Party
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import reach
+from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from cluster.wallets.wallet import Wallet
@@ -30,7 +30,7 @@ from taproot import OutPoint
 if TYPE_CHECKING:
     from cluster.node.node import Node
 
-__all__ = ["ChainWatch", "Watched", "begin_watch"]
+__all__ = ["ChainWatch", "Watched", "start_chain_watch"]
 
 _POLL_INTERVAL_S = 5.0
 
@@ -55,14 +55,14 @@ class ChainWatch:
         self._datadir, self._config, self._watched, self._counted_to = datadir, config, watched, counted_to
         self._source: Source | None = None
         self._reported: object = None
-        self._news: deque[ChainNews] = deque(maxlen=1)
+        self._news: deque[ChainReport] = deque(maxlen=1)
         self._start_height = 0
         self._fault = ""
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._run, name="chain", daemon=True)
         self._thread.start()
 
-    def news(self) -> ChainNews | None:
+    def news(self) -> ChainReport | None:
         """Return the latest update since the previous call, or None."""
         return self._news.pop() if self._news else None
 
@@ -90,7 +90,7 @@ class ChainWatch:
                 )
                 if isinstance(fault, Disagreement) and self._reported != self._fault:
                     self._reported = self._fault
-                    self._news.append(ChainNews("", fault=self._fault))
+                    self._news.append(ChainReport("", fault=self._fault))
                 self._disconnect()
             self._closing.wait(_POLL_INTERVAL_S)
         self._disconnect()
@@ -103,7 +103,9 @@ class ChainWatch:
     def _poll(self) -> None:
         if self._source is None:
             config = self._config
-            self._source = reach(self._datadir.headers_file, config.network, config.chain, config.socks)
+            self._source = connect_backends(
+                self._datadir.headers_file, config.network, config.chain, config.socks
+            )
         source, wallets = self._source, self._watched()
         tip = source.follow()
         state = tip.hash, {wallet_id: wallet.next_indexes for wallet_id, (wallet, _) in wallets.items()}
@@ -115,7 +117,7 @@ class ChainWatch:
             if synced is None:
                 return
             tip, on_chain[wallet_id] = synced
-        self._news.append(ChainNews(source.where, tip.height, tip.hash, tip.time_s * 1000, on_chain))
+        self._news.append(ChainReport(source.where, tip.height, tip.hash, tip.time_s * 1000, on_chain))
         self._reported = state
 
     def _read(self, source: Source, wallet: Wallet, made_s: int) -> tuple[Tip, WalletOnChain] | None:
@@ -152,7 +154,7 @@ class ChainWatch:
             yield _spent(wallet_db, txid)
 
 
-def begin_watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch:
+def start_chain_watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch:
     """Start watching the configured chain backend for a node. `stack` stops the watch."""
 
     def watched() -> dict[bytes, tuple[Wallet, int]]:
@@ -174,11 +176,11 @@ class _Aborted(Exception):
 
 
 def _spent(wallet_db: WalletDb, txid: bytes) -> Spent:
-    from chain.source import Seen
+    from chain.source import ChainTx
 
     raw = wallet_db.raw(txid)
     assert raw  # always stored in full, since a stub from a pruned node spends nothing
-    transaction, own = Seen.read(raw), wallet_db.own_outputs(txid)
+    transaction, own = ChainTx.read(raw), wallet_db.own_outputs(txid)
     coins: list[tuple[OutPoint, int, bytes]] = []
     for point in transaction.spends:
         coin = wallet_db.coin(point)

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from cluster.state_store.mirror import Mirror
 
 
-def anchoring(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
+def anchor_updater(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
     """Return a callback that updates the anchor after a commit, except while a rollback has not been ruled out."""
 
     def move(head: Head) -> None:
@@ -46,7 +46,7 @@ class NoMirror:
         return None
 
 
-class Committing:
+class CommitPipeline:
     """Wraps the store so that each commit is anchored, mirrored and logged.
 
     The anchor is written before any message is sent. The log line has only the kinds of the records, never

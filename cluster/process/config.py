@@ -21,14 +21,14 @@ from policy.profile.tree import Mapping as Group
 
 if TYPE_CHECKING:
     from cluster.process.gateway_config import GatewayConfig
-    from cluster.state_store.config import StorePlace
-    from cluster.walletdb.backend_config import ChainPlace
+    from cluster.state_store.config import StoreLocation
+    from cluster.walletdb.backend_config import BackendConfig
 
-__all__ = ["BESIDE", "ROLES", "Config", "parse_config", "read_config", "write_config"]
+__all__ = ["COMPANION_ROLES", "ROLES", "Config", "parse_config", "read_config", "write_config"]
 
 ROLES = ("node", "coordinator", "client", "person")
 
-BESIDE = ("coordinator", "client")
+COMPANION_ROLES = ("coordinator", "client")
 """The other roles on the device that ran `assent start`. The node's seed phrase restores them too."""
 
 CONFIG_VERSION = 1
@@ -70,9 +70,9 @@ class Config:
     network: str
     allow_mainnet: bool = False
     bind: str = ""
-    state_store: StorePlace | None = None
+    state_store: StoreLocation | None = None
     anchor: str = ""
-    chain: tuple[ChainPlace, ...] = ()
+    chain: tuple[BackendConfig, ...] = ()
     coordinators: Mapping[str, str] = field(default_factory=dict)
     open_requests: int = 0
     door: GatewayConfig | None = None
@@ -83,7 +83,7 @@ class Config:
 def write_config(config: Config) -> bytes:
     """Serialize a configuration as a commented config.yaml."""
     from cluster.process.gateway_config import write_gateway, written_list
-    from cluster.state_store.config import quoted, write_place
+    from cluster.state_store.config import quoted, write_store_location
 
     lines = [
         "# Settings of this data directory. Its keys belong to this name and network, so do not change those.",
@@ -122,7 +122,7 @@ def write_config(config: Config) -> bytes:
     if config.state_store is not None:
         lines += [
             "# The state store that keeps an encrypted copy of this node's records.",
-            *write_place(config.state_store),
+            *write_store_location(config.state_store),
         ]
     if config.door is not None:
         lines += [
@@ -209,13 +209,13 @@ def _config(tree: Node) -> Config:
     )
 
 
-def _store(tree: Node) -> StorePlace:
-    from cluster.state_store.config import read_place
+def _store(tree: Node) -> StoreLocation:
+    from cluster.state_store.config import read_store_location
 
-    return read_place(tree)
+    return read_store_location(tree)
 
 
-def _chain(tree: Node) -> tuple[ChainPlace, ...]:
+def _chain(tree: Node) -> tuple[BackendConfig, ...]:
     from cluster.walletdb.backend_config import read_chain
 
     return read_chain(tree)

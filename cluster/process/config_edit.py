@@ -11,13 +11,13 @@ from cluster.settings.reading import read_settings_text
 from cluster.settings.strict_yaml import SettingsError, parse_settings
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
-from cluster.walletdb.backend_config import ChainPlace, write_chain
+from cluster.walletdb.backend_config import BackendConfig, write_chain
 from policy.profile.tree import Mapping
 
 __all__ = ["store_chain"]
 
 
-def store_chain(datadir: DataDir, chain: Sequence[ChainPlace], socks: str) -> None:
+def store_chain(datadir: DataDir, chain: Sequence[BackendConfig], socks: str) -> None:
     """Set `chain` and `socks` in config.yaml. An empty value removes the key."""
     config, file = read_config(datadir), datadir.config_file
     wanted, data = replace(config, chain=tuple(chain), socks=socks), None

@@ -12,12 +12,12 @@ from typing import Protocol, Self
 from cluster.devices.client import Client
 from cluster.devices.device import Enrolled
 from cluster.devices.person import Person
-from cluster.devices.person_book import PersonBook
+from cluster.devices.person_book import ApproverRecords
 from cluster.devices.replaced import approved_before
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.wallet_book import ClientWallets
 from cluster.errors import AuthenticationError, PeerError, StateError
-from cluster.keys.seed import LineKeys
-from cluster.machine.clocks_apart import Apart
+from cluster.keys.seed import ConnectionKeys
+from cluster.machine.clocks_apart import ClockSkew
 from cluster.machine.step import Now, Step
 from cluster.process.driver import Driver, Machine, Memory, system_clock
 from cluster.process.party import Party
@@ -29,23 +29,23 @@ from cluster.transport.connector import LinkState
 from policy.profile.spend_words import Earlier
 from taproot import Spend
 
-__all__ = ["CONNECT_S", "ClientConnection", "Coordinating", "PersonConnection"]
+__all__ = ["CONNECT_S", "ClientConnection", "CoordinatorLink", "PersonConnection"]
 
 CONNECT_S = 15.0
 """How long to try connecting before the coordinator counts as unreachable."""
 
-ALONE_S = 1.0
+LOCK_HOLD_S = 1.0
 """How long a client command holds the data directory's lock while it waits. Most signatures take less."""
 
-ASIDE_S = 0.1
+LOCK_YIELD_S = 0.1
 """How long a busy command leaves the lock free if another is waiting for it: two of the waiter's retries."""
 
-FAR_S = 3.0
+OTHER_COORDINATOR_WAIT_S = 3.0
 """How long to wait for each further coordinator, so that a nearby one cannot hide a request just by being faster."""
 
 
 @dataclass(frozen=True, slots=True)
-class Coordinating:
+class CoordinatorLink:
     """A coordinator's name and endpoint, and the state of this device's connection to it."""
 
     name: str
@@ -62,7 +62,7 @@ class Connecting(Machine, Protocol):
     def coordinator(self) -> bytes:
         """The identity key of the current coordinator."""
 
-    def clocks_apart(self, now: Now) -> Apart:
+    def clocks_apart(self, now: Now) -> ClockSkew:
         """Return how far this device's clock and its peers' clocks are off, if at all."""
 
 
@@ -73,7 +73,7 @@ class _Connection:
         self,
         machine: Connecting,
         memory: Memory,
-        keys: LineKeys,
+        keys: ConnectionKeys,
         entries: Sequence[CoordinatorEntry],
         socks: str,
     ) -> None:
@@ -98,10 +98,10 @@ class _Connection:
         skew = self._machine.clocks_apart(now())
         return str(skew) if skew.own_ms else f"{self.where} did not answer {self._machine.trouble}".rstrip()
 
-    def coordinators(self) -> tuple[Coordinating, ...]:
+    def coordinators(self) -> tuple[CoordinatorLink, ...]:
         """Return each coordinator in the roster with the state of its connection."""
         return tuple(
-            Coordinating(entry.name, entry.endpoint, self._endpoints[identity].state.value)
+            CoordinatorLink(entry.name, entry.endpoint, self._endpoints[identity].state.value)
             for identity, entry in self._entries.items()
         )
 
@@ -134,7 +134,7 @@ class _Connection:
 
         def enough() -> bool:
             nonlocal connected
-            self._release_lock(ALONE_S)
+            self._release_lock(LOCK_HOLD_S)
             endpoints = self._endpoints.values()
             connected = connected or any(endpoint.connected() for endpoint in endpoints)
             if all(endpoint.state is LinkState.REFUSED for endpoint in endpoints):
@@ -150,7 +150,7 @@ class _Connection:
             raise KeyboardInterrupt
         if not connected:
             raise PeerError(f"{self.where} {unreachable}", code="coordinator-unreachable")
-        if time.monotonic() - started > ALONE_S:
+        if time.monotonic() - started > LOCK_HOLD_S:
             self._release_lock()  # the command may prompt the user next
         return until()
 
@@ -181,7 +181,7 @@ class _SharedLog:
         if self._party.left is None and now_s - self._since >= after_s:
             self._party.leave()
             before, self._contention = self._contention, self._party.datadir.contention_stamp()
-            self._aside_until = now_s + ASIDE_S if after_s and before != self._contention else 0.0
+            self._aside_until = now_s + LOCK_YIELD_S if after_s and before != self._contention else 0.0
 
 
 class ClientConnection(_Connection):
@@ -190,7 +190,9 @@ class ClientConnection(_Connection):
     Requests and their outcomes are committed before anything more is sent.
     """
 
-    def __init__(self, party: Party, keys: LineKeys, book: WalletBook, coordinator: str = "") -> None:
+    def __init__(
+        self, party: Party, keys: ConnectionKeys, book: ClientWallets, coordinator: str = ""
+    ) -> None:
         """Start connecting to all coordinators, preferring the named one. Raise PeerError if the name is unknown.
 
         Args:
@@ -208,7 +210,7 @@ class ClientConnection(_Connection):
 class PersonConnection(_Connection):
     """An approver's machine and its connections. Each reply is committed before it is sent."""
 
-    def __init__(self, party: Party, keys: LineKeys, gatherer: CoordinatorEntry | None = None) -> None:
+    def __init__(self, party: Party, keys: ConnectionKeys, gatherer: CoordinatorEntry | None = None) -> None:
         """Start connecting to all coordinators, or only to the rescue coordinator `gatherer` if given.
 
         Raise StateError if a stored record is invalid.
@@ -217,7 +219,7 @@ class PersonConnection(_Connection):
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
         try:
             self.person = Person(
-                book=PersonBook.of(party.standing),
+                book=ApproverRecords.of(party.standing),
                 read_texts=profile_of_texts,
                 **_enrolled(party, keys, entries),
             )
@@ -239,12 +241,14 @@ class PersonConnection(_Connection):
         return approved_before(self._party.records, self.person.wallets, spend)
 
     def _reached(self, endpoint: NodeEndpoint) -> bool:
-        """Wait up to FAR_S for a connection, and return True if it is up."""
-        self.wait(lambda: endpoint.connected() or endpoint.state is LinkState.REFUSED, FAR_S)
+        """Wait up to OTHER_COORDINATOR_WAIT_S for a connection, and return True if it is up."""
+        self.wait(
+            lambda: endpoint.connected() or endpoint.state is LinkState.REFUSED, OTHER_COORDINATOR_WAIT_S
+        )
         return endpoint.connected()
 
 
-def _enrolled(party: Party, keys: LineKeys, entries: Sequence[CoordinatorEntry]) -> Enrolled:
+def _enrolled(party: Party, keys: ConnectionKeys, entries: Sequence[CoordinatorEntry]) -> Enrolled:
     return Enrolled(
         roster=party.need_roster(),
         roster_digest=party.roster_digest,

@@ -6,11 +6,11 @@ import time
 
 from cluster.records.journal import (
     AddressRecord,
+    ApproverReplyRecord,
     ClosedRecord,
     ComplaintRecord,
     CosigningRecord,
     FinalRecord,
-    PersonSaidRecord,
     RequestRecord,
     note,
 )
@@ -19,7 +19,7 @@ from cluster.records.snapshots import EVERY, SnapshotRecord
 from cluster.records.standing import Needs, snapshot_of
 from cluster.storage.store import Store
 
-SAID_MS = 8 * 86_400_000
+REPLY_RETENTION_MS = 8 * 86_400_000
 """How long an approver's replies stay in the start-up set. No request stays open for more than a week."""
 
 
@@ -41,8 +41,8 @@ def _client_needs(entry: Body, _: bytes) -> bool:
 
 
 def _person_needs(entry: Body, _: bytes) -> bool:
-    if isinstance(entry, PersonSaidRecord):
-        return entry.at_ms > time.time() * 1000 - SAID_MS
+    if isinstance(entry, ApproverReplyRecord):
+        return entry.at_ms > time.time() * 1000 - REPLY_RETENTION_MS
     # Past approvals are looked up on demand in the whole log (`cluster.devices.replaced`).
     return not isinstance(entry, RequestRecord | ComplaintRecord | SnapshotRecord)
 
@@ -51,7 +51,7 @@ NEEDED: dict[str, Needs] = {"client": _client_needs, "person": _person_needs}
 """For each device role, the test for the records that every command must replay."""
 
 
-def put_away(store: Store, needs: Needs) -> None:
+def snapshot_if_due(store: Store, needs: Needs) -> None:
     """Take a snapshot if one is due, after verifying the older records. Raise StateError if one was altered."""
     snapshot = store.snapshot
     if store.height - snapshot.height >= max(EVERY, len(snapshot.standing)):

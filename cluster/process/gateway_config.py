@@ -16,10 +16,10 @@ from cluster.state_store.config import file_at, is_loopback, quoted, text_at, wr
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
 
 __all__ = [
-    "TRYING",
+    "TEST_NETWORKS",
     "GatewayConfig",
     "check_page",
-    "check_where",
+    "check_gateway_address",
     "host_of",
     "listening",
     "loopback_address",
@@ -27,7 +27,7 @@ __all__ = [
     "write_gateway",
 ]
 
-TRYING = ("regtest", "signet")
+TEST_NETWORKS = ("regtest", "signet")
 """The networks on which a machine with a key share may serve the page. Compromising it would expose two shares."""
 
 APP = ("https://localhost", "capacitor://localhost")
@@ -129,7 +129,7 @@ def loopback_address(host: str) -> str:
     return f"[{address}]" if address.version == 6 else str(address)
 
 
-def check_where(text: str) -> str:
+def check_gateway_address(text: str) -> str:
     """Validate and return the gateway's public address. Raise UsageError unless it is `host:port`."""
     if not _HOST_PORT.fullmatch(text):
         raise UsageError(f"'{text[:80]}' is not a valid gateway address; {_ADDRESS}", code="invalid-endpoint")
@@ -161,7 +161,7 @@ def read_gateway(node: Node) -> GatewayConfig:
     served, page = _page(fields)
     address = text_at(fields, "address", _ADDRESS)
     try:
-        address = address and check_where(address)
+        address = address and check_gateway_address(address)
     except UsageError as wrong:
         raise wrong_at(fields, "address", str(wrong)) from None
     gateway = GatewayConfig(

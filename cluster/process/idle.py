@@ -15,14 +15,14 @@ VERIFIED_AT_ONCE = 64
 """The number of old records verified between two polls of the connections, about a millisecond of work."""
 
 
-class PutsAway(Protocol):
+class Snapshotting(Protocol):
     """A protocol machine that can take a snapshot, after which start-up skips its finished work."""
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
         """Return the step that stores a snapshot."""
 
 
-def put_away(archive: Archive, machine: PutsAway, driver: Driver) -> bool:
+def index_or_snapshot(archive: Archive, machine: Snapshotting, driver: Driver) -> bool:
     """Index more records, or take a snapshot if one is due. Return False if there was nothing to do."""
     if archive.mark_more():
         return True

@@ -18,7 +18,7 @@ from cluster.process.party import Party
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
 
-__all__ = ["LentKeys", "keep_token", "kept_token", "lending", "lent_keys", "terminals", "token_file"]
+__all__ = ["LentKeys", "store_token", "stored_token", "lending", "lent_keys", "terminals", "token_file"]
 
 TOKEN_BYTES = 32
 
@@ -83,12 +83,12 @@ def token_file(node: DataDir) -> Path | None:
     )
 
 
-def keep_token(path: Path, token: bytes) -> None:
+def store_token(path: Path, token: bytes) -> None:
     """Store a token for this terminal's later commands."""
     write_private(path, token)
 
 
-def kept_token(node: DataDir) -> bytes:
+def stored_token(node: DataDir) -> bytes:
     """Return this terminal's token, or empty bytes if it has none."""
     path = token_file(node)
     return read_private(path) if path is not None and path.exists() else b""

@@ -14,7 +14,7 @@ from cluster.keys.seed import Keys
 from cluster.node.vault import Vault
 from cluster.offline.judge import OfflineJudge
 from cluster.offline.round_trip import RunContext
-from cluster.process.committing import Committing, anchoring
+from cluster.process.committing import CommitPipeline, anchor_updater
 from cluster.process.party import Party
 from cluster.process.serving import check_backend
 from cluster.process.serving_node import anchor_of, node_of
@@ -54,7 +54,7 @@ def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterat
     with closing(Archive(party.store)) as archive:
         judge = OfflineJudge(party.need_roster(), party.part.identity, profile_of_texts, archive)
         node = node_of(party, keys, judge, rescuers, anchor, archive, vault)
-        memory = Committing(party.store, lambda kinds: None, anchored=anchoring(anchor, node))
+        memory = CommitPipeline(party.store, lambda kinds: None, anchored=anchor_updater(anchor, node))
         yield RunContext(
             node, vault, judge, archive, _Files(party.datadir.path), memory.append, partial(os.urandom, 32)
         )

@@ -16,7 +16,7 @@ from cluster.keys.seed import Keys, Seed
 from cluster.messages.codec import decode
 from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config, read_config
-from cluster.process.device_snapshots import NEEDED, put_away
+from cluster.process.device_snapshots import NEEDED, snapshot_if_due
 from cluster.records.journal import PolicyRecord, RosterRecord, note, read
 from cluster.records.log import NO_WALLET, Body, Head, Record
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part
@@ -29,7 +29,7 @@ __all__ = [
     "Party",
     "opened",
     "own_identity_beside",
-    "policies_in_force",
+    "active_policies",
     "public_file",
     "seal_seed",
     "unseal_seed",
@@ -37,7 +37,7 @@ __all__ = [
 
 _SEED_PURPOSE = "seed"
 
-DEVICE_PATIENCE_S = 20.0
+DEVICE_LOCK_TIMEOUT_S = 20.0
 """How long a client's or approver's command waits for the lock. No command holds the lock while it waits for people."""
 
 
@@ -154,7 +154,7 @@ class Party:
         """Close the log and release the lock for other commands, remembering the verified head. Safe to call twice."""
         if self.left is None:
             if self.config.role in NEEDED:
-                put_away(self.store, NEEDED[self.config.role])
+                snapshot_if_due(self.store, NEEDED[self.config.role])
             self.left = self.store.head
             self.close()
 
@@ -162,7 +162,7 @@ class Party:
         """Take the lock again and reopen the log. Raise StateError on a timeout, or if the log was replaced."""
         if self.left is None:
             return
-        self.lock = self.datadir.lock(DEVICE_PATIENCE_S)
+        self.lock = self.datadir.lock(DEVICE_LOCK_TIMEOUT_S)
         self.store = Store.open(self.datadir.database, known=self.left)
         try:
             same = self.store.hash_at(self.left.height) == self.left.hash
@@ -203,7 +203,7 @@ def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
             f"{datadir.config_file}: mainnet uses real money; set `allow_mainnet: true` first",
             code="mainnet-not-allowed",
         )
-    with datadir.lock(DEVICE_PATIENCE_S if config.role in NEEDED else 0) as lock:
+    with datadir.lock(DEVICE_LOCK_TIMEOUT_S if config.role in NEEDED else 0) as lock:
         part = read_own_part(datadir, config)
         party = Party(datadir, config, part, Store.open(datadir.database), lock=lock)
         try:
@@ -238,7 +238,7 @@ def own_identity_beside(database: Path) -> bytes:
         return b""
 
 
-def policies_in_force(party: Party) -> dict[bytes, PolicyRecord]:
+def active_policies(party: Party) -> dict[bytes, PolicyRecord]:
     """Return the newest stored policy by wallet id. The policy for all wallets is under 32 zero bytes."""
     policies: dict[bytes, PolicyRecord] = {}
     for record in party.standing:

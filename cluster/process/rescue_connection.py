@@ -22,7 +22,7 @@ from cluster.wallets.wallet import Wallet
 
 __all__ = ["RescueConnection"]
 
-AFTERWARDS_S = 4.0
+RESCUE_LINGER_S = 4.0
 """How long to keep running after the rescue is signed, so that every approver learns the outcome."""
 
 
@@ -85,7 +85,7 @@ class RescueConnection:
         if self._driver.run(until=over):
             raise KeyboardInterrupt
         if self.state == State.FINAL and self.machine.people.busy:
-            leaves_at = time.monotonic() + AFTERWARDS_S
+            leaves_at = time.monotonic() + RESCUE_LINGER_S
             self._driver.run(until=lambda: time.monotonic() > leaves_at)
         return self.state != State.OPEN
 

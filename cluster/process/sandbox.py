@@ -11,7 +11,7 @@ import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-__all__ = ["shut_out"]
+__all__ = ["deny_reading"]
 
 _CREATE_RULESET, _ADD_RULE, _RESTRICT_SELF = 444, 445, 446
 """Landlock's system call numbers, which are the same on every architecture."""
@@ -28,7 +28,7 @@ class _Beneath(ctypes.Structure):
     _fields_ = (("allowed_access", ctypes.c_uint64), ("parent_fd", ctypes.c_int32))
 
 
-def shut_out(*hidden: Path) -> str:
+def deny_reading(*hidden: Path) -> str:
     """Permanently deny reading files under `hidden`. Return "" on success, or the reason for failure.
 
     The restriction covers only this thread and those it starts, so call this before starting any thread.

@@ -32,9 +32,9 @@ __all__ = [
     "answers",
     "check_backend",
     "first_of",
-    "looking_ahead",
+    "address_lookahead",
     "run_until_stopped",
-    "sensible_records",
+    "checked_replay",
     "set_quota",
     "transcript_at",
 ]
@@ -105,7 +105,7 @@ def answers(
 
 
 @contextmanager
-def sensible_records(party: Party) -> Iterator[None]:
+def checked_replay(party: Party) -> Iterator[None]:
     """Turn a ValueError raised while a machine replays its records into a StateError that names the database."""
     try:
         yield
@@ -140,7 +140,7 @@ def _tune_gc() -> None:
     gc.set_threshold(GC_THRESHOLD)
 
 
-def looking_ahead(wallets: Mapping[bytes, Wallet]) -> Callable[[], bool]:
+def address_lookahead(wallets: Mapping[bytes, Wallet]) -> Callable[[], bool]:
     """Return an idle task that derives a few addresses ahead at a time, so that requests need not wait for them."""
 
     def look() -> bool:

@@ -9,24 +9,24 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from cluster.admin.evidence import EvidenceHandler, Held
+from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
 from cluster.coordinator.plans import Stage
 from cluster.errors import StateError
 from cluster.keys.seed import Keys
 from cluster.messages.kinds import NO_ID, SignedMessage
-from cluster.process.committing import Committing
+from cluster.process.committing import CommitPipeline
 from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver, system_clock
-from cluster.process.idle import put_away, verify_rest
+from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.party import Party
 from cluster.process.serving import (
     Ready,
     Serving,
+    address_lookahead,
     answers,
+    checked_replay,
     first_of,
-    looking_ahead,
     run_until_stopped,
-    sensible_records,
     set_quota,
     transcript_at,
 )
@@ -43,7 +43,7 @@ from cluster.wallets.backup import backup_of
 if TYPE_CHECKING:  # imported late, so that a process loads neither another role's machine nor unused features
     from cluster.coordinator.coordinator import Coordinator
 
-__all__ = ["Beside", "PhoneLinks", "serve_coordinator"]
+__all__ = ["PhoneServices", "PhoneLinks", "serve_coordinator"]
 
 
 LOOK_MS = 1_000
@@ -63,7 +63,7 @@ class PhoneLinks(Links, Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Beside:
+class PhoneServices:
     """A coordinator's optional services: the phone gateway, and a notifier for members whose reply is awaited."""
 
     phones: PhoneLinks | None
@@ -77,7 +77,7 @@ def serve_coordinator(
     *,
     on_record: Callable[[Sequence[str]], None] = lambda kinds: None,
     transcript: Path | None = None,
-    beside: Callable[[], AbstractContextManager[Beside]] | None = None,
+    beside: Callable[[], AbstractContextManager[PhoneServices]] | None = None,
 ) -> int:
     """Run a coordinator until it is stopped, and return the signal number, or 0.
 
@@ -109,7 +109,7 @@ def serve_coordinator(
         gateway = None if services is None else services.phones
         if gateway is not None:
             links = BothLinks(gateway, links)
-        memory = Committing(party.store, on_record)
+        memory = CommitPipeline(party.store, on_record)
         driver = Driver(
             coordinator,
             memory,
@@ -117,8 +117,8 @@ def serve_coordinator(
             on_carried=memory.tell,
             on_turn=(lambda: None) if services is None else _notifying(coordinator, services),
             idle=first_of(
-                looking_ahead(coordinator.keygen.wallets),
-                lambda: put_away(archive, coordinator, driver),
+                address_lookahead(coordinator.keygen.wallets),
+                lambda: index_or_snapshot(archive, coordinator, driver),
                 lambda: verify_rest(party.store, _stop),
             ),
             transcript=transcript_at(transcript, entry.identity, stack),
@@ -138,9 +138,9 @@ def serve_coordinator(
         )
 
 
-def _notifying(coordinator: Coordinator, beside: Beside) -> Callable[[], None]:
+def _notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], None]:
     """Return a periodic task that notifies awaited members and sends phones the other members' messages."""
-    from cluster.coordinator.awaited import awaited, said_by_others
+    from cluster.coordinator.awaited import awaited, peer_verdicts
 
     due_ms = 0
 
@@ -151,7 +151,7 @@ def _notifying(coordinator: Coordinator, beside: Beside) -> Callable[[], None]:
             due_ms = now.monotonic_ms + LOOK_MS
             beside.ring(awaited(coordinator, now))
             if beside.phones is not None:
-                beside.phones.show(lambda phone: said_by_others(coordinator, phone))
+                beside.phones.show(lambda phone: peer_verdicts(coordinator, phone))
 
     return look
 
@@ -160,7 +160,7 @@ def _coordinator(party: Party, keys: Keys, archive: Archive) -> Coordinator:
     """Create the coordinator machine and replay its records."""
     from cluster.coordinator.coordinator import Coordinator
 
-    with sensible_records(party):
+    with checked_replay(party):
         return Coordinator(
             roster=party.need_roster(),
             roster_digest=party.roster_digest,
@@ -178,14 +178,14 @@ def _stop(reason: str) -> None:
 def _evidence_of_coordinator(party: Party, coordinator: Coordinator) -> EvidenceHandler:
     """Return the handler that exports evidence from the coordinator's records and wallets."""
 
-    def held(wallet_id: bytes) -> Held | None:
+    def held(wallet_id: bytes) -> WalletWithBackup | None:
         wallets = coordinator.keygen.wallets
         for making in coordinator.keygen.makings.values():
             if wallet_id in {NO_ID, making.charter.wallet_id} and making.stage == Stage.COMPLETE:
                 acks = tuple(making.acks[i] for i in range(making.charter.n))
                 wallet = wallets[making.charter.wallet_id]
                 backup = backup_of(party.roster_exact, wallet, making.exact, acks, wallets.values())
-                return Held(wallet, backup)
+                return WalletWithBackup(wallet, backup)
         return None
 
     return EvidenceHandler(lambda: party.records, party.need_roster(), held)

@@ -12,20 +12,20 @@ from typing import TYPE_CHECKING
 from cluster.keys.seed import Keys
 from cluster.machine.step import Notice, Now, Question, Step
 from cluster.messages.kinds import NO_ID
-from cluster.process.committing import Committing, NoMirror, anchoring
+from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
 from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver
-from cluster.process.idle import put_away, verify_rest
+from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.machine_copies import CopyWatch
-from cluster.process.party import Party, policies_in_force
+from cluster.process.party import Party, active_policies
 from cluster.process.serving import (
     Ready,
     Serving,
+    address_lookahead,
     answers,
+    checked_replay,
     first_of,
-    looking_ahead,
     run_until_stopped,
-    sensible_records,
     set_quota,
     transcript_at,
 )
@@ -101,11 +101,11 @@ def serve_node(
         endpoints = _connected(party, rescuers, keys, stack)
         links = NodeLinks(endpoints)
         mirror = _mirror(party, keys, stack, on_store)
-        memory = Committing(party.store, on_record, mirror, anchoring(anchor, node))
+        memory = CommitPipeline(party.store, on_record, mirror, anchor_updater(anchor, node))
         idle = first_of(
             lambda: mirror.fill(party.store),
-            looking_ahead(node.keygen.wallets),
-            lambda: put_away(archive, node, driver),
+            address_lookahead(node.keygen.wallets),
+            lambda: index_or_snapshot(archive, node, driver),
             lambda: verify_rest(party.store, lambda what: driver.do(partial(node.damaged, what))),
         )
         watch = CopyWatch()
@@ -139,7 +139,7 @@ def serve_node(
         }
         handler = answers(driver, admin, connections, others)
         where = (*(entry.endpoint for entry in party.coordinators), *rescuers.values())
-        started = Ready("node", party.config.name, roster.network, where, bool(policies_in_force(party)))
+        started = Ready("node", party.config.name, roster.network, where, bool(active_policies(party)))
         return run_until_stopped(
             driver, ControlServer(party.datadir.control_socket, handler), lambda: ready(started)
         )
@@ -190,7 +190,7 @@ def node_of(
     from cluster.node.node import Node
     from cluster.node.vault import Vault
 
-    with sensible_records(party):
+    with checked_replay(party):
         return Node(
             roster=party.need_roster(),
             roster_digest=party.roster_digest,
@@ -220,15 +220,15 @@ def _connected(
 
 def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
     """Return the handler that exports evidence from the node's records and wallets."""
-    from cluster.admin.evidence import EvidenceHandler, Held
+    from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
 
-    def held(wallet_id: bytes) -> Held | None:
+    def held(wallet_id: bytes) -> WalletWithBackup | None:
         wallets = node.keygen.wallets
         for plan in node.keygen.plans.values():
             if wallet_id in {NO_ID, plan.charter.wallet_id} and plan.acks:
                 wallet = wallets[plan.charter.wallet_id]
                 backup = backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values())
-                return Held(wallet, backup)
+                return WalletWithBackup(wallet, backup)
         return None
 
     return EvidenceHandler(lambda: party.records, party.need_roster(), held)
@@ -238,15 +238,15 @@ def _mirror(party: Party, keys: Keys, stack: ExitStack, report: Callable[[str], 
     """Start mirroring if a state store is configured. Other nodes never load that code."""
     if party.config.state_store is None:
         return NoMirror()
-    from cluster.process.state_mirror import begin_mirror
+    from cluster.process.state_mirror import start_mirror
 
-    return begin_mirror(party, party.config.state_store, keys, stack, report)
+    return start_mirror(party, party.config.state_store, keys, stack, report)
 
 
 def _watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch | None:
     """Start watching the chain backend if one is configured. Other nodes never load that code."""
     if not party.config.chain:
         return None
-    from cluster.process.chain_watch import begin_watch
+    from cluster.process.chain_watch import start_chain_watch
 
-    return begin_watch(party, node, stack)
+    return start_chain_watch(party, node, stack)

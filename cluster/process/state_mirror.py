@@ -13,7 +13,7 @@ from cluster.keys.seed import Keys
 from cluster.process.party import Party
 from cluster.settings.brought import unwrapped
 from cluster.state_store import DirectoryStore, StateStore
-from cluster.state_store.config import DirectoryLocation, StorePlace, VssLocation, address_of
+from cluster.state_store.config import DirectoryLocation, StoreLocation, VssLocation, address_of
 from cluster.state_store.mark_file import MarkFile
 from cluster.state_store.mirror import Mirror
 from cluster.state_store.sealing import Sealer, default_store_id
@@ -21,7 +21,7 @@ from cluster.state_store.writing import Writer
 from cluster.storage.files import read_private
 from curve import SecretScalar
 
-__all__ = ["START_BOUND_S", "begin_mirror", "marks_of", "open_store", "sealer_of", "where_of", "writer_of"]
+__all__ = ["START_BOUND_S", "start_mirror", "marks_of", "open_store", "sealer_of", "where_of", "writer_of"]
 
 START_BOUND_S = 5.0
 """How long start-up waits for the first read of the store."""
@@ -32,17 +32,17 @@ ANSWER_S = 10.0
 MAX_TOKEN_BYTES = 16 * 1024
 
 
-def sealer_of(place: StorePlace, keys: Keys) -> Sealer:
+def sealer_of(place: StoreLocation, keys: Keys) -> Sealer:
     """Return the sealer for a store. Without a configured store id, the id is derived from the seed."""
     return Sealer.of(keys, place.store_id or default_store_id(keys))
 
 
-def where_of(place: StorePlace) -> str:
+def where_of(place: StoreLocation) -> str:
     """Return the store's path or URL, for display."""
     return str(place.path) if isinstance(place, DirectoryLocation) else place.url
 
 
-def open_store(place: StorePlace, keys: Keys) -> StateStore:
+def open_store(place: StoreLocation, keys: Keys) -> StateStore:
     """Open the configured store. Raise ConfigError if a package or file that it needs is missing."""
     store_id = sealer_of(place, keys).store_id
     if isinstance(place, DirectoryLocation):
@@ -65,19 +65,19 @@ def open_store(place: StorePlace, keys: Keys) -> StateStore:
     return VssStore(connection, store_id, signature_login(secret, lambda: int(time.time())))
 
 
-def marks_of(party: Party, place: StorePlace, keys: Keys) -> MarkFile:
+def marks_of(party: Party, place: StoreLocation, keys: Keys) -> MarkFile:
     """Return the file that stores the position that this store last confirmed."""
     return MarkFile(party.datadir.path, sealer_of(place, keys).owner_tag)
 
 
-def writer_of(party: Party, place: StorePlace, keys: Keys) -> Writer:
+def writer_of(party: Party, place: StoreLocation, keys: Keys) -> Writer:
     """Return the writer that builds this node's writes to the store."""
     roster = party.need_roster()
     return Writer(sealer_of(place, keys), roster.cluster_id, roster.epoch, os.urandom)
 
 
-def begin_mirror(
-    party: Party, place: StorePlace, keys: Keys, stack: ExitStack, tell: Callable[[str], None]
+def start_mirror(
+    party: Party, place: StoreLocation, keys: Keys, stack: ExitStack, tell: Callable[[str], None]
 ) -> Mirror:
     """Start mirroring to the configured state store. `stack` stops the mirror.
 

@@ -57,7 +57,7 @@ class ChangeEnded(Body, frozen=True):
     by: Bytes32
 
 
-class ChangeHeard(Body, frozen=True):
+class ChangeAnnounced(Body, frozen=True):
     """A peer's signed announcement of a change to its policy."""
 
     letter: SignedMessage

@@ -26,10 +26,10 @@ from cluster.messages.kinds import (
 )
 from cluster.messages.policies import ProfileText
 from cluster.records.changes import (
+    ChangeAnnounced,
     ChangeAnswered,
     ChangeDelayed,
     ChangeEnded,
-    ChangeHeard,
     ChangeListsProposed,
     ChangeProposed,
     ConsentRecord,
@@ -43,15 +43,15 @@ from cluster.records.held import SessionRecord, WalletHeld
 from cluster.records.log import NO_WALLET, Body, Record
 from cluster.records.offline import (
     KeygenDealt,
-    OfflineHeard,
+    OfflineAnswerReceived,
     OfflineRunRecord,
     PoolDrawn,
     PoolMoved,
     PoolRecord,
 )
-from cluster.records.shadows import ShadowEnded, ShadowListsRecord, ShadowRecord, ShadowSaid
+from cluster.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.records.snapshots import SnapshotRecord
-from cluster.records.sources import ChainFactsRecord, ChainSeen, SpentUnheard
+from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.records.swaps import SwapLocked, SwapRecord
 
 Sats = Annotated[int, Meta(ge=0, le=2**53)]
@@ -142,7 +142,7 @@ class WalletRecord(Body, frozen=True):
     recovery_data: bytes
 
 
-class WalletBorn(Body, frozen=True):
+class WalletCreationTime(Body, frozen=True):
     """The creation time of a wallet restored from a backup. None of its UTXOs is older."""
 
     made_ms: Millis
@@ -201,7 +201,7 @@ class UnlockedAnswerRecord(AnswerRecord, frozen=True):
     """An owner's approval from an unlocked terminal. It counts only for tiers that do not require the passphrase."""
 
 
-class PersonSaidRecord(Body, frozen=True):
+class ApproverReplyRecord(Body, frozen=True):
     """An approver's signed reply about a spend. At a node, `policy_ms` is its time on the policy clock."""
 
     word: SignedMessage
@@ -321,7 +321,7 @@ KINDS: dict[str, type[Body]] = {
     "change-delayed": ChangeDelayed,
     "consent": ConsentRecord,
     "change-ended": ChangeEnded,
-    "change-heard": ChangeHeard,
+    "change-heard": ChangeAnnounced,
     "change-answered": ChangeAnswered,
     "boot": BootRecord,
     "clock": ClockRecord,
@@ -332,7 +332,7 @@ KINDS: dict[str, type[Body]] = {
     "keygen-second": KeygenSecond,
     "keygen-failed": KeygenFailed,
     "wallet": WalletRecord,
-    "wallet-born": WalletBorn,
+    "wallet-born": WalletCreationTime,
     "copy-confirmed": CopyConfirmed,
     "wallet-complete": WalletComplete,
     "address": AddressRecord,
@@ -340,7 +340,7 @@ KINDS: dict[str, type[Body]] = {
     "judged": JudgedRecord,
     "answer": AnswerRecord,
     "unlocked-answer": UnlockedAnswerRecord,
-    "person-said": PersonSaidRecord,
+    "person-said": ApproverReplyRecord,
     "wait": WaitRecord,
     "notice": NoticeRecord,
     "frozen": FrozenRecord,
@@ -354,7 +354,7 @@ KINDS: dict[str, type[Body]] = {
     "shadow": ShadowRecord,
     "shadow-lists": ShadowListsRecord,
     "shadow-ended": ShadowEnded,
-    "shadow-said": ShadowSaid,
+    "shadow-said": ShadowDifference,
     "grant": GrantRecord,
     "grant-revoked": GrantRevoked,
     "signed": SignedRecord,
@@ -374,13 +374,13 @@ KINDS: dict[str, type[Body]] = {
     "lineage": LineageRecord,
     "chain-seen": ChainSeen,
     "chain-facts": ChainFactsRecord,
-    "spent-unheard": SpentUnheard,
+    "spent-unheard": UnrequestedSpend,
     "swap": SwapRecord,
     "swap-locked": SwapLocked,
     "visit": OfflineRunRecord,
     "keygen-dealt": KeygenDealt,
     "pool-moved": PoolMoved,
-    "offline-heard": OfflineHeard,
+    "offline-heard": OfflineAnswerReceived,
     "pool": PoolRecord,
     "pool-drawn": PoolDrawn,
     "snapshot": SnapshotRecord,

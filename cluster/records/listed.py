@@ -11,7 +11,7 @@ from cluster.records.past import Placed, marks_of
 from cluster.records.snapshots import SnapshotRecord, unpacked
 
 
-class Listed:
+class MemoryLog:
     """A `cluster.records.past.RecordLog` backed by a list, to which the caller may append."""
 
     def __init__(self, records: Sequence[Record] = ()) -> None:

@@ -25,7 +25,7 @@ class PoolMoved(Body, frozen=True):
     mark: Bytes32
 
 
-class OfflineHeard(Body, frozen=True):
+class OfflineAnswerReceived(Body, frozen=True):
     """A coordinator received an answer from this air-gapped signer, which becomes the default for bundles."""
 
     node: Bytes32

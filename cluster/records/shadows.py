@@ -37,7 +37,7 @@ class ShadowEnded(Body, frozen=True):
     """The shadow policy was removed."""
 
 
-class ShadowSaid(Body, frozen=True):
+class ShadowDifference(Body, frozen=True):
     """The shadow policy's `decision` differed from the active policy's (`said`). `note` explains a failed
     evaluation.
     """

@@ -36,7 +36,7 @@ class ChainFactsRecord(Body, frozen=True):
     coins: tuple[tuple[Count, Millis] | None, ...]
 
 
-class SpentUnheard(Body, frozen=True):
+class UnrequestedSpend(Body, frozen=True):
     """A transaction spent the wallet's UTXOs without any request to this node. It counts against the budgets.
 
     `height` is the chain height at which it was counted.

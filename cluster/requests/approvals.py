@@ -9,6 +9,7 @@ from msgspec import Struct
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     NO_ID,
+    ApproverReply,
     Body,
     ClockRelay,
     Decision,
@@ -18,7 +19,6 @@ from cluster.messages.kinds import (
     Kind,
     Nonces,
     OrderEntry,
-    PersonSays,
     PolicyRelay,
     SignedMessage,
     Verdict,
@@ -163,7 +163,7 @@ def read_person(signed: SignedMessage, roster: Roster, wall_ms: int) -> Message:
     """Verify and return an approver's unexpired reply. Raises BadMessage if it is invalid."""
     message = open_inner(signed, Kind.PERSON_SAYS)
     header, body = message.header, message.body
-    assert isinstance(body, PersonSays)
+    assert isinstance(body, ApproverReply)
     if roster.person(header.sender) is None:
         raise BadMessage("person-stranger", "the reply is not from an approver in the roster")
     if header.cluster_id != roster.cluster_id:
@@ -180,7 +180,7 @@ def read_person(signed: SignedMessage, roster: Roster, wall_ms: int) -> Message:
 def check_person_about(message: Message, *, request_id: bytes, wallet_id: bytes, spend_id: bytes) -> None:
     """Raise BadMessage unless an approver's reply refers to exactly this request, wallet and spend."""
     header, body = message.header, message.body
-    assert isinstance(body, PersonSays)
+    assert isinstance(body, ApproverReply)
     if header.request_id != request_id:
         raise BadMessage("person-request", "the reply is for another request")
     if header.wallet_id != wallet_id:
@@ -200,7 +200,7 @@ def _check_subject(message: Message, charter: Charter, request_id: bytes) -> Mes
     return message
 
 
-def open_carried(relay: Body, kinds: Set[Kind], what: str) -> Message:
+def open_relayed(relay: Body, kinds: Set[Kind], what: str) -> Message:
     """Verify and return the message inside a relay. Raises BadMessage unless it is of one of `kinds`."""
     if isinstance(relay, ClockRelay | FreezeRelay | HeadRelay | PolicyRelay) and relay.kind in kinds:
         return open_inner(relay.letter, Kind(relay.kind))

@@ -19,7 +19,7 @@ BUNDLE_KINDS = (
 )  # fmt: skip
 """The kinds that a bundle may contain. Orders and clock confirmations are deliberately excluded."""
 
-BACK = (
+ANSWER_KINDS = (
     Kind.HEARTBEAT, Kind.POOL, Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT,
     Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE1, Kind.KEYGEN_MESSAGE2, Kind.KEYGEN_FAULT, Kind.RECOVERY_ACK,
 )  # fmt: skip
@@ -29,7 +29,7 @@ _MAX_PSIGS = 3_400
 """The most partial signatures, with their nonces, that fit in an answer next to its other content."""
 
 
-def most_quorums(inputs: int) -> int:
+def max_quorums(inputs: int) -> int:
     """Return the most quorums for which a payment with this many inputs is signed in one round trip."""
     return min(MAX_QUORUMS, _MAX_PSIGS // inputs)
 
@@ -63,7 +63,7 @@ def read_answer(signed: SignedMessage, roster: Roster) -> tuple[Header, BundleAn
     for verdict in _open_contents(header, [] if body.verdict is None else [body.verdict], (Kind.VERDICT,)):
         if verdict.header.request_id != header.request_id:
             raise BadMessage("bundle-mixed", "the answer's verdict is for another request")
-    return header, body, _open_contents(header, body.letters, BACK)
+    return header, body, _open_contents(header, body.letters, ANSWER_KINDS)
 
 
 def _open_contents(

@@ -19,14 +19,14 @@ from cluster.messages.types import Bytes16, Bytes32, Bytes64, Count
 from cluster.roster.roster import Roster
 from curve import tagged_hash
 
-NEWEST = 100
+MAX_HISTORY = 100
 """The most history entries in a reply."""
 
-MOST_SATS = 21 * 10**14
+MAX_SATS = 21 * 10**14
 
 _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer/v1\x00"
 
-Sats = Annotated[int, Meta(ge=0, le=MOST_SATS)]
+Sats = Annotated[int, Meta(ge=0, le=MAX_SATS)]
 Seconds = Annotated[int, Meta(ge=0, le=2**36)]
 ShortText = Annotated[str, Meta(max_length=400)]
 
@@ -35,11 +35,11 @@ class _Payload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     pass
 
 
-class Look(_Payload, frozen=True, tag="look"):
+class GetBalance(_Payload, frozen=True, tag="look"):
     """A request for the wallet's balance and history."""
 
 
-class Draw(_Payload, frozen=True, tag="draw"):
+class DraftPayment(_Payload, frozen=True, tag="draw"):
     """A request to draft a payment with a confirmation target of `within` blocks. No node is asked yet."""
 
     to: Annotated[str, Meta(max_length=8_192)]
@@ -58,7 +58,7 @@ class PhoneRequest(_Payload, frozen=True):
 
     wallet_id: Bytes32
     nonce: Bytes16
-    wish: Look | Draw | Pay
+    wish: GetBalance | DraftPayment | Pay
 
 
 class Movement(_Payload, frozen=True):
@@ -67,7 +67,7 @@ class Movement(_Payload, frozen=True):
     """
 
     txid: ShortText
-    sats: Annotated[int, Meta(ge=-MOST_SATS, le=MOST_SATS)]
+    sats: Annotated[int, Meta(ge=-MAX_SATS, le=MAX_SATS)]
     at_s: Seconds
     state: ShortText
     words: ShortText
@@ -82,10 +82,10 @@ class Holdings(_Payload, frozen=True, tag="holdings"):
     tip_s: Seconds
     trouble: ShortText
     next_receive: Count
-    history: Annotated[tuple[Movement, ...], Meta(max_length=NEWEST)]
+    history: Annotated[tuple[Movement, ...], Meta(max_length=MAX_HISTORY)]
 
 
-class Drawn(_Payload, frozen=True, tag="drawn"):
+class PaymentDraft(_Payload, frozen=True, tag="drawn"):
     """A drafted payment, which the phone parses itself. `paid_s` is when an equal one was last made (0: never)."""
 
     token: Bytes16
@@ -93,7 +93,7 @@ class Drawn(_Payload, frozen=True, tag="drawn"):
     paid_s: Seconds
 
 
-class Taken(_Payload, frozen=True, tag="taken"):
+class PaymentAccepted(_Payload, frozen=True, tag="taken"):
     """Confirmation that the wallet has stored the payment and will complete it without the phone."""
 
 
@@ -103,8 +103,8 @@ class Declined(_Payload, frozen=True, tag="declined"):
     words: ShortText
 
 
-Result = Holdings | Drawn | Taken | Declined
-Wanted = TypeVar("Wanted", Holdings, Drawn, Taken)
+Result = Holdings | PaymentDraft | PaymentAccepted | Declined
+Wanted = TypeVar("Wanted", Holdings, PaymentDraft, PaymentAccepted)
 
 
 class _Answer(_Payload, frozen=True):

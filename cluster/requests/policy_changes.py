@@ -164,7 +164,7 @@ def read_change(change: PolicyChange, read: ReadTexts) -> Reading:
     return Reading(compare(old, new), rule_of(old))
 
 
-def in_words(reading: Reading) -> tuple[str, ...]:
+def describe_change(reading: Reading) -> tuple[str, ...]:
     """Describe a change with one line per difference, followed by its cooldown."""
     changes = (f"{change.direction.value}: {change.text}" for change in reading.diff.changes)
     return (

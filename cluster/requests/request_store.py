@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
 from cluster.messages.kinds import SignedMessage
-from cluster.messages.states import Told
+from cluster.messages.states import StatusState
 from cluster.records.journal import read
 from cluster.records.log import Body
 from cluster.records.past import RecordLog, request_mark
@@ -28,7 +28,7 @@ FAILED_WINDOW_MS = 3_600_000
 MAY_BE_SIGNED = "may-be-signed"
 """The state of a request at a node that has sent its partial signatures."""
 
-HALFWAY = frozenset({MAY_BE_SIGNED, Told.COSIGNING})
+HALFWAY = frozenset({MAY_BE_SIGNED, StatusState.COSIGNING})
 """The states of a partly signed request. It never expires, so it is kept in full until it ends."""
 
 HALFWAY_WINDOW_MS = 30 * 86_400_000
@@ -38,7 +38,7 @@ SPARE_SESSIONS = 30
 """The sessions allowed per request beyond the n-t+1 that robust signing needs, to allow for node restarts."""
 
 
-def most_sessions(charter: Charter) -> int:
+def max_sessions(charter: Charter) -> int:
     """Return the most sessions of one request that a coordinator may order and a node signs for it."""
     return SPARE_SESSIONS + max(charter.n - charter.t, 0) + 1
 
@@ -50,7 +50,7 @@ def used_up(charter: Charter, *, signed: int, ordered: int, coordinators: int) -
     unknown who ordered the sessions of earlier runs, so even if there are too many, each coordinator keeps the
     n-t+1 that it needs.
     """
-    most = most_sessions(charter)
+    most = max_sessions(charter)
     spare = signed < most * max(1, coordinators)
     return ordered >= (most if spare else most - SPARE_SESSIONS)
 
@@ -86,7 +86,7 @@ class Trace:
     client: bytes
     made_at_ms: int
     expires_at_ms: int
-    state: str = Told.OPEN
+    state: str = StatusState.OPEN
     codes: tuple[str, ...] = ()
 
 
@@ -185,7 +185,7 @@ class RequestStore(Generic[W, T]):
         """End the failed requests whose retention has ended, unless they were reopened."""
         for request_id in self.due(wall_ms):
             item = self.whole.get(request_id)
-            if item is not None and item.state not in {Told.OPEN, *HALFWAY}:
+            if item is not None and item.state not in {StatusState.OPEN, *HALFWAY}:
                 self.end(item)
 
     def crowded(self, client: bytes, wall_ms: int) -> bool:
@@ -197,7 +197,7 @@ class RequestStore(Generic[W, T]):
         halfway = [
             len(item.request.letter) for item in mine if item.state in HALFWAY and item.made_at_ms > since_ms
         ]
-        waiting = [len(item.request.letter) for item in mine if item.state == Told.OPEN]
+        waiting = [len(item.request.letter) for item in mine if item.state == StatusState.OPEN]
         return (
             len(waiting) >= self.quota.open
             or sum(waiting) >= self.quota.open_bytes
@@ -263,7 +263,7 @@ class RequestStore(Generic[W, T]):
             del self.ended[request_id]
         self.chosen, self.away = frozenset(), Counter(dict(snapshot.ended))
 
-    def counts_away(self) -> Counter[str]:
+    def archived_counts(self) -> Counter[str]:
         """Return the number of requests by state among those archived or chosen for archiving."""
         return self.away + Counter(self.ended[request_id].state for request_id in self.chosen)
 

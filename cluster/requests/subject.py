@@ -246,7 +246,7 @@ def check_parts(subject: Subject, parts: Sequence[SignerPart]) -> None:
     subject.route.group.check(signers, given, subject.tasks(participants))
 
 
-def understand(wallet: Wallet, message: Message) -> Subject:
+def parse_request(wallet: Wallet, message: Message) -> Subject:
     """Parse a client's request and verify its id. Raises BadRequest if it is invalid.
 
     The message's signature must already be verified. The caller must check that its sender is enrolled.

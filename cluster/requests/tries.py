@@ -12,7 +12,7 @@ class Tries:
         self._request_store = request_store
         self._at_ms: dict[bytes, list[int]] = {}
 
-    def one_more(self, client: bytes, now_ms: int) -> bool:
+    def try_acquire(self, client: bytes, now_ms: int) -> bool:
         """Count an attempt and return True, or return False if the client has reached its hourly limit."""
         most = self._request_store.quota.failed
         tried = [at_ms for at_ms in self._at_ms.get(client, []) if at_ms > now_ms - FAILED_WINDOW_MS]

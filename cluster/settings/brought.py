@@ -14,7 +14,7 @@ from pathlib import Path
 
 from cluster.errors import StateError
 
-__all__ = ["STANDARD_INPUT", "read_brought", "unwrapped"]
+__all__ = ["STANDARD_INPUT", "read_user_file", "unwrapped"]
 
 STANDARD_INPUT = Path("-")
 """The path that means standard input."""
@@ -27,7 +27,7 @@ _QUOTED = re.compile(r"^[ \t]*> ?", re.MULTILINE)
 _FENCED = re.compile(r"\s*```[^\n`]*\n((?:(?!```).)*)```\s*", re.DOTALL)
 
 
-def read_brought(path: Path, *, max_bytes: int) -> bytes:
+def read_user_file(path: Path, *, max_bytes: int) -> bytes:
     """Read a user-supplied file. Text is unwrapped and returned as UTF-8, and binary data is returned unchanged.
 
     Raises:

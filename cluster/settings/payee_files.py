@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cluster.errors import ConfigError, one_line
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.settings.strict_yaml import parse_settings
 from policy.profile.payee_lists import MOST_PAYEES, PayeeLists, packed, payees_digest
 from policy.profile.read_values import PAYEE_FILE
@@ -91,7 +91,7 @@ def _count(data: bytes) -> int:
 
 def read_payees(path: Path, network: Network) -> set[bytes]:
     """Return the output scripts in a payee file. Raise ConfigError listing any invalid lines."""
-    text = read_brought(path, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace")
+    text = read_user_file(path, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace")
     seen, problems = dict[bytes, int](), list[str]()
     for number, address in _addresses(path, text):
         try:

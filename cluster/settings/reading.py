@@ -8,7 +8,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.errors import StateError, one_line
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 from cluster.settings.strict_yaml import MAX_FILE_BYTES, SettingsError, parse_settings
 from policy.profile.tree import Node
 
@@ -24,7 +24,7 @@ def read_settings_text(path: Path) -> str:
     """Return a settings file's text. Raise SettingsError if it is unreadable, too large or not UTF-8."""
     name = str(path)
     try:
-        raw = read_brought(path, max_bytes=MAX_FILE_BYTES)
+        raw = read_user_file(path, max_bytes=MAX_FILE_BYTES)
     except StateError as fault:
         raise SettingsError(name, 0, "", str(fault).removeprefix(one_line(f"{name}: "))) from None
     try:

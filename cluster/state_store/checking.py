@@ -14,7 +14,7 @@ from cluster.state_store.protocol import KeyVersion, NoSuchKey, StateStore, list
 from cluster.state_store.reading import look, own_names, read_chain
 from cluster.state_store.sealing import Sealer
 
-__all__ = ["Checked", "Inventory", "check_by_note", "check_store", "take_inventory"]
+__all__ = ["Checked", "Inventory", "check_against_mark", "check_store", "take_inventory"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ def check_store(
     )
 
 
-def check_by_note(store: StateStore, sealer: Sealer, mark: Mark) -> Checked:
+def check_against_mark(store: StateStore, sealer: Sealer, mark: Mark) -> Checked:
     """Read and verify the whole store while the node is running and its log is locked.
 
     The store is compared with `mark`, its last confirmed position, which may lag slightly.

@@ -14,15 +14,15 @@ __all__ = [
     "STORE_ID",
     "Address",
     "DirectoryLocation",
-    "StorePlace",
+    "StoreLocation",
     "VssLocation",
     "address_of",
     "file_at",
     "is_loopback",
     "quoted",
-    "read_place",
+    "read_store_location",
     "text_at",
-    "write_place",
+    "write_store_location",
     "wrong_at",
 ]
 
@@ -57,7 +57,7 @@ class VssLocation:
     store_id: str = ""
 
 
-StorePlace = DirectoryLocation | VssLocation
+StoreLocation = DirectoryLocation | VssLocation
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +103,7 @@ def is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
-def read_place(node: Node) -> StorePlace:
+def read_store_location(node: Node) -> StoreLocation:
     """Parse the `state_store:` section. Raise ProfileError with the line number if it is invalid."""
     keys = ("kind", "store_id", *(key for kind_keys in _KINDS.values() for key in kind_keys))
     fields = Fields(node, keys)
@@ -123,7 +123,7 @@ def read_place(node: Node) -> StorePlace:
     return VssLocation(_url(fields), file_at(fields, "token_file"), file_at(fields, "ca_file"), store_id)
 
 
-def write_place(place: StorePlace) -> list[str]:
+def write_store_location(place: StoreLocation) -> list[str]:
     """Return the lines of the `state_store:` section for a store location."""
     if isinstance(place, DirectoryLocation):
         values = {"kind": "directory", "path": str(place.path), "store_id": place.store_id}

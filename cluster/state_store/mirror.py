@@ -25,7 +25,7 @@ from cluster.state_store.protocol import StateStore, StoreDamaged, VersionConfli
 from cluster.state_store.reading import look
 from cluster.state_store.writing import Attempt, Writer
 
-__all__ = ["Mirror", "Patience"]
+__all__ = ["Mirror", "RetryDelays"]
 
 WRITE_BYTES = 512 * 1024
 """The maximum size of one write. A larger record is written alone."""
@@ -35,7 +35,7 @@ FLUSH_S = 3.0
 
 
 @dataclass(frozen=True, slots=True)
-class Patience:
+class RetryDelays:
     """The initial and maximum delay before the thread retries after a failure."""
 
     first_s: float = 1.0
@@ -65,7 +65,7 @@ class Mirror:
         marks: MarkFile,
         *,
         tell: Callable[[str], None] = lambda text: None,
-        patience: Patience | None = None,
+        patience: RetryDelays | None = None,
     ) -> None:
         """Set up the mirror. The thread starts in `begin`.
 
@@ -85,7 +85,7 @@ class Mirror:
         self._marks = marks
         self._tell = tell
         self._reported = ""
-        self._patience = patience or Patience()
+        self._patience = patience or RetryDelays()
         self._feed = Feed()
         self._state = _State(marks.read())
         self._seen: Seen | Empty | Finding | None = None

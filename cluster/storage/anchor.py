@@ -19,7 +19,7 @@ from cluster.errors import ConfigError, StateError, StorageFault
 from cluster.records.log import GENESIS, Anchored, Head
 from cluster.storage.files import read_file, write_public
 
-__all__ = ["Anchor", "check_anchor_place"]
+__all__ = ["Anchor", "check_new_anchor"]
 
 _MAGIC = b"assent/anchor/1"
 _MAC_BYTES = 32
@@ -27,7 +27,7 @@ _SIZE = len(_MAGIC) + 4 + 8 + 32 + _MAC_BYTES
 _READ_BYTES = 4096
 
 
-def check_anchor_place(path: Path) -> None:
+def check_new_anchor(path: Path) -> None:
     """Raise StateError unless a new anchor can be created at `path`, in a directory that only its owner can write."""
     if path.exists():
         raise StateError(f"{path}: already exists; each node needs its own anchor file", code="file-exists")

@@ -22,7 +22,7 @@ from cluster.storage.store import (
     prepare,
     record_table_is_ours,
 )
-from cluster.storage.witness import NOTE_BYTES, Witness
+from cluster.storage.witness import WITNESS_BYTES, Witness
 
 __all__ = ["StoredChain", "StoredRow", "read_chain"]
 
@@ -81,7 +81,7 @@ def read_chain(path: Path) -> StoredChain:
 def _witnessed_head(path: Path) -> Head:
     witness_file = Witness.beside(path)
     return (
-        Witness.head_in(read_private(witness_file, max_bytes=NOTE_BYTES + 1))
+        Witness.head_in(read_private(witness_file, max_bytes=WITNESS_BYTES + 1))
         if witness_file.exists()
         else Head()
     )

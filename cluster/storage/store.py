@@ -18,7 +18,16 @@ from cluster.errors import StateError, StorageFault
 from cluster.records.log import Head, Record, record_hash
 from cluster.storage.copying import keep_copy, remove_with_logs
 from cluster.storage.files import check_private_file, move
-from cluster.storage.verifying import Row, Snapshot, Verified, hash_at, is_itself, row_at, stream, verified
+from cluster.storage.verifying import (
+    Row,
+    Snapshot,
+    Verified,
+    hash_at,
+    row_at,
+    row_hash_matches,
+    stream,
+    verified,
+)
 from cluster.storage.witness import Witness
 
 __all__ = ["APPLICATION_ID", "MAX_BODY_BYTES", "SCHEMA_VERSION", "Migration", "Store"]
@@ -215,7 +224,7 @@ class Store:
         self._check_readable()
         with self._reading():
             row = row_at(self._connection, height)
-            if not is_itself(row):
+            if not row_hash_matches(row):
                 raise sqlite3.DatabaseError(f"record {height} was altered")
         return Record(row[2], row[1], row[3]), Head(height + 1, row[5])
 

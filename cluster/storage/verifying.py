@@ -44,8 +44,8 @@ class Verified(Struct, frozen=True):
 
     head: Head
     snapshot: Snapshot
-    rest: Rest
-    known: Rest
+    rest: PendingVerification
+    known: PendingVerification
 
 
 def verified(path: Path, connection: sqlite3.Connection, seen: Head, known: Head) -> Verified:
@@ -74,11 +74,14 @@ def verified(path: Path, connection: sqlite3.Connection, seen: Head, known: Head
             code="database-rolled-back",
         )
     return Verified(
-        head, snapshot, Rest(path, connection, Head(), before), Rest(path, connection, before, known)
+        head,
+        snapshot,
+        PendingVerification(path, connection, Head(), before),
+        PendingVerification(path, connection, before, known),
     )
 
 
-class Rest:
+class PendingVerification:
     """Incrementally verifies a range of records that was skipped when the log was opened."""
 
     def __init__(self, path: Path, connection: sqlite3.Connection, head: Head, upto: Head) -> None:
@@ -115,7 +118,7 @@ class Rest:
 def _walk(path: Path, connection: sqlite3.Connection, head: Head, end: int | None = None) -> Head:
     """Verify the records from `head` to height `end` (default: the last record), and return the head reached."""
     for row in stream(connection, head.height, end):
-        if (row[0], row[4]) != (head.height, head.hash) or not is_itself(row):
+        if (row[0], row[4]) != (head.height, head.hash) or not row_hash_matches(row):
             raise _altered(path, head.height)
         head = Head(row[0] + 1, row[5])
     if end is not None and head.height != end:
@@ -123,7 +126,7 @@ def _walk(path: Path, connection: sqlite3.Connection, head: Head, end: int | Non
     return head
 
 
-def is_itself(row: Row) -> bool:
+def row_hash_matches(row: Row) -> bool:
     """Return True if a row's stored hash matches its contents."""
     height, wallet_id, kind, body, prev, stored_hash = row
     # A corrupt file may hold values of any type.
@@ -139,7 +142,7 @@ def _newest_snapshot(connection: sqlite3.Connection) -> Row | None:
 
 def _check_standing(path: Path, connection: sqlite3.Connection, newest: Row) -> Snapshot:
     """Verify the snapshot and every record that it lists for replay, and return the snapshot."""
-    if not is_itself(newest):
+    if not row_hash_matches(newest):
         raise _altered(path, newest[0])
     try:
         record = Record(newest[2], newest[1], newest[3])
@@ -148,7 +151,7 @@ def _check_standing(path: Path, connection: sqlite3.Connection, newest: Row) -> 
     except (ValueError, LookupError):
         raise _altered(path, newest[0]) from None
     for row in rows:
-        if not is_itself(row):
+        if not row_hash_matches(row):
             raise _altered(path, row[0])
     body = read(record)
     assert isinstance(body, SnapshotRecord)  # guaranteed by the record's kind

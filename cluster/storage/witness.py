@@ -15,12 +15,12 @@ from cluster.records.log import Head
 from cluster.storage.files import check_private_file
 from curve import tagged_hash
 
-__all__ = ["NOTE_BYTES", "Witness"]
+__all__ = ["WITNESS_BYTES", "Witness"]
 
 _BODY = 8 + 32
 _CHECK = 8
 
-NOTE_BYTES = _BODY + _CHECK
+WITNESS_BYTES = _BODY + _CHECK
 """The size of a complete witness file."""
 
 
@@ -51,7 +51,7 @@ class Witness:
 
     def read(self) -> Head:
         """Return the stored log head, or the empty log's head if the file is incomplete or corrupt."""
-        return self.head_in(os.pread(self._descriptor, NOTE_BYTES + 1, 0))
+        return self.head_in(os.pread(self._descriptor, WITNESS_BYTES + 1, 0))
 
     @staticmethod
     def head_in(raw: bytes) -> Head:

@@ -18,9 +18,9 @@ from ipaddress import IPv6Address
 
 import zmq
 
-__all__ = ["MOST_UNKNOWN", "Admission", "Waiting", "hang_up", "network_of"]
+__all__ = ["MAX_UNAUTHENTICATED", "Admission", "Waiting", "shut_down_connection", "network_of"]
 
-MOST_UNKNOWN = 256
+MAX_UNAUTHENTICATED = 256
 """The maximum number of open connections on which no known peer has sent a message yet."""
 
 _WATCHED = zmq.EVENT_ACCEPTED | zmq.EVENT_DISCONNECTED | zmq.EVENT_MONITOR_STOPPED
@@ -56,7 +56,7 @@ class Waiting:
 
     def surplus(self) -> int | None:
         """Remove and return the descriptor to disconnect if the limit is exceeded, or return None."""
-        if len(self._address_of) <= MOST_UNKNOWN:
+        if len(self._address_of) <= MAX_UNAUTHENTICATED:
             return None
         busiest = max(self._by_address.values(), key=len)
         oldest = next(iter(busiest))
@@ -118,10 +118,10 @@ class Admission:
             surplus = self._waiting.surplus()
         if surplus is not None:
             self.turned_away += 1
-            hang_up(surplus)
+            shut_down_connection(surplus)
 
 
-def hang_up(descriptor: int) -> None:
+def shut_down_connection(descriptor: int) -> None:
     """Shut down a connection by its descriptor. libzmq notices and closes the descriptor."""
     with suppress(OSError), _borrowed(descriptor) as connection:
         connection.shutdown(socket.SHUT_RDWR)

@@ -11,12 +11,18 @@ import zmq
 from nacl.bindings import crypto_scalarmult_base
 
 from cluster.errors import ConfigError
-from cluster.transport.admission import Admission, hang_up
+from cluster.transport.admission import Admission, shut_down_connection
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.transport.connector import RECEIVE_AT_ONCE
 from cluster.transport.frames import Frame, check_size, fits
 from cluster.transport.messages import send_message, take_message
-from cluster.transport.profile import ROUTER_OPTIONS, check_endpoint, check_libzmq, patiently, prepare
+from cluster.transport.profile import (
+    ROUTER_OPTIONS,
+    check_endpoint,
+    check_libzmq,
+    prepare,
+    with_onion_timeout,
+)
 from cluster.transport.selfcheck import check_admission
 from cluster.transport.zap import AllowSet, ZapHandler
 
@@ -98,7 +104,7 @@ class CoordinatorEndpoint:
             raise
 
     def _listen(self, bind: str, secret_key: bytes, endpoint: str) -> None:
-        prepare(self._socket, patiently(ROUTER_OPTIONS, endpoint), bind)
+        prepare(self._socket, with_onion_timeout(ROUTER_OPTIONS, endpoint), bind)
         self._socket.setsockopt(zmq.CURVE_SECRETKEY, secret_key)
         try:
             self._socket.bind(bind)
@@ -208,7 +214,7 @@ class CoordinatorEndpoint:
             self._allowed.put_off(peer, FLOODER_WAITS_S)
         if descriptor not in self._disconnected:  # messages read before the disconnect may still be queued
             self._disconnected.add(descriptor)
-            hang_up(descriptor)
+            shut_down_connection(descriptor)
 
     def _store_route(self, peer: bytes, route: bytes, part: zmq.Frame) -> None:
         routes = self._routes.setdefault(peer, [])

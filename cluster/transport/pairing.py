@@ -20,9 +20,9 @@ from cluster.transport.profile import (
     check_endpoint,
     check_libzmq,
     is_onion,
-    patiently,
     prepare,
     prepare_connecting,
+    with_onion_timeout,
 )
 
 __all__ = ["PairingListener", "PairingConnection"]
@@ -44,7 +44,7 @@ class PairingListener:
         check_endpoint(bind, listen=True)
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
-        prepare(self._socket, patiently(_SERVER_OPTIONS, endpoint), bind)
+        prepare(self._socket, with_onion_timeout(_SERVER_OPTIONS, endpoint), bind)
         self._socket.setsockopt(zmq.CURVE_SECRETKEY, secret_key)
         try:
             self._socket.bind(bind)

@@ -27,12 +27,12 @@ __all__ = [
     "is_onion",
     "listening_at",
     "loopback_of",
-    "patiently",
+    "with_onion_timeout",
     "prepare",
     "prepare_connecting",
 ]
 
-LIBZMQ_FLOOR = (4, 3, 5)
+MIN_LIBZMQ_VERSION = (4, 3, 5)
 """The minimum libzmq version. Older versions have known bugs in CURVE and ZAP."""
 
 MAX_FRAME_BYTES = 1024 * 1024
@@ -78,7 +78,7 @@ DEALER_OPTIONS: Options = {
 TOR = "127.0.0.1:9050"
 """The default address of Tor's SOCKS5 proxy."""
 
-PATIENCE_MS = 20_000
+ONION_HANDSHAKE_MS = 20_000
 """The handshake timeout for an onion service, where each of three round trips crosses six relays."""
 
 NOT_READABLE = frozenset({zmq.SocketOption.ROUTER_MANDATORY, zmq.SocketOption.ROUTER_HANDOVER})
@@ -91,7 +91,7 @@ ANY_PORT = "*"
 def check_libzmq(version: tuple[int, ...] | None = None) -> None:
     """Raise ConfigError unless libzmq is recent enough and supports CURVE."""
     actual = zmq.zmq_version_info() if version is None else version
-    if tuple(actual) < LIBZMQ_FLOOR:
+    if tuple(actual) < MIN_LIBZMQ_VERSION:
         shown = ".".join(map(str, actual))
         raise ConfigError(
             f"libzmq {shown} is too old; 4.3.5 or newer is needed (install a newer pyzmq)",
@@ -127,13 +127,15 @@ def prepare_connecting(socket: zmq.Socket[bytes], endpoint: str, socks: str = ""
         return
     proxy = socks or TOR
     prepare(
-        socket, {**patiently(DEALER_OPTIONS, endpoint), zmq.SocketOption.SOCKS_PROXY: proxy.encode()}, proxy
+        socket,
+        {**with_onion_timeout(DEALER_OPTIONS, endpoint), zmq.SocketOption.SOCKS_PROXY: proxy.encode()},
+        proxy,
     )
 
 
-def patiently(options: Options, endpoint: str) -> Options:
+def with_onion_timeout(options: Options, endpoint: str) -> Options:
     """Return `options`, with a longer handshake timeout if `endpoint` is an onion service."""
-    return {**options, zmq.SocketOption.HANDSHAKE_IVL: PATIENCE_MS} if is_onion(endpoint) else options
+    return {**options, zmq.SocketOption.HANDSHAKE_IVL: ONION_HANDSHAKE_MS} if is_onion(endpoint) else options
 
 
 def is_onion(endpoint: str) -> bool:

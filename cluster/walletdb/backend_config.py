@@ -12,7 +12,7 @@ from chain.connector import is_onion, join_address
 from cluster.state_store.config import is_loopback, quoted
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, need_text
 
-__all__ = ["ChainPlace", "CoreBackend", "ElectrumBackend", "NodeBackend", "read_chain", "write_chain"]
+__all__ = ["BackendConfig", "CoreBackend", "ElectrumBackend", "NodeBackend", "read_chain", "write_chain"]
 
 _HOST = re.compile(r"[A-Za-z0-9.:\[\]_-]{1,255}")
 _PIN = re.compile(r"[0-9a-fA-F]{64}")
@@ -50,15 +50,15 @@ class CoreBackend:
     password_file: Path | None = None
 
 
-ChainPlace = NodeBackend | ElectrumBackend | CoreBackend
+BackendConfig = NodeBackend | ElectrumBackend | CoreBackend
 
 
-def read_chain(tree: Node) -> tuple[ChainPlace, ...]:
+def read_chain(tree: Node) -> tuple[BackendConfig, ...]:
     """Parse one backend or a list of backends. Raise ProfileError, with the line number, if an entry is invalid."""
     return tuple(_read_backend(item) for item in (tree.items if isinstance(tree, Sequence) else (tree,)))
 
 
-def write_chain(backends: Iterable[ChainPlace]) -> list[str]:
+def write_chain(backends: Iterable[BackendConfig]) -> list[str]:
     """Return the lines of config.yaml that name these backends."""
     lines = [
         f"  {'  ' if at else '- '}{line}"
@@ -68,7 +68,7 @@ def write_chain(backends: Iterable[ChainPlace]) -> list[str]:
     return ["chain:", *lines] if lines else []
 
 
-def _backend_lines(backend: ChainPlace) -> list[str]:
+def _backend_lines(backend: BackendConfig) -> list[str]:
     if isinstance(backend, NodeBackend):
         return [f'"{quoted(backend.where)}"']
     fields: dict[str, object]
@@ -85,7 +85,7 @@ def _backend_lines(backend: ChainPlace) -> list[str]:
     return [f'{key}: "{quoted(str(value))}"' for key, value in fields.items() if value]
 
 
-def _read_backend(tree: Node) -> ChainPlace:
+def _read_backend(tree: Node) -> BackendConfig:
     if isinstance(tree, Scalar | Sequence):
         if not _HOST.fullmatch(need_text(tree, _HINT)):
             raise ProfileError(tree.line, tree.path, _HINT)

@@ -16,16 +16,16 @@ from chain.seeds import SEEDS
 from chain.source import SILENT, ChainFault, Reporter, Source
 from cluster.errors import ConfigError, StateError
 from cluster.storage.files import create_private, read_private
-from cluster.walletdb.backend_config import ChainPlace, CoreBackend, ElectrumBackend, NodeBackend
+from cluster.walletdb.backend_config import BackendConfig, CoreBackend, ElectrumBackend, NodeBackend
 from taproot import Network
 
 _Connect = Callable[[Path], Source]
 
 
-def reach(
+def connect_backends(
     headers: Path,
     network_name: str,
-    places: Sequence[ChainPlace],
+    places: Sequence[BackendConfig],
     socks: str = "",
     reporter: Reporter = SILENT,
 ) -> Source:
@@ -64,7 +64,7 @@ def _opened(file: Path, connect: _Connect) -> Source:
 
 
 def nodes_of(
-    folder: Path, network: Network, places: Sequence[ChainPlace], connector: Connector
+    folder: Path, network: Network, places: Sequence[BackendConfig], connector: Connector
 ) -> Sequence[Address] | PublicPeers:
     """Return the P2P nodes among these backends or, if no backend is given, public peers cached in `folder`."""
     if places:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from chain.source import Seen
+from chain.source import ChainTx
 from cluster.errors import StateError
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import create_private
@@ -67,7 +67,7 @@ _COINBASE_MATURITY = 100
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class Utxo:
     """A UTXO of the wallet. `height` is 0 while it is unconfirmed, and `minted` marks a coinbase output."""
 
     coin: Coin
@@ -179,7 +179,7 @@ class WalletDb:
         for branch, count in counts.items():
             self._store_scripts(db, branch, range(count))
 
-    def _find_outputs(self, db: sqlite3.Connection, seen: Seen) -> dict[int, WalletPath]:
+    def _find_outputs(self, db: sqlite3.Connection, seen: ChainTx) -> dict[int, WalletPath]:
         """Return the path of each output that is ours, by the stored scripts and confirmed by deriving it."""
         query = "SELECT branch, place FROM script WHERE script = ?"
         paths = {
@@ -247,7 +247,7 @@ class WalletDb:
             db.executemany("INSERT OR REPLACE INTO block VALUES (?, ?)", hashes[-_MAX_REORG_DEPTH:])
             db.execute("DELETE FROM block WHERE height <= ?", (hashes[-1][0] - _MAX_REORG_DEPTH,))
 
-    def take(self, seen: Iterable[Seen], height: int | None = None, at_s: int | None = None) -> int:
+    def take(self, seen: Iterable[ChainTx], height: int | None = None, at_s: int | None = None) -> int:
         """Store the transactions that involve this wallet, and return their number."""
         stored = 0
         with self.writing() as db:
@@ -257,7 +257,9 @@ class WalletDb:
                 )
         return stored
 
-    def _store_transaction(self, db: sqlite3.Connection, seen: Seen, height: int | None, at_s: int) -> bool:
+    def _store_transaction(
+        self, db: sqlite3.Connection, seen: ChainTx, height: int | None, at_s: int
+    ) -> bool:
         received = [
             (seen.txid, vout, path.branch, path.index, seen.pays[vout][1])
             for vout, path in self._find_outputs(db, seen).items()
@@ -303,7 +305,7 @@ class WalletDb:
 
     # Queries.
 
-    def coins(self) -> list[Held]:
+    def coins(self) -> list[Utxo]:
         """Return all UTXOs, oldest first."""
         tip = self.height
         rows = self._db.execute(
@@ -314,7 +316,7 @@ class WalletDb:
             " ORDER BY t.height IS NULL, t.height, c.txid, c.vout"
         )
         return [
-            Held(
+            Utxo(
                 Coin(OutPoint(txid, vout), sats, WalletPath(branch, index)),
                 height,
                 max(0, tip - height + 1) if height else 0,

@@ -8,7 +8,7 @@ from chain.announced import Announcements
 from chain.connector import Connector
 from chain.source import ChainFault
 from cluster.errors import ConfigError
-from cluster.walletdb.backend_config import ChainPlace, NodeBackend
+from cluster.walletdb.backend_config import BackendConfig, NodeBackend
 from cluster.walletdb.backends import nodes_of
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.states import OnChain
@@ -17,7 +17,7 @@ from cluster.walletdb.states import OnChain
 class MempoolWatcher:
     """Listens for a wallet's unconfirmed payments, reconnecting after a failure. `trouble` holds the last error."""
 
-    def __init__(self, book: WalletDb, places: Sequence[ChainPlace], socks: str) -> None:
+    def __init__(self, book: WalletDb, places: Sequence[BackendConfig], socks: str) -> None:
         """Raise ConfigError if backends are configured but none is a P2P node."""
         if places and not any(isinstance(backend, NodeBackend) for backend in places):
             raise ConfigError(

@@ -47,7 +47,7 @@ ROUND_TRIP_S = ROUND_TRIP_MS // 1000
 """How long coins stay reserved for a request that an air-gapped signer must sign."""
 
 
-def paying(paid: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> str:
+def onchain_key(paid: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> str:
     """Return the payment key of an on-chain payment, as stored text."""
     return str(PaymentKey.to_pay(paid, everything=everything, leaf=leaf))
 
@@ -91,7 +91,7 @@ class PendingPayment:
 
 
 @dataclass(frozen=True, slots=True)
-class Typed:
+class RemotePayment:
     """A payment that was entered on another device, such as a phone, so no local command is waiting for it."""
 
     begun: PendingPayment
@@ -224,11 +224,11 @@ class Payments:
         query = "SELECT 1 FROM typed WHERE number = ? AND number NOT IN followed"
         return not self._database.rows(query, payment.number)
 
-    def typed(self) -> list[Typed]:
+    def typed(self) -> list[RemotePayment]:
         """Return the payments entered on other devices that are not known to be confirmed, newest first."""
         query = "SELECT t.* FROM typed t JOIN payment USING (number) WHERE state <> ? ORDER BY number DESC"
         return [
-            Typed(next(self._select("SELECT * FROM payment WHERE number = ?", number)), *rest)
+            RemotePayment(next(self._select("SELECT * FROM payment WHERE number = ?", number)), *rest)
             for number, *rest in self._database.rows(query, State.CONFIRMED.value)
         ]
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from cluster.state_store.http_connection import HttpConnection
 
 PATIENCE_S = 20.0
-MOST_BYTES = 64 * 1024
+MAX_REPLY_BYTES = 64 * 1024
 
 LEAST_BLOCKS, MOST_BLOCKS = 6, 12_960
 """Bounds on an offer's timeout: about an hour to 90 days. The nodes' policies may be stricter."""
@@ -62,12 +62,12 @@ class Report:
     asked_s: int = 0
 
     @property
-    def says_failed(self) -> bool:
+    def reports_failure(self) -> bool:
         """True if the provider reports that it will not pay the invoice."""
         return self.status in FAILED
 
     @property
-    def says_paid(self) -> bool:
+    def reports_payment(self) -> bool:
         """True if the provider reports that it has paid the invoice."""
         return self.status in PAID
 
@@ -214,7 +214,7 @@ def _request_offer(url: str, connector: Connector, request: dict[str, str]) -> _
         with closing(_connection(url, connector, PATIENCE_S)) as connection:
             headers = {"Content-Type": "application/json"}
             status, body = connection.post(
-                "/v2/swap/submarine", msgspec.json.encode(request), headers, MOST_BYTES
+                "/v2/swap/submarine", msgspec.json.encode(request), headers, MAX_REPLY_BYTES
             )
     except StoreUnavailable as away:
         raise PeerError(

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from chain.source import ChainFault, Seen, Source
+from chain.source import ChainFault, ChainTx, Source
 from cluster.errors import UsageError
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.provider import Report
@@ -208,7 +208,7 @@ class Swaps:
                                 if seen.txid == txid:
                                     self.receive_claim(offered, seen)
 
-    def receive_claim(self, offered: StoredSwap, seen: Seen) -> bool:
+    def receive_claim(self, offered: StoredSwap, seen: ChainTx) -> bool:
         """Store the swap's preimage if this transaction reveals it, and return True if it does."""
         preimage = seen.raw and preimage_in(seen.raw, offered.swap)
         if preimage:
@@ -252,11 +252,11 @@ class Swaps:
         refunds = (seen for seen in self._spends(offered) if self._is_refund(offered, seen))
         return any(self._database.state(seen.txid) is not OnChain.CONFIRMED for seen in refunds)
 
-    def _spends(self, offered: StoredSwap) -> list[Seen]:
+    def _spends(self, offered: StoredSwap) -> list[ChainTx]:
         coins = self.coins(offered).keys()
         return [seen for seen in self._transactions(offered) if not coins.isdisjoint(seen.spends)]
 
-    def _is_refund(self, offered: StoredSwap, seen: Seen) -> bool:
+    def _is_refund(self, offered: StoredSwap, seen: ChainTx) -> bool:
         """Identify a refund by its outputs, which the txid covers. A claim that pays us a token amount is not one."""
         if len(self._database.own_outputs(seen.txid)) != len(seen.pays):
             return False
@@ -286,12 +286,12 @@ class Swaps:
             for point, sats in locked_by(seen, offered).items()
         }
 
-    def _transactions(self, offered: StoredSwap) -> list[Seen]:
+    def _transactions(self, offered: StoredSwap) -> list[ChainTx]:
         query = "SELECT raw FROM swap_tx WHERE script = ? AND raw <> x''"
-        return [Seen.read(raw) for (raw,) in self._database.rows(query, offered.script)]
+        return [ChainTx.read(raw) for (raw,) in self._database.rows(query, offered.script)]
 
 
-def _store(db: sqlite3.Connection, offered: StoredSwap, seen: Seen, height: int) -> None:
+def _store(db: sqlite3.Connection, offered: StoredSwap, seen: ChainTx, height: int) -> None:
     if seen.raw:
         db.execute("REPLACE INTO swap_tx VALUES (?, ?, ?, ?)", (offered.script, seen.txid, seen.raw, height))
         return
@@ -302,7 +302,7 @@ def _store(db: sqlite3.Connection, offered: StoredSwap, seen: Seen, height: int)
         )
 
 
-def locked_by(seen: Seen, offered: StoredSwap) -> dict[OutPoint, int]:
+def locked_by(seen: ChainTx, offered: StoredSwap) -> dict[OutPoint, int]:
     """Return the outputs of a transaction that pay the swap's lockup script, with their amounts."""
     return {
         OutPoint(seen.txid, vout): sats

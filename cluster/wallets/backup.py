@@ -37,7 +37,7 @@ __all__ = [
     "backup_of",
     "every_wallet",
     "in_order",
-    "judged",
+    "validate_backup",
     "made_ms_in",
     "others_of",
     "qr_parts",
@@ -261,7 +261,7 @@ def read_backup(data: bytes) -> tuple[Backup, Wallet]:
         backup, expected = _from_parts(data), None
     else:
         backup, expected = _from_file(data)
-    wallet = judged(backup)
+    wallet = validate_backup(backup)
     if backup.acks and not wallet.may_receive:
         raise BackupError("the backup was altered: it lacks the acknowledgements of some members")
     if expected is not None:
@@ -282,7 +282,7 @@ def made_ms_in(data: bytes) -> int:
         return 0
 
 
-def judged(backup: Backup) -> Wallet:
+def validate_backup(backup: Backup) -> Wallet:
     """Validate a backup and return its wallet, with the acknowledgements applied. Raise BackupError if invalid."""
     wallet = backup.read_wallet()
     acked = wallet.acknowledging(backup.acks)

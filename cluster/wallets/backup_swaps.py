@@ -8,7 +8,7 @@ import msgspec
 
 from curve import tagged_hash
 
-MOST_BYTES = 512 * 1024
+MAX_SWAP_BYTES = 512 * 1024
 """Size limit of the swap terms in one file: enough for about the newest thousand swaps."""
 
 
@@ -21,7 +21,7 @@ def swap_lines(newest_first: Iterable[bytes]) -> tuple[str, ...]:
     lines, size = [], 0
     for terms in newest_first:
         size += len(terms)
-        if size > MOST_BYTES:
+        if size > MAX_SWAP_BYTES:
             break
         lines.append(_line(terms))
     return tuple(reversed(lines))

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from cluster.keys.seed import Secrets
 from cluster.wallets.charter import MUSIG2_SCHEME, Charter
 from cluster.wallets.outputs import aggregate_key, participant_keys, public_wallet, quorums
-from cluster.wallets.scheme import Blame, KeygenError, Known, Part, Signer, at_once, session_binding
+from cluster.wallets.scheme import Blame, KeygenError, Known, Part, Signer, session_binding, sign_at_once
 from curve import Point, SecretScalar, tagged_hash
 from musig2 import (
     AggregateKey,
@@ -136,7 +136,7 @@ class Musig2Share:
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
         """Generate fresh nonces and sign with them in one call, because libsecp256k1 has no DeterministicSign."""
-        return at_once(
+        return sign_at_once(
             self.nonces(len(tasks), None, session_binding(others, tasks), entropy), me, others, tasks
         )
 

@@ -94,7 +94,7 @@ class Share(Protocol):
         """Sign after all other signers have committed, keeping no nonce. Raise ValueError for an invalid session."""
 
 
-def at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]) -> Part:
+def sign_at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]) -> Part:
     """Sign immediately with freshly generated nonces, and return the public nonces and partial signatures."""
     return nonces.pubnonces, nonces.sign((*others, Signer(me, nonces.pubnonces)), tasks)
 
@@ -128,7 +128,7 @@ class KeygenParticipant(Protocol):
         """Wipe the secret state."""
 
 
-class Gathering(Protocol):
+class KeygenCoordinator(Protocol):
     """The coordinator's state during key generation."""
 
     def message(self, participant: int) -> bytes:
@@ -205,7 +205,7 @@ class Scheme(Protocol):
     def spec(self) -> str:
         """The exact versions of the specifications. Parties with different versions never share a session."""
 
-    def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> Gathering:
+    def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> KeygenCoordinator:
         """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
 
     def read_key(self, charter: Charter, recovery_data: bytes) -> Key:

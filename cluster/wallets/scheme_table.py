@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from cluster.wallets.charter import Charter
 from cluster.wallets.frost import FROST, Frost
 from cluster.wallets.musig2 import MUSIG2, Musig2
-from cluster.wallets.scheme import Gathering, Known, Scheme, SecretScheme
+from cluster.wallets.scheme import KeygenCoordinator, Known, Scheme, SecretScheme
 
 __all__ = ["SCHEMES", "check_new", "gather", "scheme_of", "secret_scheme_of", "spec_of"]
 
@@ -47,7 +47,7 @@ def check_new(charter: Charter) -> None:
         )
 
 
-def gather(charter: Charter, messages: Sequence[bytes], known: Known) -> Gathering:
+def gather(charter: Charter, messages: Sequence[bytes], known: Known) -> KeygenCoordinator:
     """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
     return scheme_of(charter).gathering(charter, messages, known)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from cluster.wallets.scheme import Blame, Part, Signer, at_once
+from cluster.wallets.scheme import Blame, Part, Signer, sign_at_once
 from curve import Point, SecretScalar, schnorr_sign, schnorr_verify, tagged_hash, tweaked_secret
 from taproot import ExtendedKey, SigningTask, TapLeaf, WalletKey
 
@@ -68,7 +68,7 @@ class SingleShare:
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
         """Return complete signatures, which do not depend on the other signers."""
-        return at_once(self.nonces(len(tasks), tasks, b"last", entropy), me, others, tasks)
+        return sign_at_once(self.nonces(len(tasks), tasks, b"last", entropy), me, others, tasks)
 
 
 class SingleGroup:

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from chain import blocks
 from chain.blocks import transactions
-from chain.source import Seen
+from chain.source import ChainTx
 
 MAX_SATS = 21_000_000 * 100_000_000
 NULL_OUTPOINT = bytes(32) + b"\xff" * 4
@@ -99,7 +99,7 @@ def read(block):
 def read_by_library(block):
     parsed = Block.parse(block, check_validity=False)
     parsed.assert_valid_structure()
-    return tuple(Seen.of(tx) for tx in parsed.transactions)
+    return tuple(ChainTx.of(tx) for tx in parsed.transactions)
 
 
 def refused(block, reason=None):
@@ -135,7 +135,7 @@ SEGWIT = with_coinbase(spend(1, b"signature", b"preimage"), spend(2), spend(3, b
 @given(valid_blocks)
 def test_a_valid_block_is_read_as_the_library_reads_it(txs):
     block = serialize(txs)
-    assert read(block) == read_by_library(block) == tuple(Seen.read(tx.raw()) for tx in txs)
+    assert read(block) == read_by_library(block) == tuple(ChainTx.read(tx.raw()) for tx in txs)
 
 
 @examples
@@ -164,7 +164,7 @@ def test_a_transaction_is_parsed_exactly_when_the_library_parses_it(tx):
 
     raw, values = tx.raw(), (0, 1, 2, 0x80, 0xFD, 0xFE, 0xFF)
     edits = [raw[:at] + bytes([value]) + raw[at + 1 :] for at in range(len(raw)) for value in values]
-    expected = [outcome(Seen.read, edit) for edit in edits]
+    expected = [outcome(ChainTx.read, edit) for edit in edits]
     assert [outcome(parse, edit) for edit in edits] == expected
     assert 0 < expected.count(None) < len(edits)
 

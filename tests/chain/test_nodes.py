@@ -19,7 +19,7 @@ from chain.nodes import Nodes
 from chain.source import ChainFault
 from cluster.errors import StateError
 from cluster.walletdb.backend_config import NodeBackend
-from cluster.walletdb.backends import reach
+from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
@@ -131,7 +131,7 @@ def test_a_node_of_another_network_is_named(tmp_path: Path) -> None:
 def test_a_damaged_file_of_headers_is_named(tmp_path: Path) -> None:
     (tmp_path / "headers").write_bytes(b"no database" * 99)
     with PaperPeer(BLOCKS) as peer, pytest.raises(StateError, match="delete the file"):
-        reach(tmp_path / "headers", "regtest", [NodeBackend(f"127.0.0.1:{peer.place[1]}")])
+        connect_backends(tmp_path / "headers", "regtest", [NodeBackend(f"127.0.0.1:{peer.place[1]}")])
 
 
 def test_the_rate_is_that_of_the_middle_block(tmp_path: Path) -> None:

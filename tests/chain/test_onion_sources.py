@@ -15,7 +15,7 @@ from chain.connector import TOR, Connector
 from chain.seeds import SEEDS
 from chain.source import ChainFault
 from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
-from cluster.walletdb.backends import reach
+from cluster.walletdb.backends import connect_backends
 from taproot import Network
 
 NAME = "a" * 56 + ".onion"
@@ -52,21 +52,23 @@ def backends(host, folder: Path):
 def test_without_tor_an_onion_name_fails_and_goes_to_no_resolver(kind, host, tmp_path, monkeypatch):
     monkeypatch.setattr("chain.connector.TOR", f"127.0.0.1:{free_port()}")
     with pytest.raises(ChainFault, match="start Tor"):
-        reach(tmp_path / "headers", "regtest", [backends(host, tmp_path)[kind]])
+        connect_backends(tmp_path / "headers", "regtest", [backends(host, tmp_path)[kind]])
 
 
 @pytest.mark.parametrize("host", [NAME, "node.example"])
 @pytest.mark.parametrize("kind", ["node", "electrum", "core"])
 def test_every_kind_of_backend_uses_the_socks_setting(kind, host, tmp_path):
     with proxy({}) as tor, pytest.raises(ChainFault, match="SOCKS proxy"):
-        reach(tmp_path / "headers", "regtest", [backends(host, tmp_path)[kind]], tor.where)
+        connect_backends(tmp_path / "headers", "regtest", [backends(host, tmp_path)[kind]], tor.where)
     assert [asked.rpartition(":")[0] for asked in tor.asked] == [host]
 
 
 def test_sync_broadcast_and_announcements_go_through_the_proxy(tmp_path):
     tx = Tx(2, 0, [TxIn(OutPoint(b"\x01" * 32, 0))], [TxOut(1_000, SCRIPT)])
     with PaperPeer(a_chain([SCRIPT])) as peer, proxy({NAME: peer.place[1]}) as tor:
-        with closing(reach(tmp_path / "headers", "regtest", [NodeBackend(NAME)], tor.where)) as source:
+        with closing(
+            connect_backends(tmp_path / "headers", "regtest", [NodeBackend(NAME)], tor.where)
+        ) as source:
             assert source.follow().height == 1
             source.send(tx.serialize(include_witness=True))
         Announcements(Network.REGTEST, [(NAME, 18444)], Connector(tor.where)).close()
@@ -75,7 +77,7 @@ def test_sync_broadcast_and_announcements_go_through_the_proxy(tmp_path):
 
 def test_public_nodes_are_found_through_the_proxy(tmp_path):
     with proxy({}) as tor, pytest.raises(ChainFault, match="too few public"):
-        reach(tmp_path / "headers", "signet", [], tor.where)
+        connect_backends(tmp_path / "headers", "signet", [], tor.where)
     assert sorted(set(tor.asked)) == [
         "x49.seed.signet.achownodes.xyz:38333",
         "x49.seed.signet.bitcoin.sprovoost.nl:38333",
@@ -106,5 +108,8 @@ def test_a_seed_behind_the_proxy_is_tried_again_after_a_dead_node(tmp_path, monk
 
     with PaperPeer(a_chain([SCRIPT])) as peer:
         leads = DeadAtFirst({"x49.one.example": peer.place[1], "x49.other.example": peer.place[1]})
-        with proxy(leads) as tor, closing(reach(tmp_path / "headers", "regtest", [], tor.where)) as source:
+        with (
+            proxy(leads) as tor,
+            closing(connect_backends(tmp_path / "headers", "regtest", [], tor.where)) as source,
+        ):
             assert source.follow().height == 1

@@ -11,7 +11,7 @@ from worlds.outside import outside_data
 
 from chain.blocks import transactions
 from chain.filters import matches
-from chain.source import Seen, unsigned
+from chain.source import ChainTx, unsigned
 
 MAINNET_HASH = bytes.fromhex("000000000000000000014ce9ba7c6760053c3c82ce6ab43d60afb101d3c8f1f1")
 
@@ -31,7 +31,7 @@ def vectors():
 
 
 def read_by_library(block):
-    return tuple(Seen.of(tx) for tx in Block.parse(block, check_validity=False).transactions)
+    return tuple(ChainTx.of(tx) for tx in Block.parse(block, check_validity=False).transactions)
 
 
 @pytest.mark.slow

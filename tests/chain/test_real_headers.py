@@ -22,7 +22,7 @@ from chain.filters import matches
 from chain.headed import Server
 from chain.headers import Headers, Start
 from chain.nodes import Nodes, subsidy_sats
-from chain.source import SILENT, Seen
+from chain.source import SILENT, ChainTx
 from taproot import Network
 
 
@@ -99,7 +99,7 @@ def test_the_vectors_of_bip_158() -> None:
     for _, shown, raw, spent, _, coded, *_ in json.loads(outside_data("blockfilters.json").read_text())[1:]:
         block = Block.parse(bytes.fromhex(raw), check_validity=False)
         paid = [
-            script for tx in block.transactions for script, _ in Seen.of(tx).pays if script[:1] != b"\x6a"
+            script for tx in block.transactions for script, _ in ChainTx.of(tx).pays if script[:1] != b"\x6a"
         ]
         for script in filter(None, [*paid, *map(bytes.fromhex, spent)]):
             assert matches(bytes.fromhex(shown), bytes.fromhex(coded), [script])

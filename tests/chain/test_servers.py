@@ -17,7 +17,7 @@ from worlds.electrumx import ElectrumX, server
 from chain.agreeing import CrossChecked
 from chain.source import ChainFault, Disagreement, NotTaken, Source
 from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
-from cluster.walletdb.backends import reach
+from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
@@ -58,7 +58,7 @@ def rpc(core: CoreDouble, tmp_path: Path) -> CoreBackend:
 
 @pytest.fixture(params=["electrum", "rpc"])
 def source(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Source]:
-    made = reach(tmp_path / "headers.sqlite3", "regtest", [request.getfixturevalue(request.param)])
+    made = connect_backends(tmp_path / "headers.sqlite3", "regtest", [request.getfixturevalue(request.param)])
     yield made
     made.close()
 
@@ -104,7 +104,7 @@ def test_coins_are_found_and_a_reorganisation_is_followed(
 
 @pytest.mark.parametrize("later_blocks", [0, 1])
 def test_another_command_brings_the_same_headers_meanwhile(core, rpc, tmp_path, later_blocks):
-    one, other = (reach(tmp_path / "headers.sqlite3", "regtest", [rpc]) for _ in range(2))
+    one, other = (connect_backends(tmp_path / "headers.sqlite3", "regtest", [rpc]) for _ in range(2))
     ask = one._headers
 
     def overtaken(first, count):
@@ -120,7 +120,7 @@ def test_another_command_brings_the_same_headers_meanwhile(core, rpc, tmp_path, 
 
 @pytest.mark.parametrize(("claimed", "has"), [(5_000, 104), (104, 2)])
 def test_known_headers_in_place_of_those_asked_for_are_no_progress(rpc, tmp_path, claimed, has):
-    with closing(reach(tmp_path / "headers.sqlite3", "regtest", [rpc])) as source:
+    with closing(connect_backends(tmp_path / "headers.sqlite3", "regtest", [rpc])) as source:
         source.follow()
         known = source._headers(0, has + 1)
         with pytest.raises(ChainFault, match="not the headers asked for"):
@@ -139,7 +139,7 @@ def test_a_pruned_node_knows_the_coins_that_are_left(
     book: WalletDb, rpc: CoreBackend, core: CoreDouble, tmp_path: Path
 ) -> None:
     core.prune_height = 60
-    source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc])
+    source = connect_backends(tmp_path / "headers.sqlite3", "regtest", [rpc])
     try:
         assert heights(book, source) == [*range(1, core.node("getblockcount") + 1)]
         assert core.asked.count("scantxoutset") == 1
@@ -153,7 +153,7 @@ def test_without_an_index_of_filters_all_blocks_are_read(
     book: WalletDb, rpc: CoreBackend, core: CoreDouble, tmp_path: Path
 ) -> None:
     core.has_filters = False
-    source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc])
+    source = connect_backends(tmp_path / "headers.sqlite3", "regtest", [rpc])
     try:
         assert heights(book, source) == [*range(1, core.node("getblockcount") + 1)]
     finally:
@@ -165,7 +165,7 @@ def test_several_sources_must_agree(
     book: WalletDb, rpc: CoreBackend, electrum: ElectrumBackend, core: CoreDouble, tmp_path: Path
 ) -> None:
     places = [NodeBackend(core.node.where), electrum, rpc]
-    source = reach(tmp_path / "headers.sqlite3", "regtest", places)
+    source = connect_backends(tmp_path / "headers.sqlite3", "regtest", places)
     try:
         caught_up(source, core)
         assert heights(book, source) == [*range(1, core.node("getblockcount") + 1)]
@@ -176,21 +176,21 @@ def test_several_sources_must_agree(
 def test_the_cookie_opens_it_and_nothing_else_does(core: CoreDouble, tmp_path: Path) -> None:
     url, cookie, headers = f"http://127.0.0.1:{core.port}", tmp_path / ".cookie", tmp_path / "headers.sqlite3"
     with pytest.raises(ChainFault, match="no cookie file"):
-        reach(headers, "regtest", [CoreBackend(url, cookie)])
+        connect_backends(headers, "regtest", [CoreBackend(url, cookie)])
     cookie.write_text(COOKIE)
-    source = reach(headers, "regtest", [CoreBackend(url, cookie)])
+    source = connect_backends(headers, "regtest", [CoreBackend(url, cookie)])
     assert source.follow().height == core.node("getblockcount")
     source.close()
     cookie.write_text("__cookie__:of-yesterday")
     with pytest.raises(ChainFault, match="wrong user, password or cookie") as fault:
-        reach(headers, "regtest", [CoreBackend(url, cookie)])
+        connect_backends(headers, "regtest", [CoreBackend(url, cookie)])
     assert "yesterday" not in str(fault.value)
 
 
 def test_one_that_hides_a_payment_is_noticed(
     book: WalletDb, rpc: CoreBackend, electrum: ElectrumBackend, core: CoreDouble, tmp_path: Path
 ) -> None:
-    source = reach(tmp_path / "headers.sqlite3", "regtest", [rpc, electrum])
+    source = connect_backends(tmp_path / "headers.sqlite3", "regtest", [rpc, electrum])
     caught_up(source, core)
     assert isinstance(source, CrossChecked)
     liar = source._sources[1]

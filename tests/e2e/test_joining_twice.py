@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from e2e.joined import QUICK, Devices
 
-from assent._device.joining.progress import PROGRESS_VERSION, Progress, keep
+from assent._device.joining.progress import PROGRESS_VERSION, Progress, store_progress
 from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
@@ -27,7 +27,7 @@ def test_two_at_once(devices: Devices) -> None:
     """The second would find the first one's directory half made, ask for a passphrase, and then clear it away."""
     datadir = DataDir(devices.people["home"].home / ".local/share/assent", "regtest")
     datadir.create()
-    keep(datadir, "node", Progress(PROGRESS_VERSION))  # as an earlier interruption left it
+    store_progress(datadir, "node", Progress(PROGRESS_VERSION))  # as an earlier interruption left it
     first = devices.begin("home", "start", *QUICK)
     first.see("called")
     for command in (["start"], ["start", "--devices", "3"]):

@@ -29,7 +29,7 @@ from worlds.bitcoin_rules import core_accepts, prevouts
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.devices.client_views import SigningView
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.wallet_book import ClientWallets
 from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
 from cluster.storage.datadir import DataDir
@@ -97,9 +97,9 @@ def line_of(cluster: CrashCluster, wallet: str) -> Iterator[tuple[ClientConnecti
     secret = (cluster.root / f"{CLIENT}.passphrase").read_bytes().strip()
     with opened(DataDir(cluster.datadir(CLIENT), NETWORK), "client") as party:
         keys = party.keys(unseal_seed(party.datadir, secret))
-        made = WalletBook.of(party.records).wallets[wallet].wallet
+        made = ClientWallets.of(party.records).wallets[wallet].wallet
         assert made is not None
-        with ClientConnection(party, keys, WalletBook.of(party.records)) as line:
+        with ClientConnection(party, keys, ClientWallets.of(party.records)) as line:
             yield line, made
 
 

@@ -7,7 +7,7 @@ from worlds.lnd import confirm, until
 from worlds.provider import Provider
 
 from assent.demo.local_cluster import CLIENT, NETWORK
-from chain.source import Seen
+from chain.source import ChainTx
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.patient]
 
@@ -24,7 +24,7 @@ def locked(cluster, btcd, swaps, invoice):
     until("the lockup is sent", lambda: btcd("getrawmempool") or paying.poll() is not None)
     assert paying.poll() is None, cluster.finish(paying)
     [txid] = btcd("getrawmempool")
-    lockup = Seen.read(bytes.fromhex(btcd("getrawtransaction", txid)))
+    lockup = ChainTx.read(bytes.fromhex(btcd("getrawtransaction", txid)))
     btcd.mine(1)
     return paying, lockup
 

@@ -25,13 +25,13 @@ from cluster.errors import (
 from cluster.messages.kinds import NO_ID, Request
 from cluster.phone.typed import Typed
 from cluster.requests.phone_requests import (
-    Draw,
-    Drawn,
+    DraftPayment,
+    GetBalance,
     Holdings,
-    Look,
     Pay,
+    PaymentAccepted,
+    PaymentDraft,
     PhoneRequest,
-    Taken,
     read_result,
     write_phone_request,
     write_result,
@@ -61,7 +61,10 @@ class Counter:
         )
 
     def __call__(self, wish, who="node1"):
-        question, kind = self.question(wish, who), {Look: Holdings, Draw: Drawn, Pay: Taken}[type(wish)]
+        question, kind = (
+            self.question(wish, who),
+            {GetBalance: Holdings, DraftPayment: PaymentDraft, Pay: PaymentAccepted}[type(wish)],
+        )
         return read_result(self.wallet_service.answer(question), question, self.world.roster, kind)[1]
 
     def carries(self):
@@ -83,15 +86,15 @@ def counter(home, monkeypatch, capsys):
     return Counter(pocket)
 
 
-RENT = Draw(MINER, 5_000, 6)
+RENT = DraftPayment(MINER, 5_000, 6)
 
 
 @pytest.mark.slow
 def test_a_payment_from_a_phone_is_made_once(counter):
     first = counter(RENT)
-    assert len(counter(Look()).history) == 3, "a draft is no payment"
+    assert len(counter(GetBalance()).history) == 3, "a draft is no payment"
     counter(Pay(first.token))
-    assert counter(Look()).history[0].state == "asked"
+    assert counter(GetBalance()).history[0].state == "asked"
     with pytest.raises(Refused, match="try again"):
         counter(Pay(first.token))
     assert counter(RENT).psbt == first.psbt
@@ -120,9 +123,9 @@ def test_the_gateway_can_neither_pay_nor_answer(counter):
             counter(RENT, who)
     with pytest.raises(Refused):
         counter(Pay(counter(RENT).token), "node2")
-    question, roster = counter.question(Look()), counter.world.roster
-    older = counter.wallet_service.answer(counter.question(Look()))
-    made_up = write_result(counter(Look()), question, counter.world.seats["coord"].identity)
+    question, roster = counter.question(GetBalance()), counter.world.roster
+    older = counter.wallet_service.answer(counter.question(GetBalance()))
+    made_up = write_result(counter(GetBalance()), question, counter.world.seats["coord"].identity)
     for answer in (older, made_up, b""):
         with pytest.raises(PeerError):
             read_result(answer, question, roster, Holdings)
@@ -131,7 +134,7 @@ def test_the_gateway_can_neither_pay_nor_answer(counter):
 def test_only_the_named_payers_pay(counter):
     counter.wallet_service.payers = ["node2"]
     assert counter(RENT, "node2").psbt
-    assert counter(Look()).ready_sats == 300_000
+    assert counter(GetBalance()).ready_sats == 300_000
     with pytest.raises(Refused, match="may not pay"):
         counter(RENT)
 

@@ -17,10 +17,10 @@ from worlds.spends import payment
 from worlds.swaps import PROVIDER, SHOP, invoice, locking, preimage, swap_for
 
 from assent.cli.commands import run
-from chain.source import ChainFault, Seen
+from chain.source import ChainFault, ChainTx
 from cluster.errors import Misbehaviour
 from cluster.phone.typed import Typed
-from cluster.requests.phone_requests import Draw, Look, Pay
+from cluster.requests.phone_requests import DraftPayment, GetBalance, Pay
 from cluster.wallets.backup_swaps import swap_lines
 from taproot import Network, OutPoint, WalletPath, address_to_script, read_spend
 from taproot.build import build_refund
@@ -73,7 +73,7 @@ def test_an_invoice_is_paid_once_and_its_receipt_is_kept(pocket, provider):
     assert (pocket.asked, len(provider.offers)) == (1, 1)
     pocket("bump", "--fee", "9sat/vB")
     assert f"node:{SHOP.public_key.format().hex()}" in pocket.said, "a replacement has the proof too"
-    pocket.node.confirm(Seen.read(provider.claim(mined(pocket), shop)))
+    pocket.node.confirm(ChainTx.read(provider.claim(mined(pocket), shop)))
     paid = pocket("pay", text)
     assert (paid["state"], paid["preimage"], paid["provider_fee_sats"]) == ("paid", shop(text).hex(), 400)
     for again in (("pay", text), ("swap", "offer", text), ("pay", paid["uri"])):
@@ -127,7 +127,7 @@ def test_the_steps_one_by_one_without_a_chain(pocket, provider):
     both = ("--lockup", lockup, "--lockup", wrong, "--fee", "2sat/vB")
     pocket("swap", "refund", other["id"], *both, fails=2)
     back = pocket("swap", "refund", offer["id"], *both)
-    refund, first = Seen.read(bytes.fromhex(back["transaction"])), Seen.read(bytes.fromhex(lockup))
+    refund, first = ChainTx.read(bytes.fromhex(back["transaction"])), ChainTx.read(bytes.fromhex(lockup))
     assert (back["sent"], len(refund.spends)) == (False, 2)
     assert core_accepts(
         refund.raw, [(script, 50_400 if one.txid == first.txid else 9_000) for one in refund.spends]
@@ -144,7 +144,7 @@ def test_an_invoice_is_paid_from_a_phone(pocket, provider):
     counter, text = Counter(pocket), fresh()
     pocket("swap", "offer", fresh(), "--provider", provider.url)
     typed = Typed.read(f"LIGHTNING:{text.upper()}", "", Network.REGTEST)
-    drawn = counter(Draw(typed.to, typed.sats, 6))
+    drawn = counter(DraftPayment(typed.to, typed.sats, 6))
     spend = read_spend(drawn.psbt, pocket.wallet.public)
     assert typed.check(spend).amount_sats == 50_400
     with pytest.raises(Misbehaviour):
@@ -152,18 +152,18 @@ def test_an_invoice_is_paid_from_a_phone(pocket, provider):
     counter(Pay(drawn.token))
     counter.carries()
     lockup = mined(pocket)
-    assert "No receipt yet" in counter(Look()).history[0].words
-    pocket.node.confirm(Seen.read(provider.claim(lockup, shop)))
-    assert counter(Look()).history[0].words == "The invoice is paid."
+    assert "No receipt yet" in counter(GetBalance()).history[0].words
+    pocket.node.confirm(ChainTx.read(provider.claim(lockup, shop)))
+    assert counter(GetBalance()).history[0].words == "The invoice is paid."
 
 
 def test_a_phone_is_shown_the_proof_that_its_request_will_have(pocket, provider):
     counter, offer = Counter(pocket), pocket("swap", "offer", fresh(), "--provider", provider.url)
     typed = Typed.read(offer["uri"], "", Network.REGTEST)
-    drawn = counter(Draw(typed.to, typed.sats, 6))
+    drawn = counter(DraftPayment(typed.to, typed.sats, 6))
     assert typed.check(read_spend(drawn.psbt, pocket.wallet.public)).swap is not None
     counter(Pay(drawn.token))
-    assert counter(Draw(typed.to, typed.sats, 6)).psbt == drawn.psbt, "the payment that was begun"
+    assert counter(DraftPayment(typed.to, typed.sats, 6)).psbt == drawn.psbt, "the payment that was begun"
 
 
 def test_a_psbt_gets_its_proof_unasked(pocket, provider):
@@ -180,7 +180,7 @@ def test_no_coins_are_locked_where_a_block_has_some(pocket, provider):
     bare = payment(
         pocket.wallet, script=address_to_script(offer["address"], Network.REGTEST), amount_sats=50_400
     )
-    pocket.node.confirm(Seen.read(read_spend(bare, pocket.wallet.public).unsigned_tx))
+    pocket.node.confirm(ChainTx.read(read_spend(bare, pocket.wallet.public).unsigned_tx))
     pocket("pay", offer["uri"], fails=4)
     assert pocket.asked == 0
 
@@ -189,7 +189,7 @@ def test_dust_at_an_offers_address_does_not_stop_a_payment_to_its_uri(pocket, pr
     offer = pocket("swap", "offer", fresh(), "--provider", provider.url)
     script = address_to_script(offer["address"], Network.REGTEST)
     dust = payment(pocket.wallet, script=script, amount_sats=600)
-    pocket.node.confirm(Seen.read(read_spend(dust, pocket.wallet.public).unsigned_tx))
+    pocket.node.confirm(ChainTx.read(read_spend(dust, pocket.wallet.public).unsigned_tx))
     pocket("pay", offer["uri"])
     assert (script, 50_400) in mined(pocket).pays
 
@@ -213,7 +213,7 @@ def test_a_signed_lockup_is_not_sent_once_its_invoice_has_expired(pocket, provid
 def test_the_next_proof_shows_that_a_swap_was_paid(pocket, provider):
     first = fresh()
     pocket("pay", first, "--provider", provider.url, fails=5)
-    pocket.node.confirm(Seen.read(provider.claim(mined(pocket), shop)))
+    pocket.node.confirm(ChainTx.read(provider.claim(mined(pocket), shop)))
     swaps = pocket.home.world.node("node0")._judge.swaps
     assert read_invoice(first).payment_hash in swaps.open_of(pocket.wallet.wallet_id)
     pocket("pay", fresh(), fails=5)
@@ -330,7 +330,7 @@ def test_the_same_sign_command_finds_its_request_after_another_invoice_was_paid(
     script = address_to_script(offer["address"], Network.REGTEST)
     Path("bare.psbt").write_bytes(payment(pocket.wallet, script=script, amount_sats=50_400, label=text))
     pocket("sign", "bare.psbt", "--tx", *PASS)
-    pocket.node.confirm(Seen.read(provider.claim(lockup, shop)))
+    pocket.node.confirm(ChainTx.read(provider.claim(lockup, shop)))
     assert pocket("pay", other)["state"] == "paid"
     asked = pocket.asked
     pocket("sign", "bare.psbt", "--tx", *PASS)
@@ -340,7 +340,7 @@ def test_the_same_sign_command_finds_its_request_after_another_invoice_was_paid(
 def test_the_change_of_a_lockup_that_was_mined_without_evidence_can_be_spent(pocket, provider):
     text = fresh()
     pocket.without_evidence("pay", text, "--provider", provider.url, passes_on=True)
-    pocket.node.confirm(Seen.read(provider.claim(mined(pocket), shop)))
+    pocket.node.confirm(ChainTx.read(provider.claim(mined(pocket), shop)))
     assert pocket("pay", text)["state"] == "paid"
     assert pocket("pay", MINER, "350_000sat", "--fee", "2sat/vB")["sent_sats"] == 350_000
 

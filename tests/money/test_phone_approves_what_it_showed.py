@@ -25,7 +25,13 @@ from cluster.phone.node import ANCHOR, AnchorRecord
 from cluster.phone.paying import Paying
 from cluster.phone.world import Journal
 from cluster.records.log import Head
-from cluster.requests.phone_requests import Draw, Drawn, Taken, read_phone_request, write_result
+from cluster.requests.phone_requests import (
+    DraftPayment,
+    PaymentAccepted,
+    PaymentDraft,
+    read_phone_request,
+    write_result,
+)
 from cluster.wallets.charter import LeafPlan
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
@@ -48,7 +54,9 @@ def phone_with_drafts(home, *drafts):
 
     async def carry(question):
         wish = read_phone_request(question, home.world.roster)[1].wish
-        result = Drawn(bytes(16), next(left), 0) if isinstance(wish, Draw) else Taken()
+        result = (
+            PaymentDraft(bytes(16), next(left), 0) if isinstance(wish, DraftPayment) else PaymentAccepted()
+        )
         return write_result(result, question, home.world.keys["client"].identity())
 
     node, journal, world = as_phone(home)

@@ -18,7 +18,13 @@ from cluster.phone.vault import locked
 from cluster.phone.world import Journal
 from cluster.process.party import unseal_seed
 from cluster.records.journal import WalletRecord, note, read
-from cluster.requests.phone_requests import Draw, Drawn, Taken, read_phone_request, write_result
+from cluster.requests.phone_requests import (
+    DraftPayment,
+    PaymentAccepted,
+    PaymentDraft,
+    read_phone_request,
+    write_result,
+)
 from taproot import Network, address_to_script
 
 
@@ -64,7 +70,7 @@ def drafted(home, psbt):
 
     async def carry(question):
         wish = read_phone_request(question, home.world.roster)[1].wish
-        result = Drawn(bytes(16), psbt, 0) if isinstance(wish, Draw) else Taken()
+        result = PaymentDraft(bytes(16), psbt, 0) if isinstance(wish, DraftPayment) else PaymentAccepted()
         return write_result(result, question, home.world.keys["client"].identity())
 
     paying = Paying(*as_phone(home), carry)

@@ -13,9 +13,9 @@ from worlds.certificates import certificate
 from worlds.provider import Provider
 from worlds.socks import proxy
 
-from chain.source import Seen
+from chain.source import ChainTx
 from cluster.errors import NoQuorum
-from cluster.requests.phone_requests import Look
+from cluster.requests.phone_requests import GetBalance
 
 # ruff: noqa: F811 -- fixtures
 
@@ -57,7 +57,7 @@ def test_a_providers_word_decides_neither_paid_nor_refunded(pocket, provider):
         provider.says("1", status, preimage="00" * 32)
         swap = listed(pocket)
         assert (swap["state"], swap["preimage"], swap["provider_status"]) == ("locked", None, status)
-    pocket.node.confirm(Seen.read(provider.claim(lockup, shop)))
+    pocket.node.confirm(ChainTx.read(provider.claim(lockup, shop)))
     provider.asked.clear()
     assert pocket("pay", text)["state"] == "paid"
     assert "failure" not in printed(pocket, "swap", "list")
@@ -166,12 +166,12 @@ def test_a_phone_shows_a_failure_and_a_claim_without_receipt(pocket, provider, m
     _, lockup = locked(pocket, provider)
     provider.says("1", "invoice.failedToPay", failureReason="x" * 1_000)
     counter = Counter(pocket)
-    words = counter(Look()).history[0].words
+    words = counter(GetBalance()).history[0].words
     assert words.startswith("The provider reports failure")
     assert "From block 21 on, `assent swap refund" in words
-    pocket.node.confirm(claim := Seen.read(provider.claim(lockup, shop)))
+    pocket.node.confirm(claim := ChainTx.read(provider.claim(lockup, shop)))
     serve(pocket, claim)
-    assert "do not pay again" in counter(Look()).history[0].words
+    assert "do not pay again" in counter(GetBalance()).history[0].words
 
 
 @pytest.fixture

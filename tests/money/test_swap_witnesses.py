@@ -12,7 +12,7 @@ from worlds.homely import PASS
 from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
-from chain.source import ChainFault, Seen
+from chain.source import ChainFault, ChainTx
 from taproot import Network, address_to_script, read_spend
 
 # ruff: noqa: F811 -- fixtures
@@ -31,8 +31,8 @@ def altered(seen, change):
     tx = Tx.parse(seen.raw)
     for coin in tx.vin:
         coin.script_witness = Witness(change(list(coin.script_witness.stack)))
-    assert Seen.of(tx).txid == seen.txid
-    return Seen.of(tx)
+    assert ChainTx.of(tx).txid == seen.txid
+    return ChainTx.of(tx)
 
 
 def serve(pocket, honest, change=ALTERED["stripped"]):
@@ -87,7 +87,7 @@ def assert_claimed(pocket, text, claim):
 @pytest.mark.parametrize("how", ALTERED)
 def test_an_altered_claim_is_no_refund_and_an_honest_backend_brings_the_receipt(pocket, provider, how):
     text, lockup = locked(pocket, provider)
-    claim = Seen.read(provider.claim(lockup, shop))
+    claim = ChainTx.read(provider.claim(lockup, shop))
     pocket.node.confirm(claim)
     serve(pocket, claim, ALTERED[how])
     swap = assert_claimed(pocket, text, claim)
@@ -100,7 +100,7 @@ def test_an_altered_claim_is_no_refund_and_an_honest_backend_brings_the_receipt(
 
 def test_a_stripped_claim_that_release_2_stored_is_put_right(pocket, provider):
     text, lockup = locked(pocket, provider)
-    claim = Seen.read(provider.claim(lockup, shop))
+    claim = ChainTx.read(provider.claim(lockup, shop))
     pocket.node.confirm(claim)
     serve(pocket, claim)
     for _ in range(30):
@@ -119,7 +119,7 @@ def test_a_claim_with_a_token_payment_to_this_wallet_is_no_refund(pocket, provid
     text, lockup = locked(pocket, provider)
     tx = Tx.parse(provider.claim(lockup, shop))
     tx.vout = [TxOut(600, pocket.own(0)), *others]
-    pocket.node.confirm(claim := Seen.of(tx))
+    pocket.node.confirm(claim := ChainTx.of(tx))
     serve(pocket, claim)
     assert_claimed(pocket, text, claim)
 
@@ -128,7 +128,7 @@ def test_dust_left_in_a_claimed_swap_does_not_make_it_look_unclaimed(pocket, pro
     text, lockup = locked(pocket, provider)
     script = address_to_script(listed(pocket)["address"], Network.REGTEST)
     dust = read_spend(payment(pocket.wallet, script=script, amount_sats=2_000), pocket.wallet.public)
-    pocket.node.confirm(claim := Seen.read(provider.claim(lockup, shop)), Seen.read(dust.unsigned_tx))
+    pocket.node.confirm(claim := ChainTx.read(provider.claim(lockup, shop)), ChainTx.read(dust.unsigned_tx))
     serve(pocket, claim)
     for _ in range(20):
         pocket.node.confirm()
@@ -155,7 +155,7 @@ def test_a_refund_that_a_reorganisation_replaced_by_the_claim_is_paid(pocket, pr
     mined(pocket)
     assert listed(pocket)["state"] == "refunded"
     pocket.node.undo(1)
-    pocket.node.confirm(Seen.read(provider.claim(lockup, shop)))
+    pocket.node.confirm(ChainTx.read(provider.claim(lockup, shop)))
     assert listed(pocket)["state"] == "paid"
 
 
@@ -171,12 +171,12 @@ def prune(pocket, *unspent):
 
 
 def from_utxos(seen):
-    return Seen.from_utxos(seen.txid, dict(enumerate(seen.pays)), minted=False)
+    return ChainTx.from_utxos(seen.txid, dict(enumerate(seen.pays)), minted=False)
 
 
 def test_a_pruned_node_does_not_erase_a_claim(pocket, provider):
     text, lockup = locked(pocket, provider)
-    pocket.node.confirm(claim := Seen.read(provider.claim(lockup, shop)))
+    pocket.node.confirm(claim := ChainTx.read(provider.claim(lockup, shop)))
     serve(pocket, claim)
     listed(pocket)
     prune(pocket)
@@ -189,7 +189,7 @@ def test_a_lockup_that_a_pruned_node_has_only_as_a_utxo_is_locked(pocket, provid
     prune(pocket, lockup)
     swap = listed(pocket)
     assert (swap["state"], swap["locked_sats"]) == ("locked", 50_400)
-    pocket.node.confirm(Seen.read(provider.claim(lockup, shop)))
+    pocket.node.confirm(ChainTx.read(provider.claim(lockup, shop)))
     assert listed(pocket)["preimage"] == shop(text).hex()
 
 

@@ -17,7 +17,7 @@ from worlds.wire import honest
 
 from cluster.audit import Finding
 from cluster.messages.codec import encode
-from cluster.node.owner_commands import ClockConfirmed, NothingToAnswer, OwnerSays, QuarantineEnded
+from cluster.node.owner_commands import ClockConfirmed, NothingToAnswer, OwnerCommand, QuarantineEnded
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.drills import DrillSigned
 from cluster.records.heads import LineageRecord, PeerDoubted, QuarantineRecord
@@ -230,7 +230,7 @@ class Losses:
             doubted = [identity for identity, peer in node.beats.peers.items() if peer.doubt is not None]
             lineage, stopped = node.heads.lineage, not node.heads.settled
             quarantined = node.heads.quarantine is not None  # else its anchor may vouch for it meanwhile
-            said: list[OwnerSays] = [QuarantineEnded(peer) for peer in doubted]
+            said: list[OwnerCommand] = [QuarantineEnded(peer) for peer in doubted]
             said += [QuarantineEnded()] if stopped else []
             # Or the windows of a node made from its words do not begin to pass; nobody confirms a wrong clock.
             said += [] if world.skew_ms.get(name) else [ClockConfirmed()]

@@ -17,8 +17,8 @@ from stored.port_lock import alone_at
 from worlds.bitcoin_rules import core_accepts, prevouts
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
-from cluster.devices.asked import Asked, asked_before
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.asked import ClientRequest, requests_spending
+from cluster.devices.wallet_book import ClientWallets
 from cluster.records.journal import read
 from cluster.records.log import Record
 from cluster.storage.datadir import DataDir
@@ -31,8 +31,8 @@ class StoredCluster(LocalCluster):
     """A local cluster that was made by an earlier release; `facts` says what was in it."""
 
     facts: dict[str, Any] = field(default_factory=dict)
-    book: WalletBook = field(default_factory=WalletBook)
-    asked: tuple[Asked, ...] = ()
+    book: ClientWallets = field(default_factory=ClientWallets)
+    asked: tuple[ClientRequest, ...] = ()
     shift_ns: int = 0
 
     def program(self, name: str) -> list[str]:
@@ -71,7 +71,7 @@ def unpacked(archive: Path, root: Path) -> StoredCluster:
     parties = {path.stem for path in folder.glob("*.passphrase")}
     people = parties - {*facts["status"], COORDINATOR, CLIENT}
     of_client = records_of(folder, CLIENT)
-    book = WalletBook.of(of_client)
+    book = ClientWallets.of(of_client)
     cluster = StoredCluster(
         folder,
         popen=Warm,
@@ -79,7 +79,7 @@ def unpacked(archive: Path, root: Path) -> StoredCluster:
         people=dict.fromkeys(people, ()),
         facts=facts,
         book=book,
-        asked=tuple(asked_before(of_client, book.by_id, b"").values()),
+        asked=tuple(requests_spending(of_client, book.by_id, b"").values()),
     )
     left_at_ms = max(read(record).at_ms for party in parties for record in records_of(folder, party))
     cluster.shift_ns = left_at_ms * 1_000_000 - time.time_ns()

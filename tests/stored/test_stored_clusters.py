@@ -13,7 +13,7 @@ from stored.stored_cluster import StoredCluster, opened
 from worlds.spends import payment
 
 from assent.demo.local_cluster import CLIENT
-from cluster.devices.asked import Asked
+from cluster.devices.asked import ClientRequest
 
 pytestmark = pytest.mark.slow
 
@@ -77,7 +77,7 @@ def new_requests_are_signed(cluster: StoredCluster) -> None:
         cluster.sign(payment(known.wallet, script=payee), name, "new")
 
 
-def ask_again(cluster: StoredCluster, asked: Asked) -> dict[str, Any]:
+def ask_again(cluster: StoredCluster, asked: ClientRequest) -> dict[str, Any]:
     """The very command that was given then."""
     about = asked.subject
     return cluster.sign(about.psbt, about.wallet.charter.name, about.note)

@@ -11,15 +11,15 @@ from worlds.spends import STRANGER, payment
 from cluster.messages.codec import encode, seal_message, stored_message
 from cluster.messages.offline import ROUND_TRIP_MS, BundleAsk
 from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, CopyShown
+from cluster.node.owner_commands import Answer, BackupShown
 from cluster.node.vault import Vault
-from cluster.offline.attend import RunOptions, attend
+from cluster.offline.attend import RunOptions, process_bundle
 from cluster.offline.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
 from cluster.offline.judge import OfflineJudge
 from cluster.offline.round_trip import OfflineRun, RunContext, VerifiedBundle
-from cluster.offline.told import trouble
+from cluster.offline.told import bundle_error
 from cluster.records.journal import SignedRecord, read
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.requests.subject import request_number
 from cluster.roster.roster import digest
 from cluster.settings.files import profile_of_texts
@@ -113,7 +113,7 @@ class SafeWorld(PolicedWorld):
         request = "" if view is None else view.subject.request_id.hex()[:16]
         told = self.errand(BundleAsk(tuple(map(self.key, names)), request, drill), at)
         if told.bundle is None:
-            raise trouble(told, self.roster, is_import=False)
+            raise bundle_error(told, self.roster, is_import=False)
         return wrap(BundleEnvelope(told.bundle))
 
     def hand_in(self, answer, at="client"):
@@ -126,14 +126,14 @@ class SafeWorld(PolicedWorld):
         brought = VerifiedBundle.read(unwrap(bundle).bundle, self.roster, self.key(name))
         keeper.visit = OfflineRun(self.premises(name, brought.header.sender), brought)
         self.visits += 1
-        answer = attend(keeper.visit, keeper, RunOptions(**wishes))
+        answer = process_bundle(keeper.visit, keeper, RunOptions(**wishes))
         for pool in keeper.visit.pools.moved.values():
             keeper.paper = pool.words
         return answer and wrap(AnswerEnvelope(answer))
 
     def premises(self, name, *rescuers):
         seat, keeper = self.seats[name], self.keepers[name]
-        chain = Listed(seat.disk)
+        chain = MemoryLog(seat.disk)
         vault = Vault(lambda index: self._secrets(name, index), tagged_hash("test/seal", name.encode()))
         judge = OfflineJudge(self.roster, self.key(name), profile_of_texts, chain)
         node = Node(
@@ -164,7 +164,7 @@ class SafeWorld(PolicedWorld):
                 self.answer(name, Answer(plan.digest, True))
             if plan.stage == "made":
                 wallet = self.node(name).keygen.wallets[charter.wallet_id]
-                self.answer(name, CopyShown(charter.wallet_id, wallet.acknowledgement))
+                self.answer(name, BackupShown(charter.wallet_id, wallet.acknowledgement))
         self.run(ms=100)
 
     def with_wallet(self):

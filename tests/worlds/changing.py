@@ -11,7 +11,7 @@ from cluster.messages.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, Sign
 from cluster.messages.kinds import Body as MessageBody
 from cluster.node.own_changes import Pending
 from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.node.peer_changes import Heard
+from cluster.node.peer_changes import PeerChange
 from cluster.records.journal import ComplaintRecord, read
 from cluster.records.log import NO_WALLET, Body
 
@@ -58,7 +58,7 @@ class ChangingWorld(PolicedWorld):
         [pending] = self.node(name).policies.own.pending.values()
         return pending
 
-    def heard(self, name: str) -> Heard:
+    def heard(self, name: str) -> PeerChange:
         """The newest change that a node heard of."""
         return list(self.node(name).policies.heard.heard.values())[-1]
 

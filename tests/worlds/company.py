@@ -58,7 +58,9 @@ class Company:
         self.world.says(name, self.request_id, yes)
         view = self.world.person(name).views[self.request_id]
         running = sum(self.world.seats[node].machine is not None for node in self.world.node_names)
-        assert self.world.run(lambda: len(view.kept_by()) >= running or view.state == "final", ms=20_000)
+        assert self.world.run(
+            lambda: len(view.acknowledged_nodes()) >= running or view.state == "final", ms=20_000
+        )
 
     def signed(self, ms: int = 20_000) -> bool:
         """Whether it is signed within a while."""

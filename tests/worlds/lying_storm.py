@@ -26,7 +26,7 @@ from cluster.messages.kinds import Cosigned, Kind
 from cluster.node.owner_commands import Freeze, NothingToAnswer, Thaw
 from cluster.records.journal import RequestRecord, read
 from cluster.requests.drills import copy_digest
-from cluster.requests.subject import Subject, understand
+from cluster.requests.subject import Subject, parse_request
 
 MAX_FEE_SATS = 5_000
 """The limit of `FRIENDS`."""
@@ -295,7 +295,7 @@ class LyingStorm:
                 assert isinstance(kept, RequestRecord)
                 message = open_inner(kept.request, Kind.REQUEST)
                 assert message.header.sender in clients
-                subject = understand(self.wallet, message)
+                subject = parse_request(self.wallet, message)
                 subjects[subject.request_id] = subject
         return subjects
 

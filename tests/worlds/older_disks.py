@@ -10,7 +10,7 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import HeadAsk, HeadRelay, HeadSaid, Kind, SignedMessage
+from cluster.messages.kinds import HeadAsk, HeadRelay, HeadReply, Kind, SignedMessage
 from cluster.records.heads import QuarantineRecord
 from cluster.records.journal import SignedRecord, read
 from cluster.records.log import Anchored, Head, Record
@@ -84,7 +84,7 @@ class Answers:
 
     def send(self, signer: str, *statements: SignedMessage, boot_id: bytes = b"") -> None:
         me = self.world.seats["node0"].identity.public
-        body = HeadSaid(me, boot_id or self.boot_id, statements)
+        body = HeadReply(me, boot_id or self.boot_id, statements)
         message_signer = MessageSigner(
             self.world.seats[signer].identity, self.world.roster.cluster_id, b"life" * 4
         )

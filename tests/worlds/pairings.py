@@ -10,9 +10,9 @@ from profiles.shipped import texts
 
 from assent._device.datadir import make_part
 from cluster.joining.invitation import Invitation
-from cluster.joining.pairing_server import PairingServer, Wanted
-from cluster.joining.participant import Me, Participant
-from cluster.joining.planning import SET_UPS, Wish, make_plan
+from cluster.joining.pairing_server import ExpectedDevices, PairingServer
+from cluster.joining.participant import OwnIdentity, Participant
+from cluster.joining.planning import SET_UPS, RequestedWallet, make_plan
 from cluster.keys.seed import Seed
 from cluster.process.config import Config
 from cluster.roster.public_part import write_public_part
@@ -34,14 +34,16 @@ def fresh_invitation() -> Invitation:
     return Invitation("127.0.0.1:7711", os.urandom(16))
 
 
-def party(role: str, name: str, listen: str = "", roles: tuple[str, ...] = (), network: str = NET) -> Me:
+def party(
+    role: str, name: str, listen: str = "", roles: tuple[str, ...] = (), network: str = NET
+) -> OwnIdentity:
     seed = Seed(os.urandom(32))
     part = make_part(Config(role, name, network), seed, listen, roles)
     identity = seed.keys(network).identity()
-    return Me(part, write_public_part(part, identity), identity)
+    return OwnIdentity(part, write_public_part(part, identity), identity)
 
 
-def seat(invitation: Invitation, name: str, me: Me | None = None) -> Participant:
+def seat(invitation: Invitation, name: str, me: OwnIdentity | None = None) -> Participant:
     return Participant(invitation.meeting, me or party("node", name), profile_of_text, os.urandom(32))
 
 
@@ -64,9 +66,13 @@ def table(
 
     def make(parts, commitments):
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
-        return make_plan(Wish(set_up, "savings", threshold), parts, beside, commitments, READY, **ids)
+        return make_plan(
+            RequestedWallet(set_up, "savings", threshold), parts, beside, commitments, READY, **ids
+        )
 
-    return PairingServer(invitation.meeting, Wanted(host.me.part.identity, beside, nodes, people, DAY), make)
+    return PairingServer(
+        invitation.meeting, ExpectedDevices(host.me.part.identity, beside, nodes, people, DAY), make
+    )
 
 
 def meet(at: PairingServer, *seats: Participant, rounds: int = 4, now_ms: int = 0) -> None:

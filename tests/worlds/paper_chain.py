@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator, Sequence
 
-from chain.source import Seen, Tip
+from chain.source import ChainTx, Tip
 from taproot import OutPoint
 
 
@@ -16,13 +16,13 @@ class PaperChain:
 
     def __init__(self, seed: int = 0) -> None:
         self.draw = random.Random(seed)
-        self.made: list[tuple[bytes, list[Seen]]] = []
+        self.made: list[tuple[bytes, list[ChainTx]]] = []
         self.mine([])
 
-    def mine(self, seen: Sequence[Seen]) -> None:
+    def mine(self, seen: Sequence[ChainTx]) -> None:
         self.made.append((self.draw.randbytes(32), list(seen)))
 
-    def undo(self, count: int) -> list[Seen]:
+    def undo(self, count: int) -> list[ChainTx]:
         """Take the newest blocks back; what was in them."""
         gone = self.made[-count:]
         del self.made[-count:]
@@ -30,9 +30,9 @@ class PaperChain:
 
     def tx(
         self, spends: Sequence[OutPoint], pays: Sequence[tuple[bytes, int]], *, minted: bool = False
-    ) -> Seen:
+    ) -> ChainTx:
         txid = self.draw.randbytes(32)
-        return Seen(txid, txid, tuple(spends), tuple(pays), 100, minted)
+        return ChainTx(txid, txid, tuple(spends), tuple(pays), 100, minted)
 
     # Source.
 
@@ -48,7 +48,9 @@ class PaperChain:
     def height_at(self, time_s: int) -> int:
         return max(0, (time_s - 1_800_000_000) // 600)
 
-    def blocks(self, scripts: Sequence[bytes], first: int, last: int) -> Iterator[tuple[int, Sequence[Seen]]]:
+    def blocks(
+        self, scripts: Sequence[bytes], first: int, last: int
+    ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
         """All of them: a filter may say yes where there is nothing."""
         yield from ((height, self.made[height][1]) for height in range(first, last + 1))
 

@@ -14,8 +14,8 @@ from worlds.world import World
 from assent._client.session import ClientSession
 from assent._client.verdicts import Verdicts
 from assent.cli.commands import run
-from chain.source import ChainFault, NoEvidence, NotTaken, Seen
-from cluster.devices.asked import Asked
+from chain.source import ChainFault, ChainTx, NoEvidence, NotTaken
+from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.requests.subject import Subject
 from cluster.wallets.charter import LeafPlan
@@ -45,7 +45,7 @@ class PaperNode(PaperChain):
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
-        self.pool: dict[bytes, Seen] = {}
+        self.pool: dict[bytes, ChainTx] = {}
         self.lies = self.away = False
         self.paid = 0.0
 
@@ -57,7 +57,7 @@ class PaperNode(PaperChain):
     def send(self, raw: bytes) -> None:
         if self.away:
             raise ChainFault("paper: no answer")
-        one = Seen.read(raw)
+        one = ChainTx.read(raw)
         others = [
             tx for tx in self.pool.values() if tx.txid != one.txid and not set(tx.spends) & set(one.spends)
         ]
@@ -67,15 +67,15 @@ class PaperNode(PaperChain):
         if self.lies:
             raise NotTaken("the network refuses the transaction: no reason")
 
-    def confirm(self, *seen: Seen) -> None:
+    def confirm(self, *seen: ChainTx) -> None:
         """A block with these, or with the whole pool."""
         self.mine(list(seen or self.pool.values()))
         self._keep(self.pool.values())
 
-    def _keep(self, seen: Iterable[Seen]) -> None:
+    def _keep(self, seen: Iterable[ChainTx]) -> None:
         self.pool = {one.txid: one for one in self._standing(seen)}
 
-    def _standing(self, seen: Iterable[Seen]) -> list[Seen]:
+    def _standing(self, seen: Iterable[ChainTx]) -> list[ChainTx]:
         """Those of these, in order, whose coins are there after all blocks."""
         mined = [one for _, block in self.made for one in block]
         there = {OutPoint(one.txid, n) for one in mined for n in range(len(one.pays))}
@@ -114,7 +114,7 @@ class Pocket:
         self.home, self.wallet, self.node, self.capsys = home, home.wallet, PaperNode(self._laid_down), capsys
         self.fault: Exception | None = None
         self.asked, self.said = 0, ""
-        patch.setattr("assent._client.state.reach", lambda *what: self.node)
+        patch.setattr("assent._client.state.connect_backends", lambda *what: self.node)
         patch.setattr("assent._client.signing.ask", self._ask)
         patch.setattr("assent._client.lightning.payment._LOOK_EVERY_S", 0.05)
         patch.setattr("assent._client.payment._LOOK_EVERY_S", 0.01)
@@ -123,7 +123,7 @@ class Pocket:
         self,
         client: ClientSession,
         subject: Subject,
-        earlier: Asked | None,
+        earlier: ClientRequest | None,
         timeout_s: int,
         life_s: int,
         *,

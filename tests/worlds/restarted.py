@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from worlds.world import World
 
-from cluster.devices.asked import Asked, asked_before
+from cluster.devices.asked import ClientRequest, requests_spending
 from cluster.devices.client import Client
 from cluster.devices.person import Person
-from cluster.devices.person_book import PersonBook
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.person_book import ApproverRecords
+from cluster.devices.wallet_book import ClientWallets
 
 
 def check_devices(world: World) -> None:
@@ -16,16 +16,16 @@ def check_devices(world: World) -> None:
     for name, seat in world.seats.items():
         machine = seat.machine
         if isinstance(machine, Person):
-            assert PersonBook.of(seat.disk) == machine.book, name
+            assert ApproverRecords.of(seat.disk) == machine.book, name
         elif isinstance(machine, Client):
-            book = WalletBook.of(seat.disk)
+            book = ClientWallets.of(seat.disk)
             assert book == machine.book, name
-            again = asked_before(seat.disk, book.by_id, b"")
+            again = requests_spending(seat.disk, book.by_id, b"")
             for request_id, view in machine.signing.items():
                 assert how_it_stands(again[request_id]) == how_it_stands(view.asked), name
 
 
-def how_it_stands(asked: Asked) -> tuple[object, ...]:
+def how_it_stands(asked: ClientRequest) -> tuple[object, ...]:
     """All but the reading of its PSBT, to which another address may be the wallet's own by now."""
     spend_id = asked.subject.spend_id
     return spend_id, asked.request, asked.expires_at_ms, asked.closed, asked.signed, asked.parts

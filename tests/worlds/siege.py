@@ -23,13 +23,13 @@ from cluster.machine.step import Now
 from cluster.messages.codec import Message, MessageSigner
 from cluster.messages.kinds import (
     NO_ID,
+    ApproverReply,
     Decision,
     Gone,
     Kind,
     OrderEntry,
     PartialSignatures,
     PersonRelay,
-    PersonSays,
     Request,
     SignedMessage,
     Verdict,
@@ -277,7 +277,7 @@ class Siege:
         return self.message_signer(who).send(
             Kind.PERSON_SAYS,
             self.world.seats["coord"].identity.public,
-            PersonSays(subject.spend_id, yes, now_ms),
+            ApproverReply(subject.spend_id, yes, now_ms),
             wallet_id=self.wallet.wallet_id,
             request_id=subject.request_id,
             expires_at_ms=now_ms + 2 * DAY_MS,

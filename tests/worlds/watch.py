@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 
 import wallycore
 
-from cluster.judge.chain_news import ChainNews
+from cluster.judge.chain_news import ChainReport
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
-from cluster.judge.judgement import Judge, Judgement, Words
+from cluster.judge.judgement import Judge, Judgement, Replies
 from cluster.judge.profiles import Profiles
 from cluster.machine.step import Now, Step
 from cluster.messages.codec import IDEMPOTENT, Message, open_message
@@ -36,7 +36,7 @@ class WatchedJudge:
     approved: set[bytes] = field(default_factory=set)
     booked: set[bytes] = field(default_factory=set)
 
-    def judge(self, subject: Subject, words: Words, now: Now) -> Judgement:
+    def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         """What the other says."""
         judgement = self.inner.judge(subject, words, now)
         self.approved.discard(subject.request_id)
@@ -62,7 +62,7 @@ class WatchedJudge:
         """The other says so."""
         return self.inner.fits_again(subject, now)
 
-    def see_chain(self, news: ChainNews | None) -> None:
+    def see_chain(self, news: ChainReport | None) -> None:
         """The other does."""
         self.inner.see_chain(news)
 

@@ -22,23 +22,23 @@ from cluster.coordinator.coordinator import Coordinator
 from cluster.devices.client import REQUEST_LIFE_MS, Client
 from cluster.devices.client_views import KeygenView, SigningView
 from cluster.devices.person import Person
-from cluster.devices.person_book import PersonBook
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.person_book import ApproverRecords
+from cluster.devices.wallet_book import ClientWallets
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
-from cluster.judge.judgement import Judge, Judgement, Words
+from cluster.judge.judgement import Judge, Judgement, Replies
 from cluster.judge.profiles import Profiles
-from cluster.judge.swaps import SwapBook
+from cluster.judge.swaps import NodeSwaps
 from cluster.keys.seed import Secrets
 from cluster.machine.step import Notice, Now, Outgoing, Step
 from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision, SignedMessage
 from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, CopyShown, OwnerSays
+from cluster.node.owner_commands import Answer, BackupShown, OwnerCommand
 from cluster.node.vault import Vault
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.journal import SignedRecord
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.records.log import Anchored, Body, Record
 from cluster.records.past import RecordLog
 from cluster.requests.subject import Subject
@@ -110,7 +110,7 @@ class Seat:
     said: list[Outgoing] = field(default_factory=list)
     anchor: Anchored = field(default_factory=Anchored)
     told: list[Notice] = field(default_factory=list)
-    chain: RecordLog = field(default_factory=Listed)
+    chain: RecordLog = field(default_factory=MemoryLog)
 
 
 @dataclass
@@ -123,9 +123,9 @@ class ScriptedJudge:
     roles: tuple[str, ...] = ()
     booked: dict[bytes, list[bytes]] = field(default_factory=dict)
     profiles: Profiles = field(default_factory=lambda: Profiles(profile_of_texts, "regtest"))
-    swaps: SwapBook = field(default_factory=lambda: SwapBook(Listed()))
+    swaps: NodeSwaps = field(default_factory=lambda: NodeSwaps(MemoryLog()))
 
-    def judge(self, subject: Subject, words: Words, now: Now) -> Judgement:
+    def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         """What the function says."""
         decision = self.decide(subject, None if words.owner is None else words.owner.yes)
         codes = () if decision is Decision.APPROVE else (f"policy-{decision.name.lower()}",)
@@ -368,10 +368,13 @@ class World:
             seat.machine = Coordinator(records=seat.chain, **common)
         elif name in self.people:
             seat.machine = Person(
-                book=PersonBook.of(seat.disk), coordinators=connected, read_texts=profile_of_texts, **common
+                book=ApproverRecords.of(seat.disk),
+                coordinators=connected,
+                read_texts=profile_of_texts,
+                **common,
             )
         else:
-            seat.machine = Client(book=WalletBook.of(seat.disk), coordinators=connected, **common)
+            seat.machine = Client(book=ClientWallets.of(seat.disk), coordinators=connected, **common)
         self.perform(name, seat.machine.start(self.clock(name), self.entropy()))
 
     def snapshot(self, name: str, kept_ms: int = 0) -> None:
@@ -384,7 +387,7 @@ class World:
 
     def chain(self, name: str) -> RecordLog:
         """How a machine reads its disk."""
-        return Listed(self.seats[name].disk)
+        return MemoryLog(self.seats[name].disk)
 
     def judge(self, name: str) -> Judge:
         """The judge of a node: this world's, or one that approves everything."""
@@ -501,7 +504,7 @@ class World:
             raise AssertionError(f"{name} cannot read it: {person.trouble} {person.changes.unread}")
         self.perform(name, person.answer_change(change_id, yes, self.now, self.entropy()))
 
-    def answer(self, name: str, answer: OwnerSays) -> None:
+    def answer(self, name: str, answer: OwnerCommand) -> None:
         """A node's owner speaks."""
         self.perform(name, self.node(name).answer(answer, self.clock(name), self.entropy()))
 
@@ -529,7 +532,7 @@ class World:
                     self.answer(name, Answer(subject, True))
                 if plan is not None and plan.stage == "made":
                     wallet = node.keygen.wallets[charter.wallet_id]
-                    self.answer(name, CopyShown(charter.wallet_id, wallet.acknowledgement))
+                    self.answer(name, BackupShown(charter.wallet_id, wallet.acknowledgement))
             return view.wallet is not None
 
         if not self.run(willing, ms=ms):

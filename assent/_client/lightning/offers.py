@@ -115,7 +115,7 @@ def offer_for(wallet: SyncedWallet, invoice: Invoice, provider: str) -> StoredSw
 
 def _check_not_failed(wallet: SyncedWallet, offer: StoredSwap) -> None:
     refresh_reports(wallet, [offer])
-    if wallet.swaps.report(offer).says_failed:
+    if wallet.swaps.report(offer).reports_failure:
         raise Refused(
             f"swap {offer.id}: {provider_status(wallet, offer)}; lock no coins in it. "
             "If none were sent, use another provider",

@@ -118,7 +118,7 @@ def _await_receipt(
         _refund_if_due(client, wallet, offer, fee, max(60, deadline - time.monotonic()))
         refresh_reports(wallet, [offer], max_age_s=max_age_s)
         max_age_s, status = POLL_S, provider_status(wallet, offer)
-        has_failed = wallet.swaps.report(offer).says_failed
+        has_failed = wallet.swaps.report(offer).reports_failure
         report = ProviderReported(offer.id, status, next_step(wallet, offer) if has_failed else "")
         if time.monotonic() >= deadline:
             raise _no_receipt(offer, report)

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
-from assent._client.state import Known
+from assent._client.state import KnownWallet
 from cluster.errors import PeerError
 from cluster.process.device_connection import now
 from cluster.walletdb.database import WalletDb
@@ -27,7 +27,7 @@ class RecoveredSwaps(Struct, frozen=True):
 
 def recover_swaps(client: ClientSession, wallet_name: str, wait_s: float) -> RecoveredSwaps:
     """Store the swaps that the nodes know. Raise PeerError if no node answers within `wait_s`."""
-    wallet, roster = Known.of(wallet_of(client.book, wallet_name)).wallet, client.party.need_roster()
+    wallet, roster = KnownWallet.of(wallet_of(client.book, wallet_name)).wallet, client.party.need_roster()
     with client.line() as connection:
         search, step = connection.client.look_for_swaps(wallet, now(), os.urandom(32))
         connection.send(step)

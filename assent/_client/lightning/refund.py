@@ -14,7 +14,7 @@ from assent._client.payment import read_payment
 from assent._client.session import ClientSession
 from assent._client.signing import obtain_signature
 from assent._client.state import SyncedWallet
-from chain.source import ChainFault, Seen
+from chain.source import ChainFault, ChainTx
 from cluster.errors import ChainError, Refused, UsageError, Waiting
 from cluster.walletdb.payments import ASKED_FOR_S
 from cluster.walletdb.swaps import StoredSwap, locked_by
@@ -39,7 +39,7 @@ def refund_swap(
     client: ClientSession,
     wallet: SyncedWallet,
     swap_id: str,
-    lockups: Sequence[Seen],
+    lockups: Sequence[ChainTx],
     fee: Fee,
     wait_s: float,
 ) -> Refund:
@@ -124,7 +124,7 @@ def _broadcast(wallet: SyncedWallet, offer: StoredSwap, signed: SignedTransactio
     wallet.progress(Broadcast(signed.txid_hex))
 
 
-def _refundable(wallet: SyncedWallet, offer: StoredSwap, lockups: Sequence[Seen]) -> dict[OutPoint, int]:
+def _refundable(wallet: SyncedWallet, offer: StoredSwap, lockups: Sequence[ChainTx]) -> dict[OutPoint, int]:
     """Return the unspent coins of the swap with their amounts. Raise if there are none."""
     if not all(locked_by(tx, offer) for tx in lockups):
         raise UsageError(f"the given transaction locks nothing in swap {offer.id}", code="swap-not-funded")

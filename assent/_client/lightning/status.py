@@ -73,7 +73,7 @@ def provider_status(wallet: SyncedWallet, offer: StoredSwap) -> str:
         return ""
     parts = []
     if report.status:
-        meaning = "failure, " if report.says_failed else "payment, " if report.says_paid else ""
+        meaning = "failure, " if report.reports_failure else "payment, " if report.reports_payment else ""
         reason = f": “{report.reason}”" if report.reason else ""
         verb = "last reported" if report.error else "reports"
         parts.append(f"the provider {verb} {meaning}“{report.status}”{reason} (unverified)")
@@ -119,7 +119,7 @@ def summary(wallet: SyncedWallet, offer: StoredSwap) -> str:
         )
     head = (
         "The provider reports failure, but can still pay until the refund."
-        if report.says_failed
+        if report.reports_failure
         else "No receipt yet."
     )
     status = provider_status(wallet, offer)

@@ -10,7 +10,7 @@ from assent._client.lightning.invoices import InvoiceInfo
 from assent._client.lightning.offers import offer_for, sync_swaps
 from assent._client.lightning.status import next_step, provider_status, refresh_reports
 from assent._client.state import SyncedWallet
-from chain.source import Seen
+from chain.source import ChainTx
 from cluster.errors import UsageError
 from cluster.walletdb.states import SwapState
 from cluster.walletdb.swaps import StoredSwap
@@ -77,7 +77,7 @@ def show_swap(wallet: SyncedWallet, swap_id: str) -> SwapInfo:
     return swap_info(wallet, offer)
 
 
-def record_claim(wallet: SyncedWallet, swap_id: str, claim: Seen) -> SwapInfo:
+def record_claim(wallet: SyncedWallet, swap_id: str, claim: ChainTx) -> SwapInfo:
     """Store the preimage in the provider's claim transaction as the receipt. Raise UsageError if it has none."""
     offer = wallet.swaps.named(swap_id)
     if not wallet.swaps.receive_claim(offer, claim):
@@ -106,11 +106,11 @@ def swap_info(wallet: SyncedWallet, offer: StoredSwap) -> SwapInfo:
         claims_without_receipt=tuple(txid[::-1].hex() for txid in claims),
         provider_swap_id=report.id or None,
         provider_status=report.status or None,
-        provider_reports_failure=report.says_failed,
+        provider_reports_failure=report.reports_failure,
         provider_failure_reason=report.reason or None,
         provider_error=report.error or None,
     )
-    went_wrong = bool(claims) or (state is SwapState.LOCKED and report.says_failed)
+    went_wrong = bool(claims) or (state is SwapState.LOCKED and report.reports_failure)
     advice = next_step(wallet, offer) if went_wrong else ""
     invoice = InvoiceInfo.of(offer.swap.invoice)
     return SwapInfo(offer.id, state, invoice, details, provider_status(wallet, offer), advice)

@@ -9,7 +9,7 @@ from typing import ClassVar, Literal
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.joining.air_gapped import participant_file
 from assent._device.joining.progress import Progress as PairingProgress
-from assent._device.joining.progress import forget, kept
+from assent._device.joining.progress import delete_progress, load_progress
 from assent._device.profile_files import profile_of
 from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, one_line
@@ -20,7 +20,7 @@ from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
 from cluster.messages.kinds import SignedMessage
 from cluster.node.owner_commands import PolicyProposed
-from cluster.offline.attend import RunOptions, attend
+from cluster.offline.attend import RunOptions, process_bundle
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun, VerifiedBundle
 from cluster.process.offline_node import premises
@@ -125,7 +125,7 @@ def answer_bundle(
             run, keygen = OfflineRun(loaded, verified), loaded.node.keygen
             incomplete = [wallet.wallet_id for wallet in keygen.wallets.values() if not wallet.may_receive]
             try:
-                answer = attend(
+                answer = process_bundle(
                     run, owner_for(AirGappedSigner(party, loaded), _paired_charters(party)), wishes
                 )
             finally:
@@ -139,7 +139,7 @@ def answer_bundle(
 
 def _paired_charters(party: Party) -> frozenset[bytes]:
     """Return the digests of the charter that was agreed during pairing, and of its retries."""
-    pairing = kept(party.datadir, "node", PairingProgress)
+    pairing = load_progress(party.datadir, "node", PairingProgress)
     if pairing is None or pairing.agreed is None or not pairing.accepted:
         return frozenset()
     return frozenset(tries(decode(decode(pairing.agreed.plan, Plan).charter, Charter), party.need_roster()))
@@ -160,6 +160,6 @@ def _finish_pairing(datadir: DataDir, wallets: Iterable[Wallet], progress: Progr
     for name, address in addresses.items():
         progress(WalletReady(name, address))
     if addresses:
-        forget(datadir, "node")
+        delete_progress(datadir, "node")
         participant_file(datadir).unlink(missing_ok=True)
     return addresses

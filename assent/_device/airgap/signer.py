@@ -14,7 +14,7 @@ from cluster.errors import Refused, StateError, UsageError
 from cluster.keys.seed import Seed
 from cluster.messages.states import Stage
 from cluster.node.plans import Plan
-from cluster.offline.pool import Kept, Pools
+from cluster.offline.pool import Pools, StoredPool
 from cluster.offline.round_trip import RunContext
 from cluster.process.offline_node import premises
 from cluster.process.party import Party, opened
@@ -152,5 +152,5 @@ def _address_at(wallet: Wallet, path: WalletPath) -> WalletAddress:
     return WalletAddress(wallet.charter.name, wallet.public.address(path), path)
 
 
-def _pool_status(pool: Kept | None) -> PoolStatus | None:
+def _pool_status(pool: StoredPool | None) -> PoolStatus | None:
     return None if pool is None else PoolStatus(pool.size - pool.used, pool.size, pool.left)

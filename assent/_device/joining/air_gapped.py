@@ -17,13 +17,13 @@ from assent._device.joining.device import Device
 from assent._device.joining.events import NameInUse, OwnCode, PlanRejected, RoundTripDone, event_of
 from assent._device.joining.owner import Owner, compare_codes
 from assent._device.joining.prepare import back_up_seed, device_name, open_device, setup_datadir, setup_lock
-from assent._device.joining.progress import Progress, keep
+from assent._device.joining.progress import Progress, store_progress
 from assent.events import Progress as Report
 from cluster.errors import ConfigError, StateError, UsageError
-from cluster.joining.messages import Heard
+from cluster.joining.messages import ServerReply
 from cluster.joining.pairing import Abort, Accept, Compare, Done, Pairing, Send, check_name, check_network
 from cluster.joining.participant import NameTaken, PairingOver, Participant
-from cluster.joining.plan import Read
+from cluster.joining.plan import CheckedPlan
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32
 from cluster.node.vault import Vault
@@ -67,7 +67,7 @@ def answer_pairing(
 ) -> PairingAnswer:
     """Process one bundle from the pairing server, creating this device first if it is new."""
     try:
-        state = decode(bundle.heard, Heard)
+        state = decode(bundle.heard, ServerReply)
     except ValueError:
         raise UsageError(
             "this bundle is damaged or from another version of Assent; export it again",
@@ -185,7 +185,7 @@ class _RoundTrip:
         self._opening = replace(self._opening, heard=self._bundle.heard)
         write_private(self._file, encode(self._opening))
 
-    def _check_needs_no_clock(self, plan: Read) -> None:
+    def _check_needs_no_clock(self, plan: CheckedPlan) -> None:
         if any(offline(plan.profiles[plan.place])):
             raise ConfigError(
                 "the policy planned for this device needs a clock; on the first device, start again with "
@@ -195,4 +195,4 @@ class _RoundTrip:
 
     def _store(self, progress: Progress) -> None:
         self._progress = progress
-        keep(self._device.datadir, "node", progress)
+        store_progress(self._device.datadir, "node", progress)

@@ -16,12 +16,12 @@ from assent._device.anchors import anchored, new_anchor
 from assent._device.datadir import make_datadir, make_part
 from assent._device.profile_files import first_policy
 from cluster.errors import StateError
-from cluster.joining.participant import Me
-from cluster.joining.plan import Read
+from cluster.joining.participant import OwnIdentity
+from cluster.joining.plan import CheckedPlan
 from cluster.judge.profiles import Texts
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
-from cluster.process.config import BESIDE, Config, read_config, write_config
+from cluster.process.config import COMPANION_ROLES, Config, read_config, write_config
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party, opened, public_file
 from cluster.records.journal import RosterRecord, note
@@ -57,7 +57,7 @@ def anchor_path(datadir: DataDir) -> Path:
     return datadir.root / f"{datadir.network}.anchor"
 
 
-def _check_same_roster(party: Party, read: Read) -> None:
+def _check_same_roster(party: Party, read: CheckedPlan) -> None:
     """Raise StateError if the party has stored a different roster, which cannot be replaced."""
     if party.roster_exact != read.plan.roster:
         raise StateError(
@@ -78,17 +78,17 @@ class Device:
 
     def datadir_of(self, role: str) -> DataDir:
         """Return a party's data directory. The coordinator's and client's are below the node's."""
-        return self.datadir.beside(role) if role in BESIDE else self.datadir
+        return self.datadir.beside(role) if role in COMPANION_ROLES else self.datadir
 
     def seed_of(self, role: str) -> Seed:
         """Return a party's seed. The coordinator's and client's reveal nothing about the node's."""
-        return self.seed.beside(role) if role in BESIDE else self.seed
+        return self.seed.beside(role) if role in COMPANION_ROLES else self.seed
 
     def make(self, role: str = "", *, listen: str = "", bind: str = "", roles: tuple[str, ...] = ()) -> None:
         """Create a party's data directory, as `assent init` does. The default is the device's own role."""
         role = role or self.role
         datadir, seed = self.datadir_of(role), self.seed_of(role)
-        name = name_beside(self.name, role) if role in BESIDE else self.name
+        name = name_beside(self.name, role) if role in COMPANION_ROLES else self.name
         config = Config(role, name, datadir.network, bind=bind)
         if role == "node":
             config = replace(config, anchor=new_anchor(str(anchor_path(datadir)), role, datadir))
@@ -117,9 +117,11 @@ class Device:
             )
 
     @property
-    def me(self) -> Me:
+    def me(self) -> OwnIdentity:
         """The identity with which this device takes part in a pairing."""
-        return Me(self.part(), self._file(self.role), self.seed.keys(self.datadir.network).identity())
+        return OwnIdentity(
+            self.part(), self._file(self.role), self.seed.keys(self.datadir.network).identity()
+        )
 
     def _file(self, role: str) -> bytes:
         return read_file(public_file(self.datadir_of(role)))
@@ -129,7 +131,7 @@ class Device:
         for datadir in (self.datadir, *map(self.datadir_of, roles)):
             write_private(datadir.config_file, write_config(change(read_config(datadir))))
 
-    def moved(self, endpoint: str, read: Read, *roles: str) -> None:
+    def moved(self, endpoint: str, read: CheckedPlan, *roles: str) -> None:
         """Store the coordinator's endpoint if it differs from the roster's, for this device and the parties in
         `roles`.
         """
@@ -143,12 +145,12 @@ class Device:
         config = replace(read_config(datadir), door=gateway)
         write_private(datadir.config_file, write_config(config))
 
-    def accept(self, read: Read) -> None:
+    def accept(self, read: CheckedPlan) -> None:
         """Store the approved roster in each party's directory, and the node's policy with it.
 
         The node's directory is written last, so if it has the roster, all do.
         """
-        roles = [role for role in BESIDE if self.datadir_of(role).config_file.exists()]
+        roles = [role for role in COMPANION_ROLES if self.datadir_of(role).config_file.exists()]
         for role in (*roles, self.role):
             with opened(self.datadir_of(role), role) as party:
                 if party.roster is not None:

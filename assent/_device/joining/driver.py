@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from assent._device.joining.device import Device
 from assent._device.joining.events import event_of
 from assent._device.joining.owner import Owner, compare_codes
-from assent._device.joining.progress import Invited, Progress, keep
+from assent._device.joining.progress import Invited, Progress, store_progress
 from assent.events import Progress as Report
 from cluster.errors import ClusterError, PeerError
 from cluster.joining.invitation import Invitation
-from cluster.joining.messages import Heard
+from cluster.joining.messages import ServerReply
 from cluster.joining.pairing import Abort, Accept, Compare, Done, Pairing, Send
-from cluster.joining.participant import read_heard
+from cluster.joining.participant import read_server_reply
 from cluster.joining.planning import PairingSetup
 from cluster.settings.files import profile_of_text
 from cluster.transport import listening_at
@@ -45,14 +45,14 @@ def local_endpoint(invited: Invited) -> str:
     return loopback_of(invited.bind or listening_at(Invitation.read(invited.invitation).endpoint))
 
 
-def look(invitation: Invitation, socks: str = "") -> Heard:
+def look(invitation: Invitation, socks: str = "") -> ServerReply:
     """Return the state of a pairing without joining it. Raise PeerError or Refused if it cannot be joined."""
     with connect(invitation, socks=socks) as connection:
         try:
             reply = connection.ask(b"", REPLY_S)
         except PeerError:
             raise _unreachable(invitation) from None
-    return read_heard(reply)
+    return read_server_reply(reply)
 
 
 def begin_pairing(device: Device, progress: Progress, setup: PairingSetup | None = None) -> Pairing:
@@ -99,7 +99,7 @@ class Driver:
         while True:
             step = pairing.step()
             if step.store is not None:
-                keep(self.device.datadir, self.device.role, step.store)
+                store_progress(self.device.datadir, self.device.role, step.store)
             if (
                 not is_admitted
                 and pairing.participant.heard is not None
@@ -118,7 +118,7 @@ class Driver:
                     compare_codes(pairing, comparison, self.owner)
                 case Accept(plan, progress):
                     self.device.accept(plan)
-                    keep(self.device.datadir, self.device.role, progress)
+                    store_progress(self.device.datadir, self.device.role, progress)
                     pairing.accepted()
                 case Abort(error):
                     raise error

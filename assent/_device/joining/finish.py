@@ -10,7 +10,7 @@ from threading import Thread
 
 from assent._client.backups import read_backup_file
 from assent._client.keygen import make_wallet
-from assent._client.records import book_of
+from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._device.joining.device import Device
 from assent._device.joining.events import AwaitingKeygen, GeneratingKey, StartingProcesses
@@ -32,7 +32,7 @@ from cluster.joining.keygen import (
     first_address,
     wallet_declined,
 )
-from cluster.joining.plan import Read
+from cluster.joining.plan import CheckedPlan
 from cluster.joining.retries import tries
 from cluster.messages.states import Stage
 from cluster.process.party import opened
@@ -59,7 +59,7 @@ class PairedWallet:
     """The wallet's backup file, or None on an approver's device."""
 
 
-def finish_wallet(device: Device, plan: Read, report: Progress, *, proposes: bool) -> PairedWallet:
+def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, proposes: bool) -> PairedWallet:
     """Start this device's node, take part in key generation, and return the wallet once all backups are confirmed.
 
     `proposes` is True on the first device, whose client proposes the wallet. Raises Waiting if others take too long.
@@ -96,10 +96,10 @@ def _concurrently(background: Callable[[], PairedWallet], foreground: Callable[[
     return result
 
 
-def _propose(device: Device, plan: Read, report: Progress) -> None:
+def _propose(device: Device, plan: CheckedPlan, report: Progress) -> None:
     """Have the first device's client propose or resume the first attempt at the wallet that has not failed."""
     with opened(device.datadir_of("client"), "client") as party:
-        client = ClientSession(report, party, party.keys(device.seed_of("client")), book_of(party))
+        client = ClientSession(report, party, party.keys(device.seed_of("client")), wallets_of_client(party))
         for subject, charter in tries(plan.charter, plan.roster).items():
             earlier = client.book.proposed.get(subject)
             if earlier is not None and earlier.failed == DECLINED:
@@ -111,7 +111,7 @@ def _propose(device: Device, plan: Read, report: Progress) -> None:
     raise attempts_exhausted()
 
 
-def _follow_keygen(device: Device, plan: Read, report: Progress) -> PairedWallet:
+def _follow_keygen(device: Device, plan: CheckedPlan, report: Progress) -> PairedWallet:
     """Carry out the steps of the key generation state machine through the node's control socket."""
     node, keygen = Node(device.datadir), Keygen(plan)
     backup = device.datadir.backup_dir / f"{keygen.wallet_name}.json"

@@ -14,14 +14,14 @@ from assent._device.joining.events import InvitedBy, NameInUse
 from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Owner
 from assent._device.joining.prepare import back_up_seed, device_name, open_device, setup_datadir, setup_lock
-from assent._device.joining.progress import Progress, forget, keep, kept
+from assent._device.joining.progress import Progress, delete_progress, load_progress, store_progress
 from assent._device.joining.treasurer import await_wallet
 from assent.events import Progress as Report
 from cluster.errors import UsageError
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing import Done, check_name, check_network
 from cluster.joining.participant import NameTaken
-from cluster.joining.plan import Read
+from cluster.joining.plan import CheckedPlan
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 from cluster.transport import check_endpoint
@@ -66,13 +66,13 @@ def join_wallet(options: JoinOptions, owner: Owner, report: Report) -> PairedWal
             if (
                 progress.agreed is None
             ):  # else a wrong invitation would overwrite the one that the approval needs
-                keep(datadir, role, progress)
+                store_progress(datadir, role, progress)
         plan = _pair(device, progress, owner, report)
         if device.role == "person":
             wallet = await_wallet(device, plan, report)
         else:
             wallet = finish_wallet(device, plan, report, proposes=False)
-        forget(datadir, role)
+        delete_progress(datadir, role)
     return wallet
 
 
@@ -82,7 +82,7 @@ def _find_pairing(
     """Return the data directory, the invitation and the names in use. A new device checks the invitation first."""
     for network in [known.value for known in Network] if options.network is None else [options.network]:
         datadir = DataDir.locate(options.root, network)
-        progress = kept(datadir, "node", Progress)
+        progress = load_progress(datadir, "node", Progress)
         if progress is not None and datadir.seed_file.exists():
             return (
                 datadir,
@@ -96,7 +96,7 @@ def _find_pairing(
     return setup_datadir(options.root, state.network), invitation, state.names
 
 
-def _pair(device: Device, progress: Progress, owner: Owner, report: Report) -> Read:
+def _pair(device: Device, progress: Progress, owner: Owner, report: Report) -> CheckedPlan:
     """Run the pairing, tell the first device that it is complete here, and return the approved plan."""
     invitation = Invitation.read(progress.invitation)
     with connect(invitation, socks=read_config(device.datadir).socks) as connection:

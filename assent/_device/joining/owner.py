@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Protocol
 
-from assent._device.joining.ready import ready_profiles
+from assent._device.joining.ready import built_in_policy_texts
 from cluster.joining.approval_table import Row, approval_table
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing import Compare, Pairing
@@ -98,7 +98,7 @@ def compare_codes(pairing: Pairing, comparison: Compare, owner: Owner) -> None:
 
 
 def _review(comparison: Compare) -> PlanReview:
-    plan, texts = comparison.plan, ready_profiles()
+    plan, texts = comparison.plan, built_in_policy_texts()
     built_in = built_in_policies(plan, texts)
     # A custom policy's list names are untrusted text, so the table assumes the worst of it instead.
     policies = {

@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from assent._device.datadir import kdf_cost, unused_datadir
 from assent._device.joining.device import Device, clear_half_made
 from assent._device.joining.owner import Owner
-from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, keep, kept
+from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, load_progress, store_progress
 from cluster.errors import StateError
 from cluster.joining.pairing import MAX_NAME, check_name
 from cluster.joining.planning import TREASURER
 from cluster.keys.seed import Seed
-from cluster.process.config import BESIDE, read_config
+from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.storage.datadir import DataDir
 
 __all__ = ["back_up_seed", "device_name", "open_device", "setup_datadir", "setup_lock"]
@@ -27,8 +27,8 @@ __all__ = ["back_up_seed", "device_name", "open_device", "setup_datadir", "setup
 def setup_datadir(root: Path | None, network: str) -> DataDir:
     """Return the data directory for a new or interrupted set-up. Raise StateError if a party already uses it."""
     datadir = DataDir.locate(root, network)
-    if kept(datadir, "node", Progress) is None:
-        for candidate in (datadir, *map(datadir.beside, BESIDE)):
+    if load_progress(datadir, "node", Progress) is None:
+        for candidate in (datadir, *map(datadir.beside, COMPANION_ROLES)):
             if candidate.config_file.exists():
                 config = read_config(candidate)
                 raise StateError(
@@ -71,8 +71,8 @@ def setup_lock(datadir: DataDir, command: str) -> Iterator[None]:
 
 
 def _check_same_command(datadir: DataDir, command: str) -> None:
-    progress = kept(datadir, "node", Progress)
-    has_invited = kept(datadir.beside("coordinator"), "coordinator", Invited) is not None
+    progress = load_progress(datadir, "node", Progress)
+    has_invited = load_progress(datadir.beside("coordinator"), "coordinator", Invited) is not None
     other = "join" if command == "start" else "start"
     if progress is not None and (
         has_invited if other == "start" else progress.invitation and not has_invited
@@ -95,7 +95,7 @@ def open_device(
     datadir: DataDir, owner: Owner, role: str, name: str, kdf_memory_mib: int | None
 ) -> tuple[Device, Progress]:
     """Unlock the device of an interrupted set-up, or create a new one. Return it with its progress."""
-    cost, progress = kdf_cost(kdf_memory_mib), kept(datadir, role, Progress)
+    cost, progress = kdf_cost(kdf_memory_mib), load_progress(datadir, role, Progress)
     if progress is not None and datadir.seed_file.exists():
         passphrase, seed = owner.unlock(datadir)
         return Device(datadir, read_config(datadir).role, name, seed, passphrase, cost), progress
@@ -110,7 +110,9 @@ def open_device(
         clear_half_made(datadir)
     datadir.create()
     progress = Progress(PROGRESS_VERSION)
-    keep(datadir, role, progress)  # first, so that files left by an interruption are recognised as unfinished
+    store_progress(
+        datadir, role, progress
+    )  # first, so that files left by an interruption are recognised as unfinished
     device = Device(datadir, role, name, Seed(os.urandom(32)), passphrase, cost)
     device.make(roles=(TREASURER,) if role == "person" else ())
     return device, progress
@@ -121,5 +123,5 @@ def back_up_seed(device: Device, progress: Progress, owner: Owner) -> Progress:
     if not progress.on_paper:
         owner.record_seed_phrase(device.name, device.seed.words())
         progress = replace(progress, on_paper=True)
-        keep(device.datadir, device.role, progress)
+        store_progress(device.datadir, device.role, progress)
     return progress

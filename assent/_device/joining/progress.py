@@ -8,14 +8,14 @@ from msgspec import Struct
 
 from cluster.errors import StateError
 from cluster.joining.pairing_server import PairingServerRecord
-from cluster.joining.planning import Wish
+from cluster.joining.planning import RequestedWallet
 from cluster.joining.progress import PROGRESS_VERSION, Progress
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
 
-__all__ = ["PROGRESS_VERSION", "Invited", "Progress", "forget", "keep", "kept"]
+__all__ = ["PROGRESS_VERSION", "Invited", "Progress", "delete_progress", "store_progress", "load_progress"]
 
 FILES = {"node": "joining", "person": "joining", "coordinator": "table"}
 """The name of the progress file in each role's data directory."""
@@ -40,9 +40,9 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     offline: tuple[str, ...] = ()
 
     @property
-    def wish(self) -> Wish:
+    def wish(self) -> RequestedWallet:
         """The wallet that the owner requested."""
-        return Wish(self.set_up, self.wallet, self.threshold, self.offline)
+        return RequestedWallet(self.set_up, self.wallet, self.threshold, self.offline)
 
     @property
     def all_know(self) -> bool:
@@ -53,12 +53,12 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 Kept = TypeVar("Kept", Progress, Invited)
 
 
-def keep(datadir: DataDir, role: str, what: Progress | Invited) -> None:
+def store_progress(datadir: DataDir, role: str, what: Progress | Invited) -> None:
     """Write a progress file atomically."""
     write_private(datadir.path / FILES[role], encode(what))
 
 
-def kept(datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
+def load_progress(datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
     """Read a progress file, or return None if there is none. Raise StateError if it is malformed or of another
     version.
     """
@@ -77,6 +77,6 @@ def kept(datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
     return progress
 
 
-def forget(datadir: DataDir, role: str) -> None:
+def delete_progress(datadir: DataDir, role: str) -> None:
     """Delete the progress file of a finished set-up."""
     (datadir.path / FILES[role]).unlink(missing_ok=True)

@@ -9,14 +9,14 @@ from pathlib import Path
 
 from assent._device.joining.driver import REPLY_S, connect, local_endpoint
 from assent._device.joining.events import AwaitingProposal
-from assent._device.joining.progress import Invited, kept
+from assent._device.joining.progress import Invited, load_progress
 from assent.events import Progress
 from assent.node import Coordinator
 from cluster.errors import ClusterError, PeerError, StateError, UsageError, Waiting
 from cluster.joining.invitation import Invitation
-from cluster.joining.messages import Heard, Said, read_said
-from cluster.joining.participant import read_heard
-from cluster.joining.plan import Plan, seats_of
+from cluster.joining.messages import DeviceMessage, ServerReply, read_device_message
+from cluster.joining.participant import read_server_reply
+from cluster.joining.plan import Plan, devices_of
 from cluster.messages.codec import decode
 from cluster.offline.envelope import ServerEnvelope, wrap
 from cluster.roster.roster import Roster
@@ -63,7 +63,7 @@ def export_bundle(datadir: DataDir) -> PairingBundle:
     message = b""
     with suppress(ValueError, StateError):
         stored = read_private(_last_message_file(datadir))
-        if read_said(stored)[0].meeting == _pairing_id(datadir):
+        if read_device_message(stored)[0].meeting == _pairing_id(datadir):
             message = stored
     return _bundle(datadir, _ask(datadir, message))
 
@@ -71,7 +71,7 @@ def export_bundle(datadir: DataDir) -> PairingBundle:
 def import_answer(datadir: DataDir, message: bytes, report: Progress) -> PairingBundle | SignerPaired:
     """Pass a signer's message to the server, and return its next bundle. Raise Waiting if others must act first."""
     try:
-        answer, part = read_said(message)
+        answer, part = read_device_message(message)
     except ValueError:
         raise UsageError(
             "this answer is damaged; run `assent offline join` again on the air-gapped signer",
@@ -91,7 +91,7 @@ def import_answer(datadir: DataDir, message: bytes, report: Progress) -> Pairing
                 raise
             break  # this message completed the pairing, and the server has exited
         write_private(_last_message_file(datadir), message)
-        awaited = _awaited(answer, decode(reply, Heard))
+        awaited = _awaited(answer, decode(reply, ServerReply))
         if not awaited and not answer.kept:
             return _bundle(datadir, reply)
         if awaited and time.monotonic() > deadline:
@@ -105,7 +105,7 @@ def import_answer(datadir: DataDir, message: bytes, report: Progress) -> Pairing
     return SignerPaired(part.identity)
 
 
-def _awaited(answer: Said, reply: Heard) -> str:
+def _awaited(answer: DeviceMessage, reply: ServerReply) -> str:
     """Describe who must act before the server has anything new for the signer. Return "" if it has."""
     if reply.trouble:
         return "`assent start` to resume the pairing" if answer.kept else ""
@@ -115,7 +115,7 @@ def _awaited(answer: Said, reply: Heard) -> str:
         )
     if not answer.yes:
         return "the other devices to receive the plan" if answer.plan and not reply.openings else ""
-    devices = seats_of(decode(decode(reply.plan, Plan).roster, Roster))
+    devices = devices_of(decode(decode(reply.plan, Plan).roster, Roster))
     done = reply.kept if answer.kept else tuple(map(bool, reply.yes))
     missing = ", ".join(device.name for device, is_done in zip(devices, done, strict=True) if not is_done)
     if not missing:
@@ -152,9 +152,9 @@ def _ask(datadir: DataDir, message: bytes) -> bytes:
             "`assent start` is not running here; run it again in another terminal", code="unreachable"
         ) from None
     with suppress(ValueError):
-        if decode(reply, Heard).trouble in _FIXED_BY_SIGNER:
+        if decode(reply, ServerReply).trouble in _FIXED_BY_SIGNER:
             return reply
-    read_heard(reply)
+    read_server_reply(reply)
     return reply
 
 
@@ -166,7 +166,7 @@ def _bundle(datadir: DataDir, reply: bytes) -> PairingBundle:
 
 
 def _invited(datadir: DataDir) -> Invited | None:
-    return kept(datadir.beside("coordinator"), "coordinator", Invited)
+    return load_progress(datadir.beside("coordinator"), "coordinator", Invited)
 
 
 def _pairing_id(datadir: DataDir) -> bytes:

@@ -11,19 +11,19 @@ from threading import Lock
 
 from msgspec.structs import replace
 
-from assent._device.joining.progress import Invited, keep, kept
-from assent._device.joining.ready import ready_profiles
+from assent._device.joining.progress import Invited, load_progress, store_progress
+from assent._device.joining.ready import built_in_policy_texts
 from assent._device.processes import is_ready
 from assent._device.program import program
 from cluster.errors import StateError
 from cluster.joining.invitation import Invitation
-from cluster.joining.pairing_server import PairingServer, Wanted
+from cluster.joining.pairing_server import ExpectedDevices, PairingServer
 from cluster.joining.plan import Plan
 from cluster.joining.planning import make_plan
-from cluster.process.config import BESIDE, read_config
+from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.hardening import conceal_process
 from cluster.process.party import public_file
-from cluster.process.sandbox import shut_out
+from cluster.process.sandbox import deny_reading
 from cluster.roster.public_part import PublicPart, read_public_part
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_file
@@ -65,9 +65,9 @@ def _check_running(process: subprocess.Popen[bytes]) -> None:
 def serve_pairing(node: DataDir, on_ready: Callable[[], None], should_stop: Callable[[], bool]) -> None:
     """Sandbox this process and serve the first device's pairing. `on_ready` is called once it listens."""
     conceal_process()
-    shut_out(node.path)  # if the system supports it; the seed is encrypted in any case
+    deny_reading(node.path)  # if the system supports it; the seed is encrypted in any case
     datadir = node.beside("coordinator")
-    invited = kept(datadir, "coordinator", Invited)
+    invited = load_progress(datadir, "coordinator", Invited)
     if invited is None:
         raise StateError(f"{datadir.path} has no invitation; run `assent start`", code="not-pairing")
     invitation = Invitation.read(invited.invitation)
@@ -79,7 +79,7 @@ def serve_pairing(node: DataDir, on_ready: Callable[[], None], should_stop: Call
             reply = server.receive(message, time.time_ns() // 1_000_000)
             if server.to_keep != stored.kept:
                 stored = replace(stored, kept=server.to_keep)
-                keep(datadir, "coordinator", stored)  # store before replying
+                store_progress(datadir, "coordinator", stored)  # store before replying
             return reply
 
     bind = invited.bind or listening_at(invitation.endpoint)
@@ -111,9 +111,11 @@ def _phone_gateway(
 
 
 def _restore_server(node: DataDir, invited: Invited, invitation: Invitation) -> PairingServer:
-    own_parties = tuple(read_public_part(read_file(public_file(node.beside(role)))) for role in BESIDE)
-    wanted = Wanted(invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms)
-    policies = ready_profiles()
+    own_parties = tuple(
+        read_public_part(read_file(public_file(node.beside(role)))) for role in COMPANION_ROLES
+    )
+    wanted = ExpectedDevices(invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms)
+    policies = built_in_policy_texts()
 
     def make(parts: Sequence[PublicPart], commitments: Sequence[bytes]) -> Plan:
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}

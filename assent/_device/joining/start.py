@@ -14,8 +14,15 @@ from assent._device.joining.driver import Driver, begin_pairing, connect, local_
 from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Count, Invite, Owner
 from assent._device.joining.prepare import back_up_seed, device_name, open_device, setup_datadir, setup_lock
-from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, forget, keep, kept
-from assent._device.joining.ready import ready_profiles
+from assent._device.joining.progress import (
+    PROGRESS_VERSION,
+    Invited,
+    Progress,
+    delete_progress,
+    load_progress,
+    store_progress,
+)
+from assent._device.joining.ready import built_in_policy_texts
 from assent._device.joining.server import server_process
 from assent._device.phone_link import link_of
 from assent.events import Progress as Report
@@ -23,9 +30,9 @@ from cluster.errors import UsageError
 from cluster.joining.invitation import SECRET_BYTES, Invitation
 from cluster.joining.messages import MAX_DEVICES
 from cluster.joining.pairing import MAX_NAME, check_network
-from cluster.joining.plan import LEAST_THRESHOLD, ONE_OWNER, Read
+from cluster.joining.plan import LEAST_THRESHOLD, ONE_OWNER, CheckedPlan
 from cluster.joining.planning import COMPANY, LEAST_TREASURERS, PairingSetup
-from cluster.process.config import BESIDE, read_config
+from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.gateway_config import GatewayConfig, host_of
 from cluster.roster.roster import NAME
 from cluster.state_store.config import is_loopback
@@ -90,14 +97,14 @@ def start_wallet(
     with setup_lock(datadir, "start"):
         name = device_name(datadir, owner, "home", _MAX_FIRST_NAME)
         coordinator = datadir.beside("coordinator")
-        invited = kept(coordinator, "coordinator", Invited)
+        invited = load_progress(coordinator, "coordinator", Invited)
         if invited is None or (invited.kept is None and options != WalletOptions()):
             invited = _new_invitation(options, invited, owner)
         device, progress = open_device(datadir, owner, "node", name, kdf_memory_mib)
         invited, progress = _reconcile(invited, progress, device)
         if not coordinator.path.exists():
             coordinator.create()
-        keep(coordinator, "coordinator", invited)
+        store_progress(coordinator, "coordinator", invited)
         progress = back_up_seed(device, progress, owner)
         gateway = gateway or (read_config(coordinator).door if coordinator.config_file.exists() else None)
         _make_other_parties(device, invited, is_approved=progress.agreed is not None)
@@ -107,8 +114,8 @@ def start_wallet(
         if is_onion(Invitation.read(invited.invitation).endpoint):
             device.moved(local_endpoint(invited), plan, "client")  # reach the local coordinator without Tor
         wallet = finish_wallet(device, plan, report, proposes=True)
-        forget(datadir, "node")
-        forget(coordinator, "coordinator")
+        delete_progress(datadir, "node")
+        delete_progress(coordinator, "coordinator")
     return wallet
 
 
@@ -181,7 +188,7 @@ def _make_other_parties(device: Device, invited: Invited, *, is_approved: bool) 
 
     Until the plan is approved no other device knows them, so a party whose address has changed is created again.
     """
-    for role in BESIDE:
+    for role in COMPANION_ROLES:
         datadir = device.datadir_of(role)
         listen, bind = (
             (Invitation.read(invited.invitation).endpoint, invited.bind)
@@ -197,10 +204,10 @@ def _make_other_parties(device: Device, invited: Invited, *, is_approved: bool) 
         device.make(role, listen=listen, bind=bind)
 
 
-def _pair(device: Device, invited: Invited, progress: Progress, owner: Owner, report: Report) -> Read:
+def _pair(device: Device, invited: Invited, progress: Progress, owner: Owner, report: Report) -> CheckedPlan:
     """Run the pairing server and this device's part until every device has stored the plan, and return the plan."""
-    own_parties = tuple(map(device.part, BESIDE))
-    setup = PairingSetup(invited.wish, invited.nodes, invited.people, own_parties, ready_profiles())
+    own_parties = tuple(map(device.part, COMPANION_ROLES))
+    setup = PairingSetup(invited.wish, invited.nodes, invited.people, own_parties, built_in_policy_texts())
     pairing = begin_pairing(device, progress, setup)
     if invited.all_know:
         assert (

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from assent._device.joining.progress import Invited, Progress, kept
+from assent._device.joining.progress import Invited, Progress, load_progress
 from cluster.errors import ClusterError
 from cluster.joining.invitation import Invitation
-from cluster.joining.messages import Heard
+from cluster.joining.messages import ServerReply
 from cluster.messages.codec import decode
 from cluster.process.config import read_config
 from cluster.roster.public_part import read_public_part
@@ -42,10 +42,10 @@ class Finishing:
 
 def setup_status(datadir: DataDir) -> Joining | Gathering | Finishing | None:
     """Return the state of an unfinished `assent start` or `assent join`, or None if there is none."""
-    if kept(datadir, "node", Progress) is None:
+    if load_progress(datadir, "node", Progress) is None:
         return None
     coordinator = datadir.beside("coordinator")
-    invited = kept(coordinator, "coordinator", Invited) if coordinator.path.exists() else None
+    invited = load_progress(coordinator, "coordinator", Invited) if coordinator.path.exists() else None
     if invited is None:
         return Joining()
     if invited.kept is None:
@@ -63,6 +63,6 @@ def _devices_present(invited: Invited) -> tuple[str, ...]:
 
     try:
         with connect(Invitation.read(invited.invitation), local_endpoint(invited)) as connection:
-            return decode(connection.ask(b"", REPLY_S), Heard).names
+            return decode(connection.ask(b"", REPLY_S), ServerReply).names
     except (ClusterError, ValueError):
         return ()

@@ -15,7 +15,7 @@ from assent._device.joining.finish import PairedWallet
 from assent.events import Progress
 from cluster.errors import PeerError
 from cluster.joining.keygen import first_address
-from cluster.joining.plan import Read
+from cluster.joining.plan import CheckedPlan
 from cluster.joining.retries import tries
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import opened
@@ -26,13 +26,13 @@ PATIENCE_S = 600.0
 POLL_S = 1.0
 
 
-def await_wallet(device: Device, plan: Read, report: Progress) -> PairedWallet:
+def await_wallet(device: Device, plan: CheckedPlan, report: Progress) -> PairedWallet:
     """Wait for the nodes to create the approved wallet. After `PATIENCE_S`, return a result without an address."""
     report(GeneratingKey(tuple(node.name for node in plan.roster.nodes)))
     return PairedWallet(plan.charter.name, device.name, device.datadir, _await_address(device, plan))
 
 
-def _await_address(device: Device, plan: Read) -> str:
+def _await_address(device: Device, plan: CheckedPlan) -> str:
     approved = {charter.wallet_id: charter for charter in tries(plan.charter, plan.roster).values()}
     deadline = time.monotonic() + PATIENCE_S
     with (

@@ -22,8 +22,8 @@ from assent._device.recover.common import (
 from assent._device.recover.events import ApproverRestored, ClientRestored
 from assent._device.roster import read_roster
 from assent.events import Progress
-from cluster.devices.taking import Read, taken
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.taking import Read, import_records
+from cluster.devices.wallet_book import ClientWallets
 from cluster.errors import ConfigError, UsageError
 from cluster.messages.codec import encode
 from cluster.process.config import Config
@@ -80,7 +80,7 @@ def recover_client(
 def client_records(roster: Roster, backups: Sequence[Read], options: RecoveryOptions) -> list[Record]:
     """Return a restored client's first records: the roster, and the wallets in `backups`."""
     at_ms, next_unused = now_ms(), (options.next_receive, options.next_change)
-    wallets = taken(backups, WalletBook(), at_ms, lambda _: next_unused)
+    wallets = import_records(backups, ClientWallets(), at_ms, lambda _: next_unused)
     return [note(RosterRecord(at_ms, encode(roster))), *wallets]
 
 

@@ -14,7 +14,7 @@ from cluster.devices.taking import Read
 from cluster.errors import StateError
 from cluster.keys.seed import Seed
 from cluster.messages.codec import encode
-from cluster.process.config import BESIDE, Config
+from cluster.process.config import COMPANION_ROLES, Config
 from cluster.process.party import own_identity_beside, seal_seed
 from cluster.roster.public_part import own_entry
 from cluster.roster.roster import Roster
@@ -38,7 +38,7 @@ def recover_companions(
     A party that an interrupted recovery has already written only gets the new passphrase.
     """
     roles = []
-    for role in BESIDE:
+    for role in COMPANION_ROLES:
         seed, datadir = node_seed.beside(role), node.beside(role)
         identity = seed.keys(roster.network).identity().public
         entry = roster.coordinator(identity) or roster.client(identity)

@@ -27,7 +27,7 @@ from assent._device.recover.events import AnchorSuggested, RestoredFromBackups
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import ConfigError
-from cluster.node.recovering import records_again
+from cluster.node.recovering import recovery_records
 from cluster.process.config import Config
 from cluster.records.journal import UsedRecord, note
 from cluster.records.log import Record
@@ -60,7 +60,7 @@ def recover_from_backups(
     seed = prompts.seed()
     part = verified_part(roster, config, seed, entry)
     confirm_roster(prompts, backups[0][0].roster)
-    records = records_again(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)
+    records = recovery_records(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)
     records += _wallet_records(options, backup_files, backups, progress)
     passphrase = prompts.new_passphrase()
     companions = recover_companions(options, datadir, seed, roster, passphrase, backups, progress)

@@ -34,7 +34,7 @@ from cluster.roster.public_part import PublicPart, own_entry
 from cluster.roster.roster import Roster, RosterError
 from cluster.state_store import NoSuchKey, StateStore
 from cluster.state_store.batches import Batch
-from cluster.state_store.config import STORE_ID, DirectoryLocation, StorePlace, VssLocation, address_of
+from cluster.state_store.config import STORE_ID, DirectoryLocation, StoreLocation, VssLocation, address_of
 from cluster.state_store.findings import Code, Finding, StoreFault
 from cluster.state_store.mark import Mark
 from cluster.state_store.mark_file import MarkFile
@@ -95,7 +95,7 @@ class _Summary:
 class _VerifiedStore:
     """An open state store whose records were all read and verified."""
 
-    location: StorePlace
+    location: StoreLocation
     store: StateStore
     sealer: Sealer
     found: Found
@@ -121,7 +121,7 @@ class _VerifiedStore:
             )
 
 
-def store_location(where: str, store_id: str, token_file: Path | None, ca_file: Path | None) -> StorePlace:
+def store_location(where: str, store_id: str, token_file: Path | None, ca_file: Path | None) -> StoreLocation:
     """Parse `--from-store` (a directory or a VSS server's URL) and its related options. Raise UsageError."""
     if store_id and not STORE_ID.fullmatch(store_id):
         raise UsageError(
@@ -144,7 +144,7 @@ def store_location(where: str, store_id: str, token_file: Path | None, ca_file: 
 
 def recover_from_store(
     options: RecoveryOptions,
-    location: StorePlace,
+    location: StoreLocation,
     networks: Sequence[str],
     anchor: Path | None,
     prompts: Prompts,

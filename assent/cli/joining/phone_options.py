@@ -13,10 +13,10 @@ import click
 from assent._device.page_files import page_folder
 from cluster.errors import UsageError
 from cluster.process.gateway_config import (
-    TRYING,
+    TEST_NETWORKS,
     GatewayConfig,
+    check_gateway_address,
     check_page,
-    check_where,
     host_of,
     loopback_address,
 )
@@ -44,14 +44,14 @@ class PhoneOptions:
         if (self.certificate is None) != (self.key is None):
             raise UsageError("--certificate and --key must be given together")
         page = self.page
-        if not page and network in TRYING:
+        if not page and network in TEST_NETWORKS:
             page_folder()  # raises ConfigError now, before any prompt or write
         elif not page:
             page = click.prompt(
                 "URL of the phone app, as published by `assent phone publish` (https://wallet.example/)",
                 err=True,
             )
-        where = check_where(self.door or GatewayConfig().where)
+        where = check_gateway_address(self.door or GatewayConfig().where)
         listen = GatewayConfig().listen  # the default, for use behind a TLS proxy
         port = where.rpartition(":")[2]
         if loopback := loopback_address(host_of(where)):

@@ -19,9 +19,9 @@ from assent.cli.client import as_client
 from assent.cli.lightning.swap_view import list_entry, swap_facts, swap_lines
 from assent.cli.money.options import fee_of, wallet_option, watching
 from assent.events import Level
-from chain.source import Seen
+from chain.source import ChainTx
 from cluster.errors import UsageError
-from cluster.settings.brought import read_brought
+from cluster.settings.brought import read_user_file
 
 __all__ = ["swap"]
 
@@ -147,11 +147,11 @@ def _print(call: Call, info: SwapInfo) -> None:
     call.output.give(swap_facts(info), "\n".join(swap_lines(call.output, info)))
 
 
-def _read_transaction(argument: str) -> Seen:
+def _read_transaction(argument: str) -> ChainTx:
     is_file = argument == "-" or os.path.exists(argument)
-    data = read_brought(Path(argument), max_bytes=8_000_000) if is_file else os.fsencode(argument)
+    data = read_user_file(Path(argument), max_bytes=8_000_000) if is_file else os.fsencode(argument)
     try:
-        return Seen.read(bytes.fromhex(data.decode()) if data.isascii() else data)
+        return ChainTx.read(bytes.fromhex(data.decode()) if data.isascii() else data)
     except Exception:  # the parser raises several unrelated exception types
         raise UsageError(
             f"{argument[:40]} is not a transaction; give the whole transaction, as hex or in a file, not its txid",

@@ -10,7 +10,13 @@ from pathlib import Path
 from chain.connection import parse_peer_address
 from cluster.errors import UsageError
 from cluster.settings.strict_yaml import SettingsError, parse_settings
-from cluster.walletdb.backend_config import ChainPlace, CoreBackend, ElectrumBackend, NodeBackend, read_chain
+from cluster.walletdb.backend_config import (
+    BackendConfig,
+    CoreBackend,
+    ElectrumBackend,
+    NodeBackend,
+    read_chain,
+)
 from policy.profile.tree import Fields, ProfileError
 from taproot import Network
 
@@ -31,7 +37,7 @@ class Credentials:
     certificate: str = ""
 
 
-def backends_of(urls: Sequence[str], network: Network, credentials: Credentials) -> tuple[ChainPlace, ...]:
+def backends_of(urls: Sequence[str], network: Network, credentials: Credentials) -> tuple[BackendConfig, ...]:
     """Parse backend URLs; the single word `default` means none. Raise UsageError for an invalid URL."""
     backends = (
         ()
@@ -52,7 +58,7 @@ def backends_of(urls: Sequence[str], network: Network, credentials: Credentials)
     return tuple(dict.fromkeys(backends))
 
 
-def _backend(url: str, network: Network, credentials: Credentials) -> ChainPlace:
+def _backend(url: str, network: Network, credentials: Credentials) -> BackendConfig:
     if "@" in url:  # the error must not repeat a URL that contains a password
         raise UsageError(
             "a URL must not contain a password; write USER:PASSWORD into a file, and pass it with --password-file"

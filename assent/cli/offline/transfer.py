@@ -20,7 +20,7 @@ from cluster.airgap.page import BEGINNING, page
 from cluster.airgap.qr import LARGEST
 from cluster.airgap.series import FORMS, series
 from cluster.errors import UsageError, one_line
-from cluster.settings.brought import STANDARD_INPUT, read_brought
+from cluster.settings.brought import STANDARD_INPUT, read_user_file
 
 __all__ = ["Giving", "giving_options", "give", "Taking", "taking_options", "take"]
 
@@ -160,7 +160,7 @@ def take(call: Call, taking: Taking) -> bytes:
         return screen.pasted(call.output, max_bytes=_MAX_FILE_BYTES)
     collector = Collector()
     for file in (file for source in sources for file in _files(source)):
-        data = read_brought(file, max_bytes=_MAX_FILE_BYTES)
+        data = read_user_file(file, max_bytes=_MAX_FILE_BYTES)
         try:
             for part in camera.codes_in(data) if camera.is_picture(data) else (data,):
                 collector.add(part)

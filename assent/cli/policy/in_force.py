@@ -23,7 +23,7 @@ from assent.cli.policy.new import policy_new
 from assent.cli.policy.options import base_option, policy_wallet_option
 from assent.events import Level
 from cluster.admin.pending import Difference
-from cluster.judge.profiles import Weighing
+from cluster.judge.profiles import ProfileComparison
 from policy.comparing.diff import compare
 
 __all__ = ["policy"]
@@ -108,7 +108,7 @@ def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, w
     if new is not None:
         before = profile_of(read_profile_files(old, None, None), str(old))
         after = profile_of(read_profile_files(new, base, None), str(new))
-        weighing = Weighing(compare(before, after), after.digest, before.digest)
+        weighing = ProfileComparison(compare(before, after), after.digest, before.digest)
     else:
         datadir = call.locate()
         weighing = compare_with_active(

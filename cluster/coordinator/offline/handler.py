@@ -16,9 +16,9 @@ from cluster.coordinator.signing import SigningHandler
 from cluster.machine.turn import Topic, Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import NO_ID, Final, Kind, SignedMessage
-from cluster.messages.offline import MAX_LISTED, BundleAsk, BundleTold, Outcome, Pool, Reserve, Reserved
+from cluster.messages.offline import MAX_LISTED, BundleAsk, BundleReply, Outcome, Pool, Reserve, Reserved
 from cluster.requests.bundles import read_answer, read_reserved
-from cluster.requests.request_store import most_sessions
+from cluster.requests.request_store import max_sessions
 from cluster.roster.roster import Roster
 
 PATIENCE_MS = 10_000
@@ -58,14 +58,14 @@ class OfflineHandler:
                 else self._import(message, body, turn)
             )
         except BadMessage:
-            turn.reply(message, Kind.BUNDLE_TOLD, BundleTold(Outcome.SENSELESS))
+            turn.reply(message, Kind.BUNDLE_TOLD, BundleReply(Outcome.SENSELESS))
             raise
         if reply is not None:
             turn.reply(message, Kind.BUNDLE_TOLD, reply)
 
     # Export.
 
-    def _export(self, message: Message, ask: BundleAsk, turn: Turn) -> BundleTold | None:
+    def _export(self, message: Message, ask: BundleAsk, turn: Turn) -> BundleReply | None:
         job, members = None, tuple(node.identity for node in self._roster.nodes)
         if ask.request:
             matches = [
@@ -74,7 +74,7 @@ class OfflineHandler:
                 if candidate.request_id.hex().startswith(ask.request)
             ]
             if len(matches) != 1:
-                return BundleTold(Outcome.UNKNOWN, open=self._listed(message))
+                return BundleReply(Outcome.UNKNOWN, open=self._listed(message))
             job, members = matches[0], matches[0].nodes
         offline = tuple(
             candidate for candidate in members if not self._presence.online(candidate, turn.now.monotonic_ms)
@@ -85,7 +85,7 @@ class OfflineHandler:
             or offline
         )
         if len(set(nodes).intersection(members)) != len(nodes) or len(nodes) != max(1, len(ask.nodes)):
-            return BundleTold(Outcome.WHICH_NODE, offline or members)
+            return BundleReply(Outcome.WHICH_NODE, offline or members)
         self._begin(message, ask, nodes, None if job is None else self._round_trip(job), turn)
         return None
 
@@ -155,7 +155,7 @@ class OfflineHandler:
 
     # Import.
 
-    def _import(self, message: Message, ask: BundleAsk, turn: Turn) -> BundleTold | None:
+    def _import(self, message: Message, ask: BundleAsk, turn: Turn) -> BundleReply | None:
         assert ask.answer is not None
         header, answer, messages = read_answer(ask.answer, self._roster)
         node = header.sender
@@ -163,14 +163,14 @@ class OfflineHandler:
         for item in messages:
             self._pass_on(item, turn)
         if answer.verdict is None:
-            return BundleTold(Outcome.TAKEN, self._packer.awaited(node))
+            return BundleReply(Outcome.TAKEN, self._packer.awaited(node))
         job = self._signing.jobs.whole.get(header.request_id)
         if job is None or job.state != State.OPEN or header.expires_at_ms < turn.now.wall_ms:
             ended = job or self._signing.jobs.trace(header.request_id)
             is_known = ended is not None and _client_or_node(ended, message, self._roster)
-            return _end(ended.final) if ended is not None and is_known else BundleTold(Outcome.UNKNOWN)
+            return _end(ended.final) if ended is not None and is_known else BundleReply(Outcome.UNKNOWN)
         if not any(item is job for item in self._open(message)):
-            return BundleTold(Outcome.UNKNOWN)
+            return BundleReply(Outcome.UNKNOWN)
         if not answer.signed:
             return self._refusal(answer.verdict, node, turn)
         round_trip = self._round_trip(job)
@@ -190,13 +190,13 @@ class OfflineHandler:
         elif message.header.wallet_id in self._packer.keygen.wallets:
             self._packer.known.take(message, message.body, turn)
 
-    def _refusal(self, verdict: SignedMessage, node: bytes, turn: Turn) -> BundleTold:
+    def _refusal(self, verdict: SignedMessage, node: bytes, turn: Turn) -> BundleReply:
         self._receive(open_inner(verdict, Kind.VERDICT), turn)
-        return BundleTold(Outcome.REFUSED, (node,))
+        return BundleReply(Outcome.REFUSED, (node,))
 
     def _advance(self, round_trip: RoundTrip, turn: Turn) -> None:
         job = round_trip.job
-        below_limit = len(job.sessions) < most_sessions(job.subject.wallet.charter)
+        below_limit = len(job.sessions) < max_sessions(job.subject.wallet.charter)
         if job.state == State.OPEN and job.current is None and below_limit:
             session = round_trip.next_session(self._roster, turn.now)
             if session is not None:
@@ -230,7 +230,7 @@ class OfflineHandler:
             default=None,
         )
 
-    def _outcome(self, bundle_job: BundleJob, turn: Turn) -> BundleTold | None:
+    def _outcome(self, bundle_job: BundleJob, turn: Turn) -> BundleReply | None:
         round_trip = bundle_job.round_trip
         if round_trip is not None and round_trip.job.state != State.OPEN:
             return _end(round_trip.job.final)
@@ -242,9 +242,9 @@ class OfflineHandler:
         if round_trip is None or bundle_job.ask.answer is None:
             return replace(self._packer.pack(bundle_job, turn), open=self._listed(bundle_job.letter))
         return (
-            BundleTold(Outcome.AWAITED, round_trip.awaited())
+            BundleReply(Outcome.AWAITED, round_trip.awaited())
             if round_trip.signed
-            else BundleTold(Outcome.NONCES_LOST)
+            else BundleReply(Outcome.NONCES_LOST)
         )
 
 
@@ -253,9 +253,9 @@ def _client_or_node(ended: Job | JobTrace, message: Message, roster: Roster) -> 
     return message.header.sender == client or roster.node(message.header.sender) is not None
 
 
-def _end(final: Final | None) -> BundleTold:
+def _end(final: Final | None) -> BundleReply:
     return (
-        BundleTold(Outcome.ENDED)
+        BundleReply(Outcome.ENDED)
         if final is None
-        else BundleTold(Outcome.FINAL, transaction=final.transaction)
+        else BundleReply(Outcome.FINAL, transaction=final.transaction)
     )

@@ -9,7 +9,7 @@ from cluster.messages.codec import BadMessage, Message, stored_message
 from cluster.messages.kinds import SignedMessage
 from cluster.messages.offline import Pool
 from cluster.records.log import Body
-from cluster.records.offline import OfflineHeard, PoolDrawn, PoolRecord
+from cluster.records.offline import OfflineAnswerReceived, PoolDrawn, PoolRecord
 
 MAX_A_DAY = 8
 """The maximum number of pools accepted per node and wallet in 24 hours, since each stays in the record log."""
@@ -33,7 +33,7 @@ class KnownPool:
         return len(self.pool.pubnonces) - self.drawn
 
 
-class Known:
+class OfflineSigners:
     """The air-gapped signers, and their nonce pools by (wallet id, node)."""
 
     def __init__(self) -> None:
@@ -43,7 +43,7 @@ class Known:
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the signers and pools from one record, either newly written or replayed at start."""
         match entry:
-            case OfflineHeard(node=node):
+            case OfflineAnswerReceived(node=node):
                 self.nodes.add(node)
             case PoolRecord(pool=signed):
                 message = stored_message(signed)
@@ -61,7 +61,7 @@ class Known:
     def heard(self, node: bytes, turn: Turn) -> None:
         """Record that a node is air-gapped, after one of its answers was imported."""
         if node not in self.nodes:
-            turn.store(OfflineHeard(turn.now.wall_ms, node))
+            turn.store(OfflineAnswerReceived(turn.now.wall_ms, node))
 
     def take(self, message: Message, pool: Pool, turn: Turn) -> None:
         """Store a pool unless it or a newer one is already stored. Raise BadMessage beyond MAX_A_DAY."""

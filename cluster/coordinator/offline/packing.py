@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from cluster.coordinator.keygen import KeygenHandler
-from cluster.coordinator.offline.known import Known
+from cluster.coordinator.offline.known import OfflineSigners
 from cluster.coordinator.offline.quorums import from_pools, possible
 from cluster.coordinator.offline.round_trip import RoundTrip
 from cluster.coordinator.people import PeopleHandler
@@ -19,11 +19,11 @@ from cluster.machine.turn import Topic, Turn
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import NO_ID, Kind, SignedMessage
 from cluster.messages.offline import (
-    MAX_CARRIED,
+    MAX_BUNDLED,
     ROUND_TRIP_MS,
     Bundle,
     BundleAsk,
-    BundleTold,
+    BundleReply,
     Outcome,
     Reserved,
 )
@@ -52,12 +52,12 @@ class Packer:
     """Builds bundles from the handlers that have messages for an air-gapped signer."""
 
     roster: Roster
-    known: Known
+    known: OfflineSigners
     keygen: KeygenHandler
     people: PeopleHandler
     policies: PolicyForwarder
 
-    def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleTold:
+    def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
         """Return the bundle, or the reason why a round trip could not succeed."""
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         messages = turn.packed(lambda: self._brief(node, round_trip, turn))
@@ -74,7 +74,7 @@ class Packer:
             willing = {item.approval.identity for item in round_trip.reserved.values()}.union(
                 bundle_job.nodes
             )
-            return BundleTold(Outcome.AWAITED, tuple(item for item in job.nodes if item not in willing))
+            return BundleReply(Outcome.AWAITED, tuple(item for item in job.nodes if item not in willing))
         if len(bundle_job.nodes) > 1:
             stocks = [self.known.stocks.get((job.wallet_id, item)) for item in bundle_job.nodes]
             pools = [stock for stock in stocks if stock is not None]
@@ -85,7 +85,7 @@ class Packer:
             if not quorums:
                 pairs = zip(bundle_job.nodes, stocks, strict=True)
                 short = (item for item, stock in pairs if stock is None or stock.left < job.subject.count)
-                return BundleTold(Outcome.POOL_SHORT, tuple(short))
+                return BundleReply(Outcome.POOL_SHORT, tuple(short))
             own = pool_digest(pools[0].pool.pubnonces)
             bundle = replace(bundle, pools=tuple(item.signed for item in pools[1:]), pool=own)
         life_ms = min(job.expires_at_ms, job.made_at_ms + ROUND_TRIP_MS) - turn.now.wall_ms
@@ -129,17 +129,17 @@ def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage,
 def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
     """Drop the longest messages until the rest fit, so that one node's announcements cannot block every bundle."""
     kept = list(messages)
-    while len(kept) > MAX_CARRIED or sum(len(signed.letter) for signed in kept) > _MAX_MESSAGES_BYTES:
+    while len(kept) > MAX_BUNDLED or sum(len(signed.letter) for signed in kept) > _MAX_MESSAGES_BYTES:
         kept.remove(max(kept, key=lambda signed: len(signed.letter)))
     return tuple(kept)
 
 
 def _signed_bundle(
     bundle: Bundle, node: bytes, topic: Topic, life_ms: int, awaited: tuple[bytes, ...], turn: Turn
-) -> BundleTold:
+) -> BundleReply:
     try:
-        return BundleTold(
+        return BundleReply(
             Outcome.READY, awaited, turn.write(topic, Kind.BUNDLE, node, bundle, life_ms=life_ms)
         )
     except ValueError:
-        return BundleTold(Outcome.TOO_LARGE)
+        return BundleReply(Outcome.TOO_LARGE)

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import combinations, islice
 
-from cluster.coordinator.offline.known import Known
+from cluster.coordinator.offline.known import OfflineSigners
 from cluster.coordinator.offline.round_trip import RoundTrip
 from cluster.machine.turn import Turn
 from cluster.messages.kinds import NO_ID
 from cluster.messages.offline import MAX_QUORUMS, Quorum
 from cluster.requests.approvals import conditions_of
-from cluster.requests.bundles import most_quorums, seat_of
+from cluster.requests.bundles import max_quorums, seat_of
 from cluster.roster.roster import Roster
 from curve import tagged_hash
 from policy.judging.tags import QUORUM_POLICY
@@ -33,7 +33,7 @@ def possible(round_trip: RoundTrip, offline: Sequence[bytes], roster: Roster) ->
         if subject.admits(offline_indexes.union(online), frozenset())
         and _meets_conditions(round_trip, online, offline, roster)
     )
-    return list(islice(quorums, most_quorums(subject.count)))
+    return list(islice(quorums, max_quorums(subject.count)))
 
 
 def _sets(round_trip: RoundTrip, away: frozenset[int]) -> Iterator[tuple[int, ...]]:
@@ -57,7 +57,11 @@ def _meets_conditions(
 
 
 def from_pools(
-    round_trip: RoundTrip, quorums: Sequence[Quorum], offline: Sequence[bytes], known: Known, turn: Turn
+    round_trip: RoundTrip,
+    quorums: Sequence[Quorum],
+    offline: Sequence[bytes],
+    known: OfflineSigners,
+    turn: Turn,
 ) -> list[Quorum]:
     """Assign distinct nonces from every pool to each of the smallest quorums, for as long as the pools last."""
     subject, wallet_id = round_trip.job.subject, round_trip.job.wallet_id

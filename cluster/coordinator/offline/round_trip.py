@@ -20,7 +20,7 @@ from cluster.requests.bundles import seat_of
 from cluster.roster.roster import Roster
 from cluster.wallets.scheme import Blame, Signer
 
-MOST_TRIES = 6
+MAX_ATTEMPTS = 6
 """The maximum number of sessions per request and set of air-gapped signers, since any node can pose as one."""
 
 
@@ -105,7 +105,7 @@ class RoundTrip:
             available = self.reserved | offline
             if (
                 not all(participant in available for participant in signers)
-                or self.tries[frozenset(offline)] >= MOST_TRIES
+                or self.tries[frozenset(offline)] >= MAX_ATTEMPTS
             ):
                 continue
             given = [available[participant] for participant in signers]

@@ -12,7 +12,7 @@ from btclib_wallet.psbt import Psbt
 from worlds.homely import AT_NODE, PASS, Home
 from worlds.spends import STRANGER
 
-from assent._client.derivations import placed
+from assent._client.derivations import with_derivations
 from assent.cli.call import Call
 from assent.cli.commands import run
 from assent.cli.output import Output
@@ -105,14 +105,14 @@ def test_a_coin_far_ahead_that_names_no_place_is_signed(
         one.taproot_hd_key_paths, one.taproot_internal_key = {}, b""
     bare = bytes(document.serialize())
     call = Call(Output(as_json=False), None, None)
-    psbt = placed(call.output.report, wallet, bare)
+    psbt = with_derivations(call.output.report, wallet, bare)
     assert "more addresses" in capsys.readouterr().err
     assert [coin.path for coin in read_spend(psbt, wallet.public).inputs] == [
         WalletPath(0, 7),
         WalletPath(0, 3000),
     ]
-    assert placed(call.output.report, wallet, psbt) == psbt
-    assert placed(call.output.report, wallet, full) == full
-    assert placed(call.output.report, wallet, b"psbt\xff") == b"psbt\xff"
+    assert with_derivations(call.output.report, wallet, psbt) == psbt
+    assert with_derivations(call.output.report, wallet, full) == full
+    assert with_derivations(call.output.report, wallet, b"psbt\xff") == b"psbt\xff"
     view = world.request(wallet, psbt)
     assert world.run(lambda: view.final is not None)

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.older_disks import lived, put_back, quarantine
 
-from assent._client.cluster_status import node_heard
+from assent._client.cluster_status import node_report
 from assent.cli.quarantine import head_lines
 from assent.cli.status import _node_line
 from cluster.admin.node_facts import heads_facts
@@ -87,11 +87,11 @@ def beat(age_ms: int) -> Heartbeat:
 
 def test_a_client_sees_whom_the_coordinator_hides() -> None:
     fresh, old = NodeView("online", beat=beat(3_000)), NodeView("online", beat=beat(200_000))
-    assert _node_line(node_heard("home", fresh, time.time_ns() // 1_000_000)) == (
+    assert _node_line(node_report("home", fresh, time.time_ns() // 1_000_000)) == (
         "  node home: online, signed heartbeat 3 s ago"
     )
     for hidden, new in ((old, False), (NodeView("unreachable"), True)):
-        line = _node_line(node_heard("home", hidden, time.time_ns() // 1_000_000))
+        line = _node_line(node_report("home", hidden, time.time_ns() // 1_000_000))
         assert "HIDDEN" in line
         assert ("just started" in line) is new
 

@@ -11,7 +11,7 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.devices import client_views
-from cluster.devices.asked import Asked, same_request
+from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Kind, PartlySigned, SignerPart
 from cluster.records.journal import CosigningRecord, read
@@ -26,7 +26,7 @@ def given_back(
     """The parts that are given back of a request with these on record, once others are heard; and what is recorded."""
     world = World()
     asked = world.request(wallet := world.make_wallet(), payment(wallet))
-    view = SigningView(Asked(asked.subject, asked.request, 2**40, parts=earlier))
+    view = SigningView(ClientRequest(asked.subject, asked.request, 2**40, parts=earlier))
     request_id = asked.subject.request_id
     world.client.signing[request_id] = view
     monkeypatch.setattr(client_views, "check_parts", lambda *_: None)
@@ -60,8 +60,8 @@ def test_a_request_is_known_again_by_the_nonces_of_whoever_signs_last(out: bool)
     psbt = world.committed()
     view = world.gets_file(psbt, "rent")
     parts = view.parts if out else ()
-    expired = Asked(view.subject, view.request, expires_at_ms=1, parts=parts)
-    alive = Asked(view.subject, view.request, expires_at_ms=2**50)
+    expired = ClientRequest(view.subject, view.request, expires_at_ms=1, parts=parts)
+    alive = ClientRequest(view.subject, view.request, expires_at_ms=2**50)
     same = world.asks(psbt, "rent for october").subject
     anew = world.asks(world.committed(core=Outsiderly("core", life=1)), "rent").subject
     assert same_request([expired], same, 2) is (expired if out else None)

@@ -12,7 +12,7 @@ from assent.cli.commands import run
 from cluster.errors import WrongPassphrase
 from cluster.keys.sealed import MINIMUM_COST
 from cluster.keys.seed import Seed
-from cluster.process.config import BESIDE
+from cluster.process.config import COMPANION_ROLES
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
@@ -49,13 +49,13 @@ def opened_by(datadir: DataDir) -> set[bytes]:
         except WrongPassphrase:
             continue
         root, role = datadir.root, datadir.root.name
-        assert seed.expose() == (Seed(SEED).beside(role).expose() if role in BESIDE else SEED), root
+        assert seed.expose() == (Seed(SEED).beside(role).expose() if role in COMPANION_ROLES else SEED), root
         found.add(known)
     return found
 
 
 def parties(node: DataDir) -> list[DataDir]:
-    return [node, *map(node.beside, BESIDE)]
+    return [node, *map(node.beside, COMPANION_ROLES)]
 
 
 def test_the_new_one_opens_all_parties_and_the_old_one_none(node: DataDir) -> None:

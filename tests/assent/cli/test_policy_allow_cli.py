@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from worlds.homely import AT_NODE, PASS, Home
 
-from assent._device.joining.ready import ready_profiles
+from assent._device.joining.ready import built_in_policy_texts
 from assent.cli.commands import run
 from cluster.judge.profiles import Texts
 from cluster.node.owner_commands import PolicyProposed
@@ -118,6 +118,6 @@ def test_the_wallet_of_a_friend_is_allowed_by_its_descriptor(
 
 def test_a_policy_without_lists_is_not_asked_for_one(tmp_path: Path, monkeypatch, capsys) -> None:
     monkeypatch.chdir(tmp_path)
-    with Home.make(tmp_path, ready_profiles()["drawer"]).running():
+    with Home.make(tmp_path, built_in_policy_texts()["drawer"]).running():
         code, facts, told = allow(capsys, BOB)
     assert (code, facts["error"]["code"]) == (2, "no-payee-list"), told

@@ -45,7 +45,7 @@ from cluster.process.device_connection import PersonConnection
 from cluster.records.drills import DrillPassed
 from cluster.records.journal import read
 from cluster.requests.drills import copy_digest
-from cluster.requests.request_store import most_sessions
+from cluster.requests.request_store import max_sessions
 from cluster.requests.subject import Subject
 from cluster.storage.datadir import DataDir
 from cluster.transport import NodeEndpoint
@@ -337,7 +337,7 @@ def kept_everywhere(world: World, name: str, request_id: bytes, yes: bool) -> bo
     world.restart(name)
     world.says(name, request_id, yes)
     mine = world.person(name).views[request_id]
-    return world.run(lambda: len(mine.kept_by()) == 3, ms=10_000)
+    return world.run(lambda: len(mine.acknowledged_nodes()) == 3, ms=10_000)
 
 
 @pytest.mark.slow
@@ -375,7 +375,7 @@ def test_no_lie_about_a_request_makes_a_word_of_it_be_said_no_more(lie: str) -> 
         world.run(ms=2_000)
     assert not mine.fault
     world.hook = honest
-    assert world.run(lambda: len(mine.kept_by()) == 3, ms=10_000)
+    assert world.run(lambda: len(mine.acknowledged_nodes()) == 3, ms=10_000)
 
 
 def test_a_false_clock_keeps_nobody_from_speaking() -> None:
@@ -388,7 +388,7 @@ def test_a_false_clock_keeps_nobody_from_speaking() -> None:
     early = Hello(PROTOCOL_VERSION, SCHEMES, bytes(32), 0, NO_ID, world.now.wall_ms - 3_600_000, ())
     evil.tell("ann", Kind.HELLO, early)
     world.perform("ann", ann.says(request_id, True, world.now, world.entropy()))
-    assert world.run(lambda: len(ann.views[request_id].kept_by()) == 3, ms=10_000)
+    assert world.run(lambda: len(ann.views[request_id].acknowledged_nodes()) == 3, ms=10_000)
 
 
 def test_a_persons_freeze_that_the_evil_one_keeps_holds_everywhere() -> None:
@@ -678,7 +678,7 @@ def test_an_evil_coordinator_uses_up_no_nonces_and_no_sessions_but_its_own(*, re
     world.hook = without(Kind.ORDER)
     for name in world.node_names:
         world.answer(name, Answer(request_id, True))
-    most = most_sessions(wallet.charter)
+    most = max_sessions(wallet.charter)
     for _ in range(most + 5):
         steal(evil, view)
     assert [len(signed_by(world, name)) for name in world.node_names] == [most] * 3

@@ -14,7 +14,7 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.devices.asked import Asked
+from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.machine.step import Outgoing
 from cluster.messages.codec import open_message, seal_message
@@ -187,7 +187,7 @@ def test_the_answer_of_a_request_that_ended_elsewhere_is_there_for_whoever_asks(
     world.run(ms=1_000)
     signed = {name: len(signed_by(world, name)) for name in world.node_names}
     world.stop("coord")
-    again = SigningView(Asked(view.subject, view.request, view.asked.expires_at_ms))
+    again = SigningView(ClientRequest(view.subject, view.request, view.asked.expires_at_ms))
     world.client.signing[view.subject.request_id] = again
     assert world.run(lambda: again.final is not None)
     assert {name: len(signed_by(world, name)) for name in world.node_names} == signed

@@ -17,13 +17,13 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.coordinator import held_wallets
-from cluster.devices.asked import Asked
+from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import DrillView, SigningView
 from cluster.machine.step import Outgoing
 from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
 from cluster.messages.held import HeldList, HeldRequest, HeldWallet, HeldWalletId
 from cluster.messages.kinds import Cosigned, HeldFinal, Kind, Request, SignedMessage
-from cluster.node.owner_commands import Answer, CopyShown
+from cluster.node.owner_commands import Answer, BackupShown
 from cluster.requests.drills import copy_digest
 from cluster.requests.subject import describe
 from cluster.roster.roster import digest
@@ -94,7 +94,7 @@ def test_a_finished_request_gets_the_stored_answer_under_its_id() -> None:
     world.stop("client")
     world.restart("client")
     world.run(ms=12_000)
-    again = SigningView(Asked(view.subject, view.request, view.asked.expires_at_ms))
+    again = SigningView(ClientRequest(view.subject, view.request, view.asked.expires_at_ms))
     world.client.signing[view.subject.request_id] = again
     assert world.run(lambda: again.final is not None)
     assert again.final is not None
@@ -174,7 +174,7 @@ def test_a_wallet_whose_copies_are_not_all_made_is_finished_by_the_new_one() -> 
     world.run(ms=12_000)
     for name in world.node_names:
         copy = world.node(name).keygen.wallets[view.charter.wallet_id].acknowledgement
-        world.answer(name, CopyShown(view.charter.wallet_id, copy))
+        world.answer(name, BackupShown(view.charter.wallet_id, copy))
     assert world.run(lambda: view.wallet is not None)
     assert not codes(world)
 
@@ -341,7 +341,7 @@ def test_no_more_wallets_are_taken_than_a_coordinator_keeps(monkeypatch: pytest.
     lose(flood.world)
 
     def is_taken(most: int) -> bool:
-        monkeypatch.setattr(held_wallets, "MAX_MAKINGS", most)
+        monkeypatch.setattr(held_wallets, "MAX_KEYGENS", most)
         flood.says(Kind.HELD_LIST, HeldList((HeldWalletId(wallet_id, 0, 0),), ()))
         flood.says(
             Kind.HELD_WALLET, HeldWallet(kept.exact, kept.recovery_data, acks, ()), wallet_id=wallet_id

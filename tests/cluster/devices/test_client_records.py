@@ -7,8 +7,8 @@ from dataclasses import dataclass
 import pytest
 from worlds.world import World
 
-from cluster.devices.asked import Asked, asked_before
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.asked import ClientRequest, requests_spending
+from cluster.devices.wallet_book import ClientWallets
 from cluster.records.journal import ClosedRecord, note
 from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
@@ -24,10 +24,10 @@ class Kept:
     records: list[Record]
     ids: dict[str, bytes]
 
-    def asked(self, label: str) -> dict[bytes, Asked]:
+    def asked(self, label: str) -> dict[bytes, ClientRequest]:
         """Its requests that spend the coin of this label."""
-        wallets = WalletBook.of(self.records).by_id
-        return asked_before(self.records, wallets, txid(label))
+        wallets = ClientWallets.of(self.records).by_id
+        return requests_spending(self.records, wallets, txid(label))
 
 
 def txid(label: str) -> bytes:
@@ -65,7 +65,7 @@ def test_only_what_spends_the_coin_is_read(kept: Kept) -> None:
 def test_a_wallet_is_known_without_reading_any_request(kept: Kept) -> None:
     [at] = [i for i, one in enumerate(kept.records) if one.kind == "request" and txid("rent") in one.body]
     kept.records[at] = Record("request", kept.wallet.wallet_id, b"nothing that can be read " + txid("rent"))
-    [known] = WalletBook.of(kept.records).wallets.values()
+    [known] = ClientWallets.of(kept.records).wallets.values()
     assert known.wallet is not None
     assert known.wallet.next_indexes == (2, 0)
     assert len(kept.asked("wages")) == 1
@@ -82,7 +82,7 @@ def test_how_it_ended_is_told_of_it_alone(kept: Kept) -> None:
 def test_two_commands_that_waited_for_one_wallet_forget_nothing_of_it(kept: Kept) -> None:
     """Both write it down, the second after somebody was paid."""
     made = [one for one in kept.records if one.kind in {"wallet", "wallet-complete"}]
-    [known] = WalletBook.of([*kept.records, *made]).wallets.values()
+    [known] = ClientWallets.of([*kept.records, *made]).wallets.values()
     assert known.wallet is not None
     assert known.wallet.next_indexes == (2, 0)
     assert known.wallet.may_receive

@@ -6,8 +6,8 @@ import pytest
 from worlds.spends import payment
 from worlds.world import World
 
-from cluster.devices.asked import asked_before
-from cluster.devices.wallet_book import WalletBook
+from cluster.devices.asked import requests_spending
+from cluster.devices.wallet_book import ClientWallets
 from cluster.messages.codec import encode
 from cluster.records.journal import CharterRecord, ClosedRecord, RequestRecord, WalletRecord, note
 from cluster.requests import subject
@@ -37,5 +37,5 @@ def test_what_the_second_reading_refused_does_not_lock_its_coin(
     bodies += [ClosedRecord(3, view.subject.request_id, "sighash-failed")] if is_closed else []
     records = [note(body, wallet.wallet_id) for body in bodies]
     coin = view.subject.spend.inputs[0].outpoint.txid
-    [found] = asked_before(records, WalletBook.of(records).by_id, coin).values()
+    [found] = requests_spending(records, ClientWallets.of(records).by_id, coin).values()
     assert bool(found.closed) is is_closed

@@ -10,10 +10,10 @@ from worlds.world import Crash, TestIdentity, World
 
 from cluster.machine.step import Outgoing
 from cluster.messages.codec import Message, MessageSigner, open_message
-from cluster.messages.kinds import NO_ID, Decision, Kind, PersonRelay, PersonSays, SignedMessage, Verdict
+from cluster.messages.kinds import NO_ID, ApproverReply, Decision, Kind, PersonRelay, SignedMessage, Verdict
 from cluster.node.owner_commands import Freeze, Thaw
 from cluster.node.people_replies import MAX_REPLIES
-from cluster.records.journal import PersonSaidRecord, SignedRecord, read
+from cluster.records.journal import ApproverReplyRecord, SignedRecord, read
 
 
 def test_two_treasurers_say_yes_and_it_is_signed() -> None:
@@ -102,7 +102,7 @@ def test_a_yes_of_before_a_freeze_that_was_held_back_until_after_it_does_not_cou
     for name in world.node_names if restarted else ():
         world.restart(name)
     mine = world.person("ann").views[company.request_id]
-    assert world.run(lambda: len(mine.kept_by()) == 3)
+    assert world.run(lambda: len(mine.acknowledged_nodes()) == 3)
     assert not company.signed()
     assert [decision for decision, _ in company.codes()] == [Decision.ASK] * 3
     company.says("ann")
@@ -255,7 +255,7 @@ def test_a_word_is_on_the_disk_of_each_node_that_gave_a_receipt() -> None:
     world = company.world
     for name in world.node_names:
         disk, said = world.seats[name].disk, world.seats[name].said
-        kept = [entry for entry in map(read, disk) if isinstance(entry, PersonSaidRecord)]
+        kept = [entry for entry in map(read, disk) if isinstance(entry, ApproverReplyRecord)]
         assert len(kept) == 1
         receipts = [outgoing for outgoing in said if envelope_kind(outgoing) is Kind.PERSON_RECEIPT]
         assert receipts
@@ -314,7 +314,7 @@ class Liar:
         return MessageSigner(identity, cluster_id or self.world.roster.cluster_id, b"boot" * 4).send(
             kind,
             self.world.seats["coord"].identity.public,
-            PersonSays(spend_id or subject.spend_id, yes, said_at_ms),
+            ApproverReply(spend_id or subject.spend_id, yes, said_at_ms),
             wallet_id=wallet_id or subject.wallet.wallet_id,
             request_id=request_id or subject.request_id,
             expires_at_ms=said_at_ms + life_ms,

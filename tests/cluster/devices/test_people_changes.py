@@ -11,7 +11,7 @@ from worlds.changing import HOUR_MS, OWNER_ALONE, WITH_PEOPLE, ChangingWorld, lo
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
-from cluster.coordinator.policies import KEPT_MS, MAX_KEPT_BYTES
+from cluster.coordinator.policies import MAX_KEPT_BYTES, RETENTION_MS
 from cluster.devices.person_changes import ChangeView, PolicyChangeViews
 from cluster.messages.codec import MessageSigner, open_message, seal_message
 from cluster.messages.kinds import (
@@ -177,7 +177,7 @@ def test_a_change_that_ended_is_shown_so_for_a_while() -> None:
     pending = world.loosen(policy=WITH_PEOPLE)
     world.decide("node0", pending.terms.id, False)
     assert view_of(world, pending).state == "cancelled"
-    world.advance(KEPT_MS + 1_000)
+    world.advance(RETENTION_MS + 1_000)
     world.restart("ann")
     assert look(world).listed == ()
 
@@ -487,7 +487,7 @@ def test_an_announcement_claims_no_more_than_a_quarter_of_an_hour() -> None:
     [listed] = asked(world, "changes")
     assert isinstance(listed, ChangeList)
     assert len(listed.changes) == 2
-    world.advance(KEPT_MS + 1_000)
+    world.advance(RETENTION_MS + 1_000)
     [listed] = asked(world, "changes")
     assert listed == ChangeList(())
 

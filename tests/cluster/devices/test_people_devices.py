@@ -18,6 +18,7 @@ from cluster.messages.codec import MessageSigner, encode, open_message, seal_mes
 from cluster.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
+    ApproverReply,
     Body,
     Busy,
     Hello,
@@ -26,7 +27,6 @@ from cluster.messages.kinds import (
     OpenList,
     OpenRequest,
     PersonReceipt,
-    PersonSays,
     Propose,
     SignedMessage,
     Status,
@@ -208,9 +208,9 @@ def test_a_receipt_counts_only_with_its_nodes_signature_and_about_my_word(fresh:
         fresh.tell(
             Kind.STATUS, Status("open", (), (receipt("node0", **changes),)), request_id=fresh.request_id
         )
-        assert view.kept_by() == ()
+        assert view.acknowledged_nodes() == ()
     fresh.tell(Kind.STATUS, Status("open", (), (receipt("node0"),)), request_id=fresh.request_id)
-    assert view.kept_by() == (world.seats["node0"].identity.public,)
+    assert view.acknowledged_nodes() == (world.seats["node0"].identity.public,)
 
 
 def test_a_later_word_is_newer_even_when_the_clock_went_back(fresh: Stage) -> None:
@@ -283,7 +283,7 @@ class Crowd:
         self.said += 1
         said_at_ms = changes.pop("said_at_ms", world.now.wall_ms + self.said)
         life_ms = changes.pop("life_ms", 3_600_000)
-        body = PersonSays(changes.pop("spend_id", subject.spend_id), yes, said_at_ms)
+        body = ApproverReply(changes.pop("spend_id", subject.spend_id), yes, said_at_ms)
         about = {"wallet_id": subject.wallet.wallet_id, "request_id": subject.request_id} | changes
         signed = MessageSigner(seat.identity, world.roster.cluster_id, b"many" * 4).send(
             Kind.PERSON_SAYS,

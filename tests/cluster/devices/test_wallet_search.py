@@ -14,8 +14,8 @@ from worlds.world import World
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.devices.client import Client
-from cluster.devices.taking import called, lacks, taken, unmistakable
-from cluster.devices.wallet_book import WalletBook, full_name
+from cluster.devices.taking import find_by_name, import_records, lacks, unambiguous
+from cluster.devices.wallet_book import ClientWallets, full_name
 from cluster.devices.wallet_search import MAX_FETCHED, WalletSearch
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message, decode, encode, open_message
@@ -60,7 +60,7 @@ class Clients(World):
     def takes(self, read: list[tuple[Backup, Wallet]], search: WalletSearch) -> None:
         """As the command does: written down, and read at the next start."""
         book = self.other.book
-        records = taken(read, book, self.now.wall_ms, lambda one: search.used(one.charter) or (0, 0))
+        records = import_records(read, book, self.now.wall_ms, lambda one: search.used(one.charter) or (0, 0))
         self.seats["other"].disk.extend(records)
         self.restart("other")
 
@@ -231,15 +231,15 @@ def test_of_two_wallets_of_one_name_the_person_chooses(monkeypatch: pytest.Monke
     search = world.looks()
     new, book = world.shows(search), world.other.book
     assert len(new) == 2
-    assert unmistakable(book, new) == called("vault", book, new) == []
+    assert unambiguous(book, new) == find_by_name("vault", book, new) == []
     full = full_name(wallet.charter)
-    chosen = called(full, book, new)
+    chosen = find_by_name(full, book, new)
     assert [one for _, one in chosen] == [wallet]
     world.takes(chosen, search)
     # The one that is here keeps its name, whatever comes after it.
     left = world.shows(world.looks())
-    assert unmistakable(world.other.book, left) == called("vault", world.other.book, left) == []
-    world.takes(called(full_name(false.charter), world.other.book, left), search)
+    assert unambiguous(world.other.book, left) == find_by_name("vault", world.other.book, left) == []
+    world.takes(find_by_name(full_name(false.charter), world.other.book, left), search)
     wallets = world.other.book.wallets
     assert {name: one.wallet for name, one in wallets.items()} == {
         "vault": wallet,
@@ -257,9 +257,9 @@ def test_a_name_stays_with_the_wallet_that_had_it_first(monkeypatch: pytest.Monk
     other = world.make_wallet(index=1)
     search = world.looks()
     [read] = [one for one in world.shows(search) if one[1] == other]
-    book = WalletBook.of([proposed])
-    assert not unmistakable(book, [read])
-    book = WalletBook.of([proposed, *taken([read], book, 0, lambda one: (0, 0)), *finished])
+    book = ClientWallets.of([proposed])
+    assert not unambiguous(book, [read])
+    book = ClientWallets.of([proposed, *import_records([read], book, 0, lambda one: (0, 0)), *finished])
     assert {name: one.wallet for name, one in book.wallets.items()} == {
         "vault": other,
         full_name(wallet.charter): wallet,
@@ -296,7 +296,7 @@ def test_wallets_that_leaves_name_come_with_those_that_name_them() -> None:
     world.takes([(backup, found)], search)
     kept = {name: one.stage for name, one in world.other.book.wallets.items()}
     assert kept == {"spare": "complete", "main": "complete"}
-    assert len(taken([(backup, found)], world.other.book, 0, lambda one: (0, 0))) == 0
+    assert len(import_records([(backup, found)], world.other.book, 0, lambda one: (0, 0))) == 0
 
 
 def test_a_coordinator_of_the_first_release_does_not_know_the_question(

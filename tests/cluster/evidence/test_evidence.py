@@ -17,7 +17,7 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from assent.cli.commands import _assent, run
-from cluster.admin.evidence import EvidenceHandler, Held
+from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
 from cluster.devices.client_views import SigningView
 from cluster.evidence.file import EvidenceError, read_evidence, write_evidence
 from cluster.evidence.proof import FORKED, Evidence, NotProven, prove
@@ -64,7 +64,7 @@ class Trial:
 
     def handler(self, name: str) -> EvidenceHandler:
         """What a machine's owner is shown."""
-        held = Held(self.wallet, self.backup)
+        held = WalletWithBackup(self.wallet, self.backup)
         return EvidenceHandler(lambda: self.world.seats[name].disk, self.world.roster, lambda wallet_id: held)
 
     def exported(self, name: str = "coord") -> list[Evidence]:
@@ -164,7 +164,7 @@ def test_records_that_fork_convict_and_those_that_grow_do_not() -> None:
     world.run(ms=40_000)
     making = next(iter(world.coordinator.keygen.makings.values()))
     acks = tuple(making.acks[i] for i in range(3))
-    held = Held(wallet, backup_of(encode(world.roster), wallet, making.exact, acks))
+    held = WalletWithBackup(wallet, backup_of(encode(world.roster), wallet, making.exact, acks))
 
     def statements(*names: str) -> list[SignedMessage]:
         said = [SignedMessage(one.letter, one.signature) for name in names for one in world.seats[name].said]

@@ -18,7 +18,7 @@ from cluster.gateway.messages import Members, MessageEndpoint
 from cluster.gateway.server import MAX_MESSAGE_BYTES, GatewayServer
 from cluster.joining.gateway import FLOODED, NOT_KNOWN, REPLACED, answer_to
 from cluster.transport import MAX_LETTER_BYTES, Allowance, Arrived
-from cluster.transport.admission import MOST_UNKNOWN
+from cluster.transport.admission import MAX_UNAUTHENTICATED
 from cluster.transport.bucket import DEFAULT_ALLOWANCE
 
 
@@ -213,7 +213,7 @@ def test_a_thousand_that_only_stand_there_keep_nobody_out(gateway: Open) -> None
                 assert gateway.take()[0].letter == b"%d" % i
             until(lambda: home_enters(gateway))
             assert time.monotonic() - began < 5
-        assert gateway.server.listener.turned_away >= 1000 - MOST_UNKNOWN
+        assert gateway.server.listener.turned_away >= 1000 - MAX_UNAUTHENTICATED
     finally:
         for one in idle:
             one.close()

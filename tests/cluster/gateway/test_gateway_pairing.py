@@ -10,7 +10,7 @@ from worlds.phones import open_gateway
 from cluster.gateway.pairing import PairingEndpoint
 from cluster.gateway.server import GatewayServer
 from cluster.joining.gateway import NOT_KNOWN, PairingSeal
-from cluster.joining.participant import read_heard
+from cluster.joining.participant import read_server_reply
 
 
 def code_after(line, said: bytes | str) -> int:
@@ -38,7 +38,7 @@ def test_a_phone_sits_with_ordinary_devices() -> None:
             assert answer is not None
             return answer
 
-        assert read_heard(ask(b"")).wanted == 3
+        assert read_server_reply(ask(b"")).wanted == 3
         for _ in range(4):
             meet(at, home, offline, rounds=1)
             phone.receive(ask(phone.send()))

@@ -4,9 +4,9 @@ import pytest
 from worlds.pairings import DAY, fresh_invitation, meet, party, raises_code, seat, table, three, treasurer
 
 from cluster.errors import Misbehaviour, Refused
-from cluster.joining.messages import Heard
+from cluster.joining.messages import ServerReply
 from cluster.joining.pairing_server import PairingServer
-from cluster.joining.participant import Participant, read_heard
+from cluster.joining.participant import Participant, read_server_reply
 from cluster.messages.codec import decode, encode
 from cluster.settings.files import profile_of_text
 
@@ -86,7 +86,7 @@ def test_who_is_not_let_in(invitation):
     with raises_code(Refused, "pairing-full"):
         thief.receive(at.receive(thief.send(), 1))
     with raises_code(Refused, "pairing-full"):
-        read_heard(at.receive(b"", 1))
+        read_server_reply(at.receive(b"", 1))
 
 
 def test_altered_messages_change_nothing(invitation):
@@ -97,20 +97,20 @@ def test_altered_messages_change_nothing(invitation):
     for place in range(0, len(message), 97):
         bad = bytearray(message)
         bad[place] ^= 1
-        assert decode(at.receive(bytes(bad), 0), Heard).trouble == "unreadable"
+        assert decode(at.receive(bytes(bad), 0), ServerReply).trouble == "unreadable"
     for rubbish in (b"\x00", b"\xff" * 100, b"\x92\xc4\x00\xc4\x00", message[:-1], message * 2):
-        assert decode(at.receive(rubbish, 0), Heard).trouble == "unreadable"
-    assert decode(at.receive(b"", 0), Heard).names == ("home",)
+        assert decode(at.receive(rubbish, 0), ServerReply).trouble == "unreadable"
+    assert decode(at.receive(b"", 0), ServerReply).names == ("home",)
 
 
 def test_a_look_shows_who_is_there_and_no_plan(invitation):
     seats = three(invitation)
     at = table(invitation, seats[0])
     meet(at, seats[0], rounds=1)
-    found = read_heard(at.receive(b"", 0))
+    found = read_server_reply(at.receive(b"", 0))
     assert (found.names, found.wanted, found.network, found.plan) == (("home",), 3, "regtest", b"")
     meet(at, *seats)
-    assert decode(at.receive(b"", 0), Heard).plan == b""
+    assert decode(at.receive(b"", 0), ServerReply).plan == b""
 
 
 def test_messages_may_be_lost_repeated_and_come_late(invitation):
@@ -214,9 +214,9 @@ def test_a_no_ends_it_for_all_but_not_once_all_have_said_yes(invitation):
 def test_the_count_of_devices_does_not_change_on_the_way(invitation):
     home, phone = seat(invitation, "home"), seat(invitation, "phone")
     meet(table(invitation, home), home, rounds=1)
-    phone.receive(encode(Heard(1, "", "", "regtest", 3, ("home",))))
+    phone.receive(encode(ServerReply(1, "", "", "regtest", 3, ("home",))))
     with raises_code(Misbehaviour, "device-count-changed"):
-        phone.receive(encode(Heard(1, "", "", "regtest", 2, ("home",))))
+        phone.receive(encode(ServerReply(1, "", "", "regtest", 2, ("home",))))
 
 
 def test_openings_are_never_stored(invitation):

@@ -7,10 +7,18 @@ import pytest
 from worlds.pairings import READY, fresh_invitation, meet, party, raises_code, seat, table, three, treasurer
 
 from cluster.errors import Misbehaviour, PeerError, Refused
-from cluster.joining.messages import TROUBLE, Heard, Said, approval_message, is_approval, read_said, signed
-from cluster.joining.participant import read_heard
+from cluster.joining.messages import (
+    TROUBLE,
+    DeviceMessage,
+    ServerReply,
+    approval_message,
+    is_approval,
+    read_device_message,
+    signed,
+)
+from cluster.joining.participant import read_server_reply
 from cluster.joining.plan import Plan, commitment, could_be_words
-from cluster.joining.planning import PairingSetup, Wish, built_in_name, ready_policy
+from cluster.joining.planning import PairingSetup, RequestedWallet, built_in_name, ready_policy
 from cluster.messages.codec import decode, encode
 from cluster.roster.roster import Roster
 from cluster.wallets.charter import Charter, LeafPlan, Outsider
@@ -25,7 +33,7 @@ def invitation():
 
 def heard(plan: bytes = b"", openings=(), yes=(), wanted=3) -> bytes:
     """What a lying table says."""
-    return encode(Heard(1, "", "", "regtest", wanted, NAMES, plan, openings, yes))
+    return encode(ServerReply(1, "", "", "regtest", wanted, NAMES, plan, openings, yes))
 
 
 def changed(plan: bytes, **fields) -> bytes:
@@ -144,7 +152,7 @@ def test_a_yes_to_one_plan_is_none_to_another(invitation):
     assert is_approval(identity, seats[0].read.digest, yes)
     assert not is_approval(identity, os.urandom(32), yes)
     assert approval_message(b"") not in signed(
-        Said(1, bytes(32), seats[0].me.file, bytes(32)), seats[0].me.identity
+        DeviceMessage(1, bytes(32), seats[0].me.file, bytes(32)), seats[0].me.identity
     )
 
 
@@ -286,14 +294,14 @@ def test_names_cannot_move_the_cursor(invitation):
     for name in ("\x1b[2J", "home\n", "HOME", "a b", "x" * 32, ""):
         said = msgspec.msgpack.encode([1, "", "", "regtest", 3, [name], b"", [], []])
         with raises_code(PeerError, "unreadable-reply"):
-            read_heard(said)
+            read_server_reply(said)
 
 
 def test_no_name_stands_for_the_words_that_another_screen_expects(invitation):
     """It would be asked about behind the real ones: `The two words that only dry-rose shows`."""
     for name in ("dry-rose", "dry-rosebud", "1-dry-rose"):
         with pytest.raises(Refused) as caught:
-            read_heard(encode(Heard(1, "words-differ", name, "regtest", 3, ())))
+            read_server_reply(encode(ServerReply(1, "words-differ", name, "regtest", 3, ())))
         assert "dry" not in str(caught.value)
         phone, his = seat(invitation, "phone"), seat(invitation, name)
         at = table(invitation, his, nodes=2)
@@ -310,18 +318,18 @@ def test_no_name_stands_for_the_words_that_another_screen_expects(invitation):
 def test_each_trouble_has_a_sentence_of_our_own():
     for code in TROUBLE:
         with pytest.raises((Refused, PeerError)) as caught:
-            read_heard(encode(Heard(1, code, "phone", "regtest", 3, ())))
+            read_server_reply(encode(ServerReply(1, code, "phone", "regtest", 3, ())))
         assert "{" not in str(caught.value)
 
 
 def test_another_version_is_named(invitation):
     home = seat(invitation, "home")
     at = table(invitation, home)
-    said = msgspec.structs.replace(read_said(home.send())[0], version=2)
+    said = msgspec.structs.replace(read_device_message(home.send())[0], version=2)
     with raises_code(Refused, "pairing-version"):
         home.receive(at.receive(signed(said, home.me.identity), 0))
     with raises_code(PeerError, "pairing-version"):
-        read_heard(encode(Heard(2, "", "", "regtest", 3, ())))
+        read_server_reply(encode(ServerReply(2, "", "", "regtest", 3, ())))
 
 
 # A device that lies to the table.
@@ -348,16 +356,16 @@ def sit(at, invitation, part, me):
     from cluster.roster.public_part import write_public_part
 
     made = commitment(part.identity, bytes(32))
-    said = Said(1, invitation.meeting, write_public_part(part, me.identity), made)
-    return read_heard(at.receive(signed(said, me.identity), 0))
+    said = DeviceMessage(1, invitation.meeting, write_public_part(part, me.identity), made)
+    return read_server_reply(at.receive(signed(said, me.identity), 0))
 
 
 def test_nobody_speaks_for_another(invitation):
     home, offline, _ = three(invitation)
     at = table(invitation, home)
     home.receive(at.receive(home.send(), 0))
-    forged = signed(read_said(home.send())[0], offline.me.identity)
-    assert decode(at.receive(forged, 0), Heard).trouble == "unreadable"
+    forged = signed(read_device_message(home.send())[0], offline.me.identity)
+    assert decode(at.receive(forged, 0), ServerReply).trouble == "unreadable"
 
 
 def test_nobody_takes_the_role_of_another(invitation):
@@ -378,7 +386,11 @@ def test_nobody_takes_the_role_of_another(invitation):
 
 def begun_at(at, threshold=2) -> PairingSetup:
     return PairingSetup(
-        Wish("solo", "savings", threshold), at.wanted.nodes, at.wanted.people, at.wanted.beside, READY
+        RequestedWallet("solo", "savings", threshold),
+        at.wanted.nodes,
+        at.wanted.people,
+        at.wanted.beside,
+        READY,
     )
 
 
@@ -402,7 +414,7 @@ def test_no_table_changes_what_the_first_device_asked_for(invitation):
 def test_no_table_gives_a_till_the_policy_of_an_owner(invitation):
     """All screens would show it, and the same words."""
     seats, at = planned(invitation, set_up="shop")
-    seats[0].begun = PairingSetup(Wish("shop", "savings", 2), 3, 0, at.wanted.beside, READY)
+    seats[0].begun = PairingSetup(RequestedWallet("shop", "savings", 2), 3, 0, at.wanted.beside, READY)
     roster = decode(decode(at.plan, Plan).roster, Roster)
     loose = tuple(ready_policy(READY["solo"], node.name, roster) for node in roster.nodes)
     with raises_code(Misbehaviour, "plan-other-policies"):

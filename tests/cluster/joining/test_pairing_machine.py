@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from worlds.pairings import READY, fresh_invitation, party, raises_code, seat, table
 
 from cluster.errors import ConfigError, PeerError
-from cluster.joining.messages import Heard, read_said
+from cluster.joining.messages import ServerReply, read_device_message
 from cluster.joining.pairing import (
     Abort,
     Accept,
@@ -23,7 +23,7 @@ from cluster.joining.pairing import (
     ServerSilent,
     check_network,
 )
-from cluster.joining.planning import PairingSetup, Wish
+from cluster.joining.planning import PairingSetup, RequestedWallet
 from cluster.joining.progress import PROGRESS_VERSION, Progress
 from cluster.messages.codec import decode, encode
 from cluster.settings.files import profile_of_text
@@ -50,7 +50,7 @@ class Device:
         self.notices += step.notices
         match step.action:
             case Send(message) | Done(_, message):
-                sent = read_said(message)[0]
+                sent = read_device_message(message)[0]
                 assert not sent.opening or self.stored.unanswered or self.stored.agreed
                 assert not sent.yes or self.stored.agreed.yes == sent.yes
                 assert not sent.kept or self.stored.accepted
@@ -75,14 +75,14 @@ def comparing(unanswered=0):
     invitation = fresh_invitation()
     home, phone = Device(invitation, "home"), Device(invitation, "phone", unanswered)
     server = table(invitation, seat(invitation, "home", home.me), nodes=2)
-    home.setup = PairingSetup(Wish("solo", "savings", 2), 2, 0, server.wanted.beside, READY)
+    home.setup = PairingSetup(RequestedWallet("solo", "savings", 2), 2, 0, server.wanted.beside, READY)
     home.restart()
     assert all(isinstance(action, Compare) for action in run(server, home, phone))
     return server, home, phone
 
 
 def trouble(code: str) -> bytes:
-    return encode(Heard(1, code, "", "regtest", 2, ()))
+    return encode(ServerReply(1, code, "", "regtest", 2, ()))
 
 
 @pytest.mark.parametrize("restarts", [False, True])

@@ -7,9 +7,9 @@ from itertools import pairwise
 from msgspec.structs import replace
 from worlds.world import World
 
-from cluster.joining.retries import MOST_TRIES, tries
+from cluster.joining.retries import MAX_ATTEMPTS, tries
 from cluster.messages.codec import encode
-from cluster.node.owner_commands import Answer, CopyShown
+from cluster.node.owner_commands import Answer, BackupShown
 from cluster.roster.roster import digest
 
 
@@ -17,7 +17,7 @@ def test_each_try_is_the_same_wallet_with_other_keys() -> None:
     world = World()
     first = world.charter()
     found = tries(first, world.roster)
-    assert len(found) == MOST_TRIES
+    assert len(found) == MAX_ATTEMPTS
     assert list(found) == [digest(encode(charter)) for charter in found.values()]
     assert next(iter(found.values())) == first
     for before, after in pairwise(found.values()):
@@ -46,5 +46,5 @@ def test_after_a_key_generation_that_ended_half_way_the_next_try_makes_the_walle
     assert world.run(lambda: all(second.wallet_id in found for found in wallets))
     for name in world.node_names:
         wallet = world.node(name).keygen.wallets[second.wallet_id]
-        world.answer(name, CopyShown(second.wallet_id, wallet.acknowledgement))
+        world.answer(name, BackupShown(second.wallet_id, wallet.acknowledgement))
     assert world.run(lambda: again.wallet is not None)

@@ -12,7 +12,7 @@ from cluster.machine.step import Now
 from cluster.messages.kinds import Kind
 from cluster.records.clocks import RecoveredRecord, SpendsMoved
 from cluster.records.journal import SignedRecord, note
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.records.log import NO_WALLET, Record
 
 DAY_MS = 86_400_000
@@ -30,7 +30,7 @@ def signed(label: bytes, at_ms: int) -> SignedRecord:
 def test_what_was_put_away_while_in_doubt_is_found_by_a_longer_window() -> None:
     """Signed in doubt on day 10, put away on day 13 by a policy that looks back a day; then ten days are made up."""
     records: list[Record] = []
-    books = Books(Listed(records))
+    books = Books(MemoryLog(records))
     for kept in (signed(b"a", 10 * DAY_MS), signed(b"b", 13 * DAY_MS)):
         records.append(note(kept, WALLET))
         books.add(kept, WALLET)

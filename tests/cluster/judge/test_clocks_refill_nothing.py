@@ -14,7 +14,7 @@ from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
 from cluster.records.clocks import BootRecord
 from cluster.records.journal import SignedRecord
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.records.log import NO_WALLET, Body
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
@@ -62,7 +62,7 @@ class Node:
 
     def starts(self) -> None:
         """From its records."""
-        self.judge = PolicyJudge(NOBODY, bytes(32), profile_of_texts, Listed())
+        self.judge = PolicyJudge(NOBODY, bytes(32), profile_of_texts, MemoryLog())
         old, self.entries, self.booted_ms = self.entries, [], self.real_ms
         for entry in old:
             self.remembers(entry)

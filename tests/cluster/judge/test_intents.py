@@ -16,7 +16,7 @@ from cluster.messages.kinds import Decision, Kind, Request, SignedMessage
 from cluster.node.owner_commands import ClockConfirmed
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import read_intent, sign_intent
-from cluster.requests.subject import describe, understand
+from cluster.requests.subject import describe, parse_request
 from taproot import Payment
 
 OTHER = b"\x00\x14" + b"\x42" * 20
@@ -223,7 +223,7 @@ class TestMessages:
         verdict = q.propose("node0", swapped)[0].body
         assert verdict.codes == ("request-id",)  # type: ignore[union-attr]
         with pytest.raises(BadRequest):
-            understand(q.wallet, open_inner(swapped, Kind.REQUEST))
+            parse_request(q.wallet, open_inner(swapped, Kind.REQUEST))
 
     def test_one_that_is_too_large_is_never_made(self) -> None:
         q = Quorums(REQUIRED)

@@ -12,7 +12,7 @@ from worlds.values import replace
 from assent._device.datadir import make_part
 from cluster.errors import StateError
 from cluster.judge.frozen import Hold
-from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Words
+from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Replies
 from cluster.judge.policy_judge import CLOCK_EVERY_MS, PolicyJudge
 from cluster.judge.profiles import Texts
 from cluster.keys.seed import Seed
@@ -25,7 +25,7 @@ from cluster.process.serving_node import serve_node
 from cluster.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord
 from cluster.records.freezes import FreezeDelayed, FreezeReceived
 from cluster.records.journal import PolicyRecord, SignedRecord
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.records.log import NO_WALLET
 from cluster.requests.subject import Subject, describe
 from cluster.settings.files import profile_of_text, profile_of_texts
@@ -72,7 +72,7 @@ def subject(world: PolicedWorld, label: str, wallet: int = 0) -> Subject:
 def judge_of(
     world: PolicedWorld, *entries: PolicyRecord | RecoveredRecord | ClockRecord | BootRecord
 ) -> PolicyJudge:
-    judge = PolicyJudge(world.roster, world.seats["node0"].identity.public, profile_of_texts, Listed())
+    judge = PolicyJudge(world.roster, world.seats["node0"].identity.public, profile_of_texts, MemoryLog())
     for entry in entries:
         judge.apply(entry, NO_WALLET)
     return judge
@@ -132,7 +132,7 @@ OVER = (Decision.REFUSE, ("policy-velocity-sum",))
 
 def test_without_a_policy_everything_is_refused(world: PolicedWorld) -> None:
     judge = judge_of(world)
-    said = judge.judge(subject(world, "a"), Words(YES), START)
+    said = judge.judge(subject(world, "a"), Replies(YES), START)
     assert (said.decision, said.codes) == (Decision.REFUSE, ("policy-none",))
     assert "assent policy set" in said.reasons[0]
     assert said.policy_digest == judge.digest_for(bytes(32)) == NO_ID
@@ -171,7 +171,7 @@ def test_a_wallets_own_policy_comes_before_the_one_for_all(world: PolicedWorld) 
     assert says(judge, two) == (Decision.REFUSE, ("policy-tier",))
     adopt(judge, UNLIMITED)
     assert says(judge, two)[0] is Decision.REFUSE, "the one for all does not replace it"
-    alone = PolicyJudge(world.roster, world.seats["node0"].identity.public, profile_of_texts, Listed())
+    alone = PolicyJudge(world.roster, world.seats["node0"].identity.public, profile_of_texts, MemoryLog())
     alone.apply(in_force(), two.wallet.wallet_id)
     assert says(alone, two) == APPROVED
     assert says(alone, one)[1] == ("policy-none",)
@@ -180,10 +180,10 @@ def test_a_wallets_own_policy_comes_before_the_one_for_all(world: PolicedWorld) 
 def test_the_owners_word_is_one_reason_among_all(world: PolicedWorld) -> None:
     about = subject(world, "a")
     judge = judge_of(world, in_force(POLICY.replace("unlimited}", "1_000sat}")))
-    no: Judgement = judge.judge(about, Words(NO), START)
+    no: Judgement = judge.judge(about, Replies(NO), START)
     assert set(no.codes) == {"policy-amount-sent", "policy-owner-no"}
     assert len(no.reasons) >= 2
-    yes = judge.judge(about, Words(YES), START)
+    yes = judge.judge(about, Replies(YES), START)
     assert yes.codes == ("policy-amount-sent",), (
         "a yes answers destination and amount of a tier, nothing else"
     )

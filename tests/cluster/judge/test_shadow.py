@@ -10,12 +10,12 @@ from worlds.values import replace
 from cluster.judge.judgement import NO_REPLIES
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.judge.profiles import Profiles
-from cluster.judge.shadow import FAILED, Drafting, Shadow, ShadowVerdict
+from cluster.judge.shadow import FAILED, SetShadow, Shadow, ShadowVerdict
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.records.journal import read
 from cluster.records.log import NO_WALLET
-from cluster.records.shadows import ShadowEnded, ShadowRecord, ShadowSaid
+from cluster.records.shadows import ShadowDifference, ShadowEnded, ShadowRecord
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet
 
@@ -29,13 +29,13 @@ def made(policy: str = FRIENDS) -> tuple[PolicedWorld, Wallet]:
 
 
 def draft(world: PolicedWorld, name: str, text: str, wallet_id: bytes = NO_WALLET) -> None:
-    step = world.node(name).answer(Drafting(text, "", wallet_id), world.now, world.entropy())
+    step = world.node(name).answer(SetShadow(text, "", wallet_id), world.now, world.entropy())
     world.perform(name, step)
 
 
-def said(world: PolicedWorld, name: str) -> list[ShadowSaid]:
+def said(world: PolicedWorld, name: str) -> list[ShadowDifference]:
     entries = [read(record) for record in world.seats[name].disk]
-    return [entry for entry in entries if isinstance(entry, ShadowSaid)]
+    return [entry for entry in entries if isinstance(entry, ShadowDifference)]
 
 
 def sign(world: PolicedWorld, wallet: Wallet, label: str = "coin", amount_sats: int = 40_000) -> bool:
@@ -183,4 +183,4 @@ def test_without_a_draft_nothing_is_looked_at() -> None:
     assert not said(world, "node0")
     assert shadow.drafts == {}
     word = ShadowVerdict(Decision.ASK, Decision.APPROVE, ("policy-ask",))
-    assert word.entry(5, b"\x01" * 32) == ShadowSaid(5, b"\x01" * 32, 1, 0, ("policy-ask",), "")
+    assert word.entry(5, b"\x01" * 32) == ShadowDifference(5, b"\x01" * 32, 1, 0, ("policy-ask",), "")

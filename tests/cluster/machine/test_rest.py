@@ -2,12 +2,12 @@
 
 from types import SimpleNamespace
 
-from cluster.machine.rest import MAX_IDLE_MS, Rest
+from cluster.machine.rest import MAX_IDLE_MS, HandlerScheduler
 from cluster.machine.step import Now
 
 
 def test_handlers_rest_until_they_are_due_or_disturbed():
-    rest, woken = Rest(), []
+    rest, woken = HandlerScheduler(), []
 
     def wake(turn):
         woken.append(turn.now.monotonic_ms)

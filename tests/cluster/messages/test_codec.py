@@ -43,10 +43,10 @@ from cluster.messages.kinds import (
     SignedMessage,
     Status,
     TrialRelay,
-    TrialSaid,
+    TrialReply,
     Verdict,
 )
-from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsSaid
+from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
 from cluster.roster.roster import Roster
 from cluster.wallets.charter import Charter, CharterMember
 from taproot import REFUSALS
@@ -222,10 +222,10 @@ def test_the_largest_honest_messages_are_below_their_caps() -> None:
     )
     send(Kind.SWAPS_ASK, SwapsAsk(NO_ID, 60_000))
     send(
-        Kind.SWAPS_RELAY, SwapsRelay(send(Kind.SWAPS_SAID, SwapsSaid(NO_ID, 60_000, (bytes(7_200),) * PAGE)))
+        Kind.SWAPS_RELAY, SwapsRelay(send(Kind.SWAPS_SAID, SwapsReply(NO_ID, 60_000, (bytes(7_200),) * PAGE)))
     )
     send(Kind.TRIAL_RELAY, TrialRelay(trial))
-    send(Kind.TRIAL_SAID, TrialSaid(NO_ID, Decision.REFUSE, ("x" * 64,) * MAX_CODES, again=False))
+    send(Kind.TRIAL_SAID, TrialReply(NO_ID, Decision.REFUSE, ("x" * 64,) * MAX_CODES, again=False))
     send(Kind.STATUS, Status("x" * 64, ("x" * 64,) * 64, (NodeStatus(NO_ID, "x" * 64, verdict),) * MAX_NODES))
     send(Kind.FINAL, Final(((bytes(64),),) * MAX_INPUTS, (0,) * MAX_NODES, bytes(MAX_FINAL_BYTES)))
 

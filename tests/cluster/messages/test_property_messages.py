@@ -21,7 +21,7 @@ from cluster.machine.step import Outgoing
 from cluster.messages.codec import SIGNATURE_DOMAIN, MessageSigner, encode, open_message
 from cluster.messages.kinds import (
     KINDS,
-    MAX_LETTER_BYTES,
+    MAX_MESSAGE_BYTES,
     NO_ID,
     Body,
     ClockRelay,
@@ -273,7 +273,7 @@ def test_nasty_bytes_are_complaints(stage: Stage, message: bytes) -> None:
 
 def test_an_oversize_message_is_not_even_verified(stage: Stage) -> None:
     for sender, addressee in WAYS:
-        stage.hand(sender, addressee, bytes(MAX_LETTER_BYTES + 1))
+        stage.hand(sender, addressee, bytes(MAX_MESSAGE_BYTES + 1))
 
 
 def test_signatures_and_keys_of_any_length(stage: Stage) -> None:

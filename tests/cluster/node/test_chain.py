@@ -13,7 +13,7 @@ from worlds.spends import STRANGER, payment
 from worlds.values import replace
 
 from cluster.devices.client_views import SigningView
-from cluster.judge.chain_news import ChainNews, Spent, WalletOnChain
+from cluster.judge.chain_news import ChainReport, Spent, WalletOnChain
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.messages.codec import encode, header_of
 from cluster.messages.kinds import Decision, Kind
@@ -55,7 +55,7 @@ class Place:
         self.world.advance(2 * HOUR_MS)
         self.height = 1_000
 
-    def news(self, *psbts: bytes, confirmations: int = 6, spends: tuple[Spent, ...] = ()) -> ChainNews:
+    def news(self, *psbts: bytes, confirmations: int = 6, spends: tuple[Spent, ...] = ()) -> ChainReport:
         """The coins of these are in the chain, and hold all that the wallet has."""
         at = CoinFacts(self.height - confirmations + 1, self.world.now.wall_ms - 2 * HOUR_MS)
         coins = {
@@ -64,11 +64,11 @@ class Place:
             for one in read_spend(psbt, self.wallet.public).inputs
         }
         held = WalletOnChain(sum(coins.values()), dict.fromkeys(coins, at), spends)
-        return ChainNews(
+        return ChainReport(
             "a node", self.height, b"\x11" * 32, self.world.now.wall_ms, {self.wallet.wallet_id: held}
         )
 
-    def tell(self, news: ChainNews, *names: str) -> None:
+    def tell(self, news: ChainReport, *names: str) -> None:
         world = self.world
         for name in names or world.node_names:
             step = world.node(name).receive_chain(news, world.clock(name), world.entropy())
@@ -245,7 +245,7 @@ def test_a_word_that_cannot_be_believed_stops_the_rules_and_alarms(place: Place)
     good = place.news()
     place.tell(good)
     for news, code in (
-        (ChainNews("", fault="a and b do not agree"), SPLIT),
+        (ChainReport("", fault="a and b do not agree"), SPLIT),
         (replace(good, height=good.height - 7), WENT_BACK),
         (replace(good, tip_ms=good.tip_ms - 3 * HOUR_MS), WENT_BACK),
     ):
@@ -327,7 +327,7 @@ def test_a_new_block_is_said_only_where_it_changes_something(place: Place) -> No
         Decision.APPROVE
     ]
 
-    def said(news: ChainNews) -> list[Kind]:
+    def said(news: ChainReport) -> list[Kind]:
         before = len(world.seats["node0"].said)
         place.tell(news, "node0")
         return [header_of(one.letter).kind for one in world.seats["node0"].said[before:]]

@@ -19,7 +19,7 @@ from cluster.admin.policies import changes_shown
 from cluster.messages.kinds import PolicyChange
 from cluster.node.own_changes import MAX_A_DAY
 from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.records.changes import ChangeEnded, ChangeHeard, ChangeProposed, ConsentRecord
+from cluster.records.changes import ChangeAnnounced, ChangeEnded, ChangeProposed, ConsentRecord
 from cluster.records.journal import PolicyRecord, note
 from cluster.records.log import NO_WALLET
 from policy.comparing.diff import Direction
@@ -415,9 +415,9 @@ def test_the_rule_of_a_base_holds_for_its_overlay_too() -> None:
     assert world.limit() == "30_000sat"
 
 
-def heard_message(world: ChangingWorld, name: str) -> ChangeHeard:
-    entry = world.kept(name, ChangeHeard)[-1]
-    assert isinstance(entry, ChangeHeard)
+def heard_message(world: ChangingWorld, name: str) -> ChangeAnnounced:
+    entry = world.kept(name, ChangeAnnounced)[-1]
+    assert isinstance(entry, ChangeAnnounced)
     return entry
 
 

@@ -16,7 +16,7 @@ from cluster.messages.kinds import Decision, Kind, PolicyChange, PolicyEnded, Po
 from cluster.node.own_changes import ANNOUNCE_EVERY_MS
 from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.node.peer_changes import MAX_PEER_CHANGES
-from cluster.records.changes import ChangeEnded, ChangeHeard
+from cluster.records.changes import ChangeAnnounced, ChangeEnded
 from cluster.records.journal import PolicyRecord, read
 from cluster.wallets.wallet import Wallet
 from policy.budget.book import Book
@@ -52,9 +52,9 @@ def test_only_another_node_announces_a_change(author: str) -> None:
     world = ChangingWorld()
     world.loosen()
     made_up = replace(announced(world), nonce=bytes(32))
-    before = len(world.kept("node1", ChangeHeard))
+    before = len(world.kept("node1", ChangeAnnounced))
     forged(world, world.identity(author), made_up)
-    assert len(world.kept("node1", ChangeHeard)) == before
+    assert len(world.kept("node1", ChangeAnnounced)) == before
     assert world.complaints("node1") == ["change-stranger"]
     assert world.complaints("coord") == []
 
@@ -137,7 +137,7 @@ def test_texts_that_are_not_what_the_digests_say_are_not_heard() -> None:
     world = ChangingWorld()
     world.loosen()
     true, node0 = announced(world), world.identity("node0")
-    before = len(world.kept("node1", ChangeHeard))
+    before = len(world.kept("node1", ChangeAnnounced))
     for lie, code in (
         (replace(true, nonce=b"\x01" * 32, text=true.old_text), "change-digest"),
         (replace(true, nonce=b"\x02" * 32, old_text=true.text), "change-digest"),
@@ -146,14 +146,14 @@ def test_texts_that_are_not_what_the_digests_say_are_not_heard() -> None:
     ):
         forged(world, node0, lie)
         assert world.complaints("node1")[-1] == code
-    assert len(world.kept("node1", ChangeHeard)) == before
+    assert len(world.kept("node1", ChangeAnnounced)) == before
 
 
 def test_an_old_announcement_is_not_heard_again() -> None:
     world = ChangingWorld()
     world.loosen()
-    [entry] = world.kept("node1", ChangeHeard)
-    assert isinstance(entry, ChangeHeard)
+    [entry] = world.kept("node1", ChangeAnnounced)
+    assert isinstance(entry, ChangeAnnounced)
     world.stop("node2")
     world.seats["node2"].disk = [
         record for record in world.seats["node2"].disk if record.kind != "change-heard"
@@ -175,7 +175,7 @@ def test_a_node_that_announces_without_end_fills_neither_disk_nor_memory() -> No
     for number in range(MAX_PEER_CHANGES + 20):
         forged(world, node0, replace(true, nonce=number.to_bytes(32, "big")))
     assert (
-        len(world.kept("node1", ChangeHeard))
+        len(world.kept("node1", ChangeAnnounced))
         == len(world.node("node1").policies.heard.heard)
         == MAX_PEER_CHANGES
     )

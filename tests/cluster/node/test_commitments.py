@@ -13,7 +13,7 @@ from worlds.wire import Envelope, honest
 
 from cluster.machine.step import Outgoing
 from cluster.messages.kinds import Decision, Kind, Order, SignedMessage, Verdict
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.records.log import Record
 from cluster.requests.offers import NONCES_USED
 
@@ -74,7 +74,7 @@ def test_two_requests_that_wait_for_an_owner_are_not_both_signed(cosigned: Cosig
     assert len(signed_by(world, "node0")) == 1
 
 
-class WithoutIndex(Listed):
+class WithoutIndex(MemoryLog):
     """The file beside the database is lost, and finds nothing."""
 
     def find(self, mark: bytes) -> Iterator[Record]:

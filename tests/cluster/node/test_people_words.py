@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from worlds.world import TestIdentity
 
 from cluster.messages.codec import Message, MessageSigner, open_inner
-from cluster.messages.kinds import Kind, PersonSays
+from cluster.messages.kinds import ApproverReply, Kind
 from cluster.node.people_replies import MAX_REPLIES, PeopleReplies
 
 ANN, BOB = TestIdentity("ann"), TestIdentity("bob")
@@ -22,7 +22,7 @@ def message(word: Word) -> Message:
     """The word of a person about a spend, as they sign it."""
     person, spend, said_at_ms, yes = word
     message_signer = MessageSigner((ANN, BOB)[person], b"\x03" * 32, b"boot" * 4)
-    body = PersonSays(SPENDS[spend], yes, said_at_ms)
+    body = ApproverReply(SPENDS[spend], yes, said_at_ms)
     signed = message_signer.send(Kind.PERSON_SAYS, b"\x04" * 32, body, expires_at_ms=said_at_ms + 500)
     return open_inner(signed, Kind.PERSON_SAYS)
 

@@ -25,7 +25,7 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.node.owner_commands import Answer, ClockConfirmed
 from cluster.records.journal import ComplaintRecord, SignedRecord, note, read
-from cluster.records.listed import Listed
+from cluster.records.listed import MemoryLog
 from cluster.records.log import Head, Record
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.standing import snapshot_of
@@ -379,7 +379,7 @@ def test_a_running_node_lets_go_of_old_bookings() -> None:
     wallet_id = q.wallet.wallet_id
     assert q.pays(("node0", "node1"), q.psbt(20_000, 1))
     [kept] = [read(one) for one in q.world.seats["node0"].disk if one.kind == "signed"]
-    books = Books(Listed())
+    books = Books(MemoryLog())
     for hour in range(100):
         at_ms = hour * HOUR_MS
         coin = (bytes(32), hour)

@@ -8,7 +8,7 @@ from worlds.outside import Outsiderly
 from worlds.world import World
 
 from cluster.messages.codec import encode
-from cluster.node.owner_commands import Answer, CopyShown, NothingToAnswer
+from cluster.node.owner_commands import Answer, BackupShown, NothingToAnswer
 from cluster.roster.roster import digest
 from cluster.wallets.backup import backup_of, read_backup, write_backup
 from cluster.wallets.charter import LeafPlan
@@ -38,8 +38,8 @@ def test_a_copy_with_another_charter_is_no_copy() -> None:
     assert shown.recovery_data == ours.recovery_data
     assert shown.public.descriptor() != ours.public.descriptor()
     with pytest.raises(NothingToAnswer, match="does not match this wallet"):
-        world.answer("node0", CopyShown(shown.wallet_id, shown.acknowledgement))
-    world.answer("node0", CopyShown(ours.wallet_id, ours.acknowledgement))
+        world.answer("node0", BackupShown(shown.wallet_id, shown.acknowledgement))
+    world.answer("node0", BackupShown(ours.wallet_id, ours.acknowledgement))
     plan = world.node("node0").plan(subject)
     assert plan is not None
     assert plan.stage == "copied"

@@ -9,7 +9,7 @@ from cluster.airgap.bbqr import frames
 from cluster.errors import NoQuorum, StateError, UsageError, Waiting
 from cluster.messages.offline import Outcome
 from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze
-from cluster.offline.told import trouble
+from cluster.offline.told import bundle_error
 from cluster.records.log import Anchored
 from cluster.wallets.charter import LeafPlan
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -79,7 +79,7 @@ def test_a_node_that_is_cut_off_finishes_it_when_it_is_back(world):
     )
     world.restart("coord")
     told = world.hand_in(answer)
-    assert "node0, node1" in str(trouble(told, world.roster, is_import=True))
+    assert "node0, node1" in str(bundle_error(told, world.roster, is_import=True))
     world.hook = honest
     assert world.is_paid(view)
 
@@ -98,7 +98,7 @@ def test_nonces_are_kept_no_longer_than_the_request(world):
     answer = world.visit(world.export(world.asks()))
     world.later(7 * DAY_MS)
     assert not world.seats["node0"].vault._nonces
-    assert isinstance(trouble(world.hand_in(answer), world.roster, is_import=True), NoQuorum)
+    assert isinstance(bundle_error(world.hand_in(answer), world.roster, is_import=True), NoQuorum)
 
 
 def test_the_online_nodes_judge_again_when_the_answer_comes(world):

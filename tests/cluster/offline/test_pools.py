@@ -8,7 +8,7 @@ from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, needing
 from cluster.errors import NonceError, StateError, UsageError
 from cluster.messages.codec import decode
 from cluster.messages.offline import Outcome
-from cluster.offline.pool import Kept
+from cluster.offline.pool import StoredPool
 
 BOTH = ("node3", "node4")
 
@@ -21,7 +21,7 @@ def pooled(size=32, **more):
 
 
 def pool_of(world, name="node3"):
-    return decode(world.keepers[name].pools[world.wallet.wallet_id], Kept)
+    return decode(world.keepers[name].pools[world.wallet.wallet_id], StoredPool)
 
 
 @pytest.mark.slow

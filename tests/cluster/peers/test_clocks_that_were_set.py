@@ -11,7 +11,7 @@ from worlds.wrong_clocks import WrongClocks
 
 from cluster.machine.step import Now
 from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import ClockAsk, ClockRelay, ClockSaid, Kind
+from cluster.messages.kinds import ClockAsk, ClockRelay, ClockReply, Kind
 from cluster.node.owner_commands import ClockConfirmed, Freeze
 from cluster.records.journal import read
 
@@ -45,7 +45,7 @@ class Evil(EvilCoordinator):
             if isinstance(one.body, ClockAsk)
         ][-1]
         assert isinstance(asked.body, ClockAsk)
-        said = ClockSaid(
+        said = ClockReply(
             asked.header.sender, asked.header.boot_id, asked.body.attempt, self.world.now.wall_ms + off_ms
         )
         message_signer = MessageSigner(

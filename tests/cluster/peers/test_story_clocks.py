@@ -10,7 +10,7 @@ from worlds.world import TestIdentity
 
 from cluster.machine.step import Now
 from cluster.messages.codec import Message, MessageSigner
-from cluster.messages.kinds import ClockAsk, ClockRelay, ClockSaid, Kind, SignedMessage
+from cluster.messages.kinds import ClockAsk, ClockRelay, ClockReply, Kind, SignedMessage
 from cluster.peers.answer_rate import LIVES_ANSWERED
 from cluster.peers.clocks import ANSWER_EVERY_MS, FRESH_MS
 from cluster.requests.approvals import CLOCK_SKEW_MS
@@ -112,7 +112,7 @@ class Liar:
     def inner(
         self,
         signer: str,
-        body: ClockAsk | ClockSaid,
+        body: ClockAsk | ClockReply,
         cluster_id: bytes | None = None,
         life: bytes = b"life" * 4,
     ) -> SignedMessage:
@@ -141,7 +141,7 @@ class Liar:
         cluster_id: bytes | None = None,
         attempt: int | None = None,
     ) -> list[Message]:
-        body = ClockSaid(
+        body = ClockReply(
             self.world.seats[asker].identity.public,
             self.boot_id if boot_id is None else boot_id,
             self.attempt if attempt is None else attempt,

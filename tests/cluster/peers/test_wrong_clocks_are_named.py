@@ -7,7 +7,7 @@ from worlds.spends import payment
 from worlds.wrong_clocks import WrongClocks
 
 from assent._client.verdicts import Verdicts
-from cluster.machine.clocks_apart import MESSAGE_LIFE_MS, apart, apart_words
+from cluster.machine.clocks_apart import MESSAGE_LIFE_MS, diagnose_skew, format_skew
 
 DAY_MS = 86_400_000
 POLICY = """\
@@ -81,12 +81,17 @@ def test_a_client_is_told_of_its_own_clock(world: WrongClocks, days: int) -> Non
 
 
 def test_most_decide_whose_clock_it_is() -> None:
-    assert not str(apart({}))
-    assert apart({"a": MESSAGE_LIFE_MS, "b": -MESSAGE_LIFE_MS}).own_ms == 0
-    assert str(apart({"a": DAY_MS, "b": 0, "c": 1})) == "the clock of a is 24 hours ahead: set it there"
-    assert str(apart({"a": 3 * DAY_MS, "b": 0})) == "the clock of a is 3 days ahead: set it there"
-    assert str(apart({"a": -90 * 60_000})) == "this clock is 90 minutes ahead of that of a: set the wrong one"
-    assert apart({"a": 5 * DAY_MS, "b": 5 * DAY_MS, "c": 0}).own_ms == -5 * DAY_MS
+    assert not str(diagnose_skew({}))
+    assert diagnose_skew({"a": MESSAGE_LIFE_MS, "b": -MESSAGE_LIFE_MS}).own_ms == 0
+    assert (
+        str(diagnose_skew({"a": DAY_MS, "b": 0, "c": 1})) == "the clock of a is 24 hours ahead: set it there"
+    )
+    assert str(diagnose_skew({"a": 3 * DAY_MS, "b": 0})) == "the clock of a is 3 days ahead: set it there"
+    assert (
+        str(diagnose_skew({"a": -90 * 60_000}))
+        == "this clock is 90 minutes ahead of that of a: set the wrong one"
+    )
+    assert diagnose_skew({"a": 5 * DAY_MS, "b": 5 * DAY_MS, "c": 0}).own_ms == -5 * DAY_MS
 
 
 @pytest.mark.parametrize(
@@ -94,4 +99,4 @@ def test_most_decide_whose_clock_it_is() -> None:
     [(61_000, "1 minute ahead"), (-2 * 3_600_000, "2 hours behind"), (9 * DAY_MS - 5_000, "9 days ahead")],
 )
 def test_how_far_is_said_in_the_largest_unit_that_fits(ms: int, words: str) -> None:
-    assert apart_words(ms) == words
+    assert format_skew(ms) == words

@@ -13,7 +13,7 @@ from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
 from chain.source import Tip
-from cluster.judge.chain_news import ChainNews
+from cluster.judge.chain_news import ChainReport
 from cluster.process import chain_watch
 from cluster.process.chain_watch import ChainWatch
 from cluster.walletdb.database import WalletDb
@@ -42,7 +42,7 @@ class Watching:
         self.chain.mine(self.coins)
         self.watch = ChainWatch(place, config, lambda: {ID: (wallet, 0)}, lambda: self.counted_to)
 
-    def news(self) -> ChainNews:
+    def news(self) -> ChainReport:
         """The next word."""
         for _ in range(500):
             news = self.watch.news()
@@ -64,7 +64,7 @@ def watching(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Watchi
     monkeypatch.setattr(chain_watch, "_spent", lambda book, txid: txid)  # on paper no transaction can be read
     chain: Any = PaperChain()
     chain.where = "paper"
-    monkeypatch.setattr(chain_watch, "reach", lambda *_: chain)
+    monkeypatch.setattr(chain_watch, "connect_backends", lambda *_: chain)
     watching = Watching(tmp_path, chain)
     yield watching
     watching.watch.close()

@@ -53,7 +53,7 @@ def test_commands_write_in_turn_while_one_waits(place: DataDir) -> None:
 def test_a_command_waits_for_another_and_says_so_when_that_stays(
     place: DataDir, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(parties, "DEVICE_PATIENCE_S", 0.2)
+    monkeypatch.setattr(parties, "DEVICE_LOCK_TIMEOUT_S", 0.2)
     with opened(place, "client") as waiting:
         with (
             pytest.raises(StateError, match="in use by another Assent process; wait"),
@@ -96,8 +96,10 @@ def test_to_write_again_a_command_verifies_only_what_others_added(place, monkeyp
         with opened(place, "client") as other:
             other.append_records(UsedRecord(500, 500, 0))
             added = other.store.height - 1
-        looked_at, is_itself = [], verifying.is_itself
-        monkeypatch.setattr(verifying, "is_itself", lambda row: looked_at.append(row[0]) or is_itself(row))
+        looked_at, is_itself = [], verifying.row_hash_matches
+        monkeypatch.setattr(
+            verifying, "row_hash_matches", lambda row: looked_at.append(row[0]) or is_itself(row)
+        )
         waiting.append_records(UsedRecord(501, 501, 0))
         assert looked_at == [added]
         assert used(waiting) == list(range(1, 502))
@@ -166,11 +168,11 @@ def test_a_command_that_writes_all_the_time_opens_its_records_once_a_second(
             if number == 25:
                 with pytest.raises(StateError, match="another Assent process"):
                     place.lock(0.3)
-            records.leave(device_line.ALONE_S)
+            records.leave(device_line.LOCK_HOLD_S)
             if party.left is not None:
                 with opened(place, "client") as other:
                     assert used(other)[-1] == number
             clock[0] += 0.0625
         assert used(party) == list(range(1, 81))
     # It was left four times, each after a second, and stood aside the one time that another had knocked.
-    assert slept == pytest.approx([0, device_line.ASIDE_S - 0.0625, 0, 0])
+    assert slept == pytest.approx([0, device_line.LOCK_YIELD_S - 0.0625, 0, 0])

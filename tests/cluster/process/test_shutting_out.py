@@ -49,6 +49,6 @@ def test_only_what_is_hidden_cannot_be_read(tmp_path: Path) -> None:
 
 
 def test_nothing_to_hide(tmp_path: Path) -> None:
-    from cluster.process.sandbox import shut_out
+    from cluster.process.sandbox import deny_reading
 
-    assert shut_out(tmp_path / "missing") == ""
+    assert deny_reading(tmp_path / "missing") == ""

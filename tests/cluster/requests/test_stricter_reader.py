@@ -8,7 +8,7 @@ from worlds.outside import Outsiderly
 from worlds.spends import payment
 from worlds.world import World
 
-from cluster.devices.asked import asked_before
+from cluster.devices.asked import requests_spending
 
 OLD_NOTE = "a note that was short enough once"
 
@@ -34,7 +34,7 @@ def test_an_open_request_stops_no_start_and_locks_no_coin(monkeypatch) -> None:
     new = world.request(wallet, payment(wallet))
     assert world.run(lambda: new.final is not None)
     coin = old.spend.inputs[0].outpoint.txid
-    found = asked_before(world.seats["client"].disk, {wallet.wallet_id: wallet}, coin)
+    found = requests_spending(world.seats["client"].disk, {wallet.wallet_id: wallet}, coin)
     assert list(found) == [new.subject.request_id]
 
 

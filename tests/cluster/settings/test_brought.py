@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.errors import StateError
-from cluster.settings.brought import STANDARD_INPUT, read_brought, unwrapped
+from cluster.settings.brought import STANDARD_INPUT, read_user_file, unwrapped
 
 TEXT = "schema: 1\r\n# grüße > all\nname: 'home'\n"
 MAIL = "> schema: 1\r\n>\n> # grüße > all\n>   name: 'home'\n"
@@ -46,7 +46,7 @@ def test_a_text_is_unwrapped(saved: bytes, text: str, tmp_path: Path) -> None:
     assert unwrapped(saved) == text.encode()
     assert unwrapped(text.encode()) == text.encode()
     (tmp_path / "file").write_bytes(saved)
-    assert read_brought(tmp_path / "file", max_bytes=1_000) == text.encode()
+    assert read_user_file(tmp_path / "file", max_bytes=1_000) == text.encode()
 
 
 @pytest.mark.parametrize("data", [b"psbt\xff\x01\x00", b"name: h\xf6me\n", b"\xff\xfea"])
@@ -64,10 +64,10 @@ def test_a_dash_is_standard_input() -> None:
             os.dup2(reader, 0)
             os.close(reader)
             if fits:
-                assert read_brought(STANDARD_INPUT, max_bytes=100) == b"x" * size
+                assert read_user_file(STANDARD_INPUT, max_bytes=100) == b"x" * size
             else:
                 with pytest.raises(StateError, match="larger than"):
-                    read_brought(STANDARD_INPUT, max_bytes=100)
+                    read_user_file(STANDARD_INPUT, max_bytes=100)
     finally:
         os.dup2(kept, 0)
         os.close(kept)

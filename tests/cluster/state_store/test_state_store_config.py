@@ -14,7 +14,7 @@ from cluster.keys.seed import Seed
 from cluster.process.config import Config, read_config, write_config
 from cluster.process.state_mirror import open_store
 from cluster.state_store import DirectoryStore
-from cluster.state_store.config import DirectoryLocation, StorePlace, VssLocation
+from cluster.state_store.config import DirectoryLocation, StoreLocation, VssLocation
 from cluster.state_store.vss import VssStore
 from cluster.storage.datadir import DataDir
 
@@ -63,7 +63,7 @@ def test_the_example_loads_and_so_does_what_it_shows_in_comments(tmp_path: Path)
         None,
     ],
 )
-def test_what_is_written_is_read_again(tmp_path: Path, place: StorePlace | None) -> None:
+def test_what_is_written_is_read_again(tmp_path: Path, place: StoreLocation | None) -> None:
     made = Config("node", "home", "regtest", state_store=place, anchor='/media/a "b" # c: d/x')
     assert config(tmp_path, write_config(made).decode()) == made
 

@@ -20,12 +20,12 @@ from cluster.records.log import Head, Record
 from cluster.state_store import DirectoryStore, StateStore, StoreUnavailable
 from cluster.state_store import feed as feed_module
 from cluster.state_store.mark_file import MarkFile
-from cluster.state_store.mirror import Mirror, Patience
+from cluster.state_store.mirror import Mirror, RetryDelays
 from cluster.state_store.reading import look, read_chain
 from cluster.state_store.sealing import HEAD_ROLE
 from cluster.storage.store import Store
 
-SOON = Patience(0.01, 0.05)
+SOON = RetryDelays(0.01, 0.05)
 
 LARGE = records(1, 8, size=600_000)
 """A record that is written alone."""

@@ -9,7 +9,7 @@ from worlds.spends import STRANGER, payment
 from worlds.swaps import invoice, locking, preimage, swap_for, without_proof
 from worlds.twins import unlike
 
-from cluster.devices.asked import Asked, same_request
+from cluster.devices.asked import ClientRequest, same_request
 from cluster.messages.kinds import Decision
 from cluster.messages.offline import Outcome
 from cluster.node.owner_commands import Answer, ClockConfirmed
@@ -160,7 +160,7 @@ def test_the_psbt_id_leaves_out_only_the_nonces_of_a_cosigner():
     )
     assert first.offers != anew.offers
     assert first.psbt_id == anew.psbt_id != other.psbt_id
-    alive = Asked(first, world.world.client.signing[first.request_id].request, 2**50)
+    alive = ClientRequest(first, world.world.client.signing[first.request_id].request, 2**50)
     assert same_request([alive], other, 0) is None
 
 
@@ -169,6 +169,6 @@ def test_a_client_does_not_take_an_earlier_request_with_another_psbt_for_this_on
     pair = Pair("approve" if is_signed else "ask", "no proof")
     bare, proven = pair.ask(pair.other), pair.ask(pair.shown)
     assert (bare.signed is not None) == is_signed
-    before = Asked(bare.subject, bare.request, 2**50, signed=bare.signed)
+    before = ClientRequest(bare.subject, bare.request, 2**50, signed=bare.signed)
     assert same_request([before], bare.subject, 0) is before
     assert same_request([before], proven.subject, 0) is None

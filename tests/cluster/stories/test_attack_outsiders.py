@@ -16,7 +16,7 @@ from cluster.messages.codec import MessageSigner, encode, open_message, seal_mes
 from cluster.messages.kinds import HeldParts, Kind, SignedMessage, SignerPart
 from cluster.node.owner_commands import Answer
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject, understand
+from cluster.requests.subject import Subject, parse_request
 from cluster.wallets.backup import backup_of
 from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
@@ -65,7 +65,9 @@ def test_a_client_that_signs_two_psbts_under_one_id_convicts_no_coordinator_of_i
         with pytest.raises(NotProven, match=why):
             prove(Evidence("order-false", backup, 0, 0, (request, orders[0])))
     with pytest.raises(BadRequest, match="request id"):
-        understand(wallet, open_message(other.letter, other.signature, world.seats["client"].identity.public))
+        parse_request(
+            wallet, open_message(other.letter, other.signature, world.seats["client"].identity.public)
+        )
 
 
 def claim(world: World, view: SigningView, parts: tuple[SignerPart, ...]) -> None:

@@ -14,7 +14,7 @@ from worlds.evil_storm import Storm, allowed, ended_well, held_bytes
 
 from cluster.messages.codec import open_message
 from cluster.records.journal import RequestRecord, read
-from cluster.requests.subject import understand
+from cluster.requests.subject import parse_request
 
 pytestmark = pytest.mark.slow
 
@@ -49,7 +49,7 @@ def test_nothing_is_signed_that_was_not_approved_and_nothing_grows() -> None:
                 message = open_message(
                     kept.request.letter, kept.request.signature, world.seats["client"].identity.public
                 )
-                subject = understand(storm.wallet, message)
+                subject = parse_request(storm.wallet, message)
                 subjects[subject.request_id] = subject
         for entry in signed_by(world, name):
             signed += 1

@@ -15,7 +15,7 @@ from worlds.world import World
 from cluster.messages.codec import encode, open_message
 from cluster.messages.kinds import Kind
 from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, CopyShown
+from cluster.node.owner_commands import Answer, BackupShown
 from cluster.records.journal import ComplaintRecord, KeygenSecond, WalletRecord, read
 from cluster.roster.roster import digest
 
@@ -55,7 +55,7 @@ def everybody_willing(world: World, subject: bytes) -> None:
             world.answer(name, Answer(subject, True))
         elif plan is not None and plan.stage == "made":
             wallet = node.keygen.wallets[plan.charter.wallet_id]
-            world.answer(name, CopyShown(plan.charter.wallet_id, wallet.acknowledgement))
+            world.answer(name, BackupShown(plan.charter.wallet_id, wallet.acknowledgement))
 
 
 def played(world: World, ms: int) -> bytes:

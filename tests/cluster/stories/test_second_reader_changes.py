@@ -14,7 +14,7 @@ from worlds.wire import Envelope
 from assent.cli.commands import run
 from cluster.messages.codec import MessageSigner, encode, open_message
 from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
-from cluster.process.party import opened, policies_in_force
+from cluster.process.party import active_policies, opened
 from cluster.records.journal import WalletRecord
 from cluster.storage.datadir import DataDir
 from cluster.wallets.scheme_table import SCHEMES
@@ -96,7 +96,7 @@ def test_that_it_is_signed_already_excuses_no_coordinator_that_held_a_no_back(ye
     view = world.person("ann").views[company.request_id]
     assert not view.is_delivered
     told(company, Kind.STATUS, Status("final", (), ()))
-    assert (view.state, view.kept_by()) == ("final", ())
+    assert (view.state, view.acknowledged_nodes()) == ("final", ())
     assert view.is_delivered is yes
 
 
@@ -184,7 +184,7 @@ def test_a_profile_of_one_wallet_that_no_longer_loads_may_be_replaced_at_rest(
         else:
             assert json.loads(out)["version"] == version
     with opened(datadir, "node") as party:
-        assert policies_in_force(party)[charter.wallet_id].version == 5
+        assert active_policies(party)[charter.wallet_id].version == 5
     assert run([*set_it[:3], "--wallet", "none", *set_it[5:], "--passphrase-file", "pass"]) == 3
 
 

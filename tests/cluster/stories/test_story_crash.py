@@ -19,7 +19,7 @@ from cluster.devices.client_views import KeygenView, SigningView
 from cluster.messages.codec import encode
 from cluster.messages.kinds import Kind
 from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, CopyShown
+from cluster.node.owner_commands import Answer, BackupShown
 from cluster.records.journal import SignedRecord, read
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet
@@ -50,7 +50,7 @@ class Ceremony:
                 world.answer(name, Answer(subject, True))
             elif plan.stage == "made":
                 copy = node.keygen.wallets[charter.wallet_id].acknowledgement
-                world.answer(name, CopyShown(charter.wallet_id, copy))
+                world.answer(name, BackupShown(charter.wallet_id, copy))
             if world.seats[name].machine is None:
                 revive(world)
         revive(world)

@@ -31,7 +31,7 @@ from cluster.messages.kinds import (
     Verdict,
 )
 from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, CopyShown
+from cluster.node.owner_commands import Answer, BackupShown
 from cluster.records.journal import ComplaintRecord, read
 from cluster.requests.subject import Subject
 from cluster.roster.roster import digest
@@ -442,7 +442,7 @@ def test_no_address_without_every_acknowledgement() -> None:
     wallet = world.node("node0").keygen.wallets[view.charter.wallet_id]
     data = wallet.recovery_data
     for name in ("node0", "node1"):
-        world.answer(name, CopyShown(wallet.wallet_id, wallet.acknowledgement))
+        world.answer(name, BackupShown(wallet.wallet_id, wallet.acknowledgement))
     acks = [world.node(n).keygen.plans[subject].ack for n in ("node0", "node1")]
     ids = {"wallet_id": view.charter.wallet_id, "request_id": subject}
     for wrong in ((*acks, acks[0]), tuple(acks), (acks[1], acks[0], acks[0]), (*acks, bytes(64))):
@@ -451,7 +451,7 @@ def test_no_address_without_every_acknowledgement() -> None:
         with pytest.raises(BadMessage, match="keygen-acks"):
             view.receive_final(KeygenFinal(data, wrong), {})
         assert view.wallet is None
-    world.answer("node2", CopyShown(wallet.wallet_id, wallet.acknowledgement))
+    world.answer("node2", BackupShown(wallet.wallet_id, wallet.acknowledgement))
     whole = (*acks, world.node("node2").keygen.plans[subject].ack)
     evil.tell("node0", Kind.KEYGEN_FINAL, KeygenFinal(data[:-1], whole), **ids)
     assert not world.node("node0").keygen.wallets[view.charter.wallet_id].may_receive

@@ -13,7 +13,7 @@ from worlds.world import TestIdentity
 from cluster.devices.client_views import SigningView
 from cluster.machine.step import Now
 from cluster.messages.codec import MessageSigner
-from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeSaid
+from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
 from cluster.records.freezes import FreezeReceived
@@ -61,7 +61,7 @@ def says(view: SigningView, world: PolicedWorld, decision: Decision, name: str =
 
 
 def word(
-    world: PolicedWorld, name: str, said: FreezeSaid, wallet: Wallet, *, life_ms: int = FREEZE_LIFE_MS
+    world: PolicedWorld, name: str, said: FreezeRequest, wallet: Wallet, *, life_ms: int = FREEZE_LIFE_MS
 ) -> SignedMessage:
     """A freeze as this party would sign it."""
     message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
@@ -156,22 +156,24 @@ def test_an_issuer_freezes_a_wallet_once_in_thirty_days() -> None:
     world, wallet = made()
     other = world.make_wallet(1, "second")
     evil = EvilCoordinator(world)
-    first = relay(evil, "node1", word(world, "node0", FreezeSaid(b"\x01" * 32, HOUR_MS), wallet))
+    first = relay(evil, "node1", word(world, "node0", FreezeRequest(b"\x01" * 32, HOUR_MS), wallet))
     assert first == FreezeReceipt(b"\x01" * 32, world.seats["node0"].identity.public, "frozen", HOUR_MS)
     world.restart("node1")
-    again = relay(evil, "node1", word(world, "node0", FreezeSaid(b"\x02" * 32, HOUR_MS), wallet))
+    again = relay(evil, "node1", word(world, "node0", FreezeRequest(b"\x02" * 32, HOUR_MS), wallet))
     assert again is not None
     assert again.code == "freeze-spent"
     assert HOUR_MS <= again.left_ms < HOUR_MS + 60_000, "a restart shortens nothing"
     for days in (10, 19):
         world.advance(days * DAY_MS)
         world.run(ms=40_000)
-        refused = relay(evil, "node1", word(world, "node0", FreezeSaid(bytes([days]) * 32, HOUR_MS), wallet))
+        refused = relay(
+            evil, "node1", word(world, "node0", FreezeRequest(bytes([days]) * 32, HOUR_MS), wallet)
+        )
         assert refused is not None
         assert (refused.code, refused.left_ms) == ("freeze-spent", 0)
     assert not why(world, "node1", wallet)
-    someone = relay(evil, "node1", word(world, "node2", FreezeSaid(b"\x07" * 32, HOUR_MS), wallet))
-    elsewhere = relay(evil, "node1", word(world, "node0", FreezeSaid(b"\x08" * 32, HOUR_MS), other))
+    someone = relay(evil, "node1", word(world, "node2", FreezeRequest(b"\x07" * 32, HOUR_MS), wallet))
+    elsewhere = relay(evil, "node1", word(world, "node0", FreezeRequest(b"\x08" * 32, HOUR_MS), other))
     assert someone is not None
     assert elsewhere is not None
     assert (someone.code, elsewhere.code) == ("frozen", "frozen")
@@ -180,9 +182,9 @@ def test_an_issuer_freezes_a_wallet_once_in_thirty_days() -> None:
 def test_after_thirty_days_it_may_again() -> None:
     world, wallet = made()
     evil = EvilCoordinator(world)
-    assert relay(evil, "node1", word(world, "node0", FreezeSaid(b"\x01" * 32, HOUR_MS), wallet))
+    assert relay(evil, "node1", word(world, "node0", FreezeRequest(b"\x01" * 32, HOUR_MS), wallet))
     world.advance(30 * DAY_MS + 1_000)
-    again = relay(evil, "node1", word(world, "node0", FreezeSaid(b"\x02" * 32, HOUR_MS), wallet))
+    again = relay(evil, "node1", word(world, "node0", FreezeRequest(b"\x02" * 32, HOUR_MS), wallet))
     assert again is not None
     assert again.code == "frozen"
 
@@ -253,7 +255,7 @@ def test_no_clock_that_is_set_ends_it() -> None:
     assert left_ms(world, "node1", wallet) > 71 * HOUR_MS
     assert "eva froze it" in why(world, "node1", wallet)
     evil = EvilCoordinator(world)
-    spent = relay(evil, "node1", word(world, "eva", FreezeSaid(b"\x05" * 32, HOUR_MS), wallet))
+    spent = relay(evil, "node1", word(world, "eva", FreezeRequest(b"\x05" * 32, HOUR_MS), wallet))
     assert spent is not None
     assert spent.code == "freeze-spent", "eighty days by the owner's word are none"
 
@@ -289,20 +291,20 @@ def test_a_freeze_that_is_heard_by_a_slow_clock_holds_in_full() -> None:
 def test_a_freeze_that_was_held_back_counts_no_more() -> None:
     world, wallet = made()
     evil = EvilCoordinator(world)
-    signed = word(world, "node0", FreezeSaid(b"\x01" * 32, HOUR_MS), wallet)
+    signed = word(world, "node0", FreezeRequest(b"\x01" * 32, HOUR_MS), wallet)
     world.advance(FREEZE_LIFE_MS + 1)
     late = relay(evil, "node1", signed)
     assert late is not None
     assert late.code == "freeze-expired"
     assert not why(world, "node1", wallet)
-    long = word(world, "node0", FreezeSaid(b"\x01" * 32, HOUR_MS), wallet, life_ms=3 * FREEZE_LIFE_MS)
+    long = word(world, "node0", FreezeRequest(b"\x01" * 32, HOUR_MS), wallet, life_ms=3 * FREEZE_LIFE_MS)
     assert relay(evil, "node1", long) is None, "nobody signs one that could be held back for long"
 
 
 def test_a_freeze_that_is_repeated_prolongs_nothing() -> None:
     world, wallet = made()
     evil = EvilCoordinator(world)
-    signed = word(world, "node0", FreezeSaid(b"\x01" * 32, HOUR_MS // 2), wallet)
+    signed = word(world, "node0", FreezeRequest(b"\x01" * 32, HOUR_MS // 2), wallet)
     assert relay(evil, "node1", signed)
     world.advance(HOUR_MS // 4)
     known = relay(evil, "node1", signed)
@@ -319,8 +321,8 @@ def test_a_freeze_that_is_repeated_prolongs_nothing() -> None:
 def test_nobody_takes_a_freeze_away_by_taking_its_id_first() -> None:
     world, wallet = made()
     evil = EvilCoordinator(world)
-    copied = relay(evil, "node1", word(world, "node2", FreezeSaid(b"\x01" * 32, 1), wallet))
-    first = relay(evil, "node1", word(world, "eva", FreezeSaid(b"\x01" * 32, HOUR_MS), wallet))
+    copied = relay(evil, "node1", word(world, "node2", FreezeRequest(b"\x01" * 32, 1), wallet))
+    first = relay(evil, "node1", word(world, "eva", FreezeRequest(b"\x01" * 32, HOUR_MS), wallet))
     assert copied is not None
     assert first is not None
     assert (copied.left_ms, first.code, first.left_ms) == (1, "frozen", HOUR_MS)
@@ -348,7 +350,7 @@ def test_nobody_else_freezes(who: str) -> None:
     evil = EvilCoordinator(world)
     if who == "stranger":
         world.seats[who] = replace(world.seats["client"], name=who, identity=TestIdentity(who))
-    assert relay(evil, "node1", word(world, who, FreezeSaid(b"\x01" * 32, HOUR_MS), wallet)) is None
+    assert relay(evil, "node1", word(world, who, FreezeRequest(b"\x01" * 32, HOUR_MS), wallet)) is None
     assert not held(world, "node1")
 
 

@@ -12,7 +12,7 @@ from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Decision, Kind
-from cluster.node.owner_commands import Answer, CopyShown, NothingToAnswer
+from cluster.node.owner_commands import Answer, BackupShown, NothingToAnswer
 from cluster.records.journal import FinalRecord, read
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
@@ -167,7 +167,7 @@ def test_an_owner_cannot_answer_what_nobody_asked() -> None:
     with pytest.raises(NothingToAnswer):
         world.answer("node0", Answer(bytes(32), True))
     with pytest.raises(NothingToAnswer):
-        world.answer("node0", CopyShown(wallet.wallet_id, b"another copy"))
+        world.answer("node0", BackupShown(wallet.wallet_id, b"another copy"))
     view = world.request(wallet, payment(wallet))
     world.run(lambda: done(view))
     world.run(ms=1_000)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from worlds.world import World
 
-from cluster.devices.wallet_book import Proposed, WalletBook
+from cluster.devices.wallet_book import ClientWallets, Proposed
 
 
 def test_a_wallet_on_a_used_index_is_declined_at_once() -> None:
@@ -25,5 +25,5 @@ def test_a_client_does_not_propose_an_index_that_may_be_signed() -> None:
         return Proposed(world.charter(index), b"", request, 0, failed)
 
     codes = ("keygen-lost", "keygen-declined", "", "keygen-charter")
-    book = WalletBook({bytes([i]): proposed(i, code) for i, code in enumerate(codes)})
+    book = ClientWallets({bytes([i]): proposed(i, code) for i, code in enumerate(codes)})
     assert book.spent_indexes == {0, 2, 3}

@@ -11,7 +11,7 @@ from worlds.world import ScriptedJudge, World
 from cluster.devices.client_views import SigningView
 from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision, Kind, Order, Verdict
-from cluster.node.owner_commands import Answer, CopyShown, Freeze
+from cluster.node.owner_commands import Answer, BackupShown, Freeze
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject
 from cluster.roster.roster import digest
@@ -266,7 +266,7 @@ def test_a_node_that_derives_other_addresses_never_finishes(monkeypatch: pytest.
                 world.node(name).keygen.wallets.get(charter.wallet_id),
             )
             if plan is not None and plan.stage == "made" and wallet is not None:
-                world.answer(name, CopyShown(charter.wallet_id, wallet.acknowledgement))
+                world.answer(name, BackupShown(charter.wallet_id, wallet.acknowledgement))
         return view.wallet is not None
 
     assert world.run(copied)

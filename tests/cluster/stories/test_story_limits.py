@@ -185,7 +185,7 @@ def test_proposals_nobody_answers_do_not_pile_up(monkeypatch: pytest.MonkeyPatch
     world = World()
     monkeypatch.setattr(plans, "MAX_PROPOSED", 4)
     monkeypatch.setattr(plans, "MAX_PLANS", 6)
-    monkeypatch.setattr(makings, "MAX_MAKINGS", 30)
+    monkeypatch.setattr(makings, "MAX_KEYGENS", 30)
 
     def propose(i: int, life_ms: int = 10 * MINUTE) -> None:
         charter = world.charter(0, f"wallet{i}")

@@ -9,7 +9,7 @@ from worlds.rescuing import POLICY, Rescue, RescueWorld
 from worlds.spends import RESCUE, sweep
 from worlds.world import World
 
-from cluster.devices.asked import Asked
+from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import SignedMessage
 from cluster.node.owner_commands import QuarantineEnded
@@ -60,7 +60,7 @@ def test_without_a_client_nodes_alone_still_rescue_a_wallet_with_a_cosigner(
     assert rescue.state == "cosigning"
     job = rescue.machine.job
     assert job is not None
-    view = SigningView(Asked(rescue.subject, SignedMessage(b"", b""), 0))
+    view = SigningView(ClientRequest(rescue.subject, SignedMessage(b"", b""), 0))
     view.receive_parts(job.parts)
     # The file goes out with everybody's part, and comes back to whoever has kept nothing.
     file, route = with_parts(rescue.subject, view.parts), wallet.routes[""]

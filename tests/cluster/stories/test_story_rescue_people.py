@@ -7,9 +7,9 @@ from worlds.rescuing import HOUR_MS, PEOPLE, POLICY, Rescue, RescueWorld, gather
 from worlds.spends import RESCUE, STRANGER, payment
 
 from cluster.devices.person import Person
-from cluster.devices.person_book import PersonBook
+from cluster.devices.person_book import ApproverRecords
 from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import Kind, PersonRelay, PersonSays
+from cluster.messages.kinds import ApproverReply, Kind, PersonRelay
 from cluster.node.owner_commands import ClockConfirmed
 from cluster.requests.subject import Subject
 from cluster.settings.files import profile_of_texts
@@ -38,7 +38,7 @@ def device(rescue: Rescue, name: str) -> Person:
     world, seat = rescue.world, rescue.world.seats[name]
     seat.machine = Person(
         roster=world.roster, roster_digest=world.roster_digest, identity=seat.identity,
-        boot_id=world.entropy()[:16], coordinators=(rescue.public,), book=PersonBook.of(seat.disk),
+        boot_id=world.entropy()[:16], coordinators=(rescue.public,), book=ApproverRecords.of(seat.disk),
         read_texts=profile_of_texts,
     )  # fmt: skip
     rescue.receive(name, seat.machine.start(world.now, world.entropy()))
@@ -64,7 +64,7 @@ def test_nobody_elses_yes_rescues_anything() -> None:
     for _ in range(3):
         rescue.greet("node0", "node1")
     rescue.receive("eve", eve.tick(world.now, world.entropy()))
-    assert len(eve.views[rescue.subject.request_id].kept_by()) == 2, (
+    assert len(eve.views[rescue.subject.request_id].acknowledged_nodes()) == 2, (
         "they heard it, and it counts for nothing"
     )
     assert rescue.state == "open"
@@ -75,7 +75,7 @@ def yes_of(world: RescueWorld, who: str, subject: Subject, **other: bytes) -> Pe
     """Somebody's signed yes, to this request or to another."""
     ids = {"wallet_id": subject.wallet.wallet_id, "request_id": subject.request_id, **other}
     message_signer = MessageSigner(world.seats[who].identity, world.roster.cluster_id, world.entropy()[:16])
-    said = PersonSays(other.get("spend_id", subject.spend_id), True, world.now.wall_ms)
+    said = ApproverReply(other.get("spend_id", subject.spend_id), True, world.now.wall_ms)
     ids.pop("spend_id", None)
     to, until_ms = world.seats["node0"].identity.public, world.now.wall_ms + HOUR_MS
     return PersonRelay(message_signer.send(Kind.PERSON_SAYS, to, said, expires_at_ms=until_ms, **ids))

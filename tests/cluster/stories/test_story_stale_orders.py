@@ -15,7 +15,7 @@ from worlds.values import replace
 from worlds.wire import Envelope, honest
 from worlds.world import ScriptedJudge, World
 
-from cluster.judge.judgement import Judgement, Words
+from cluster.judge.judgement import Judgement, Replies
 from cluster.machine.step import Now
 from cluster.messages.codec import Message, open_inner
 from cluster.messages.kinds import Decision, Gone, Kind, Nonces, Order, SignedMessage, Verdict
@@ -37,7 +37,7 @@ class Mind(ScriptedJudge):
     version: int = 1
     refuses: bool = False
 
-    def judge(self, subject: Subject, words: Words, now: Now) -> Judgement:
+    def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         """Approve, unless this version or the owner refuses."""
         refuses = self.refuses or (words.owner is not None and not words.owner.yes)
         self.decide = lambda *_: Decision.REFUSE if refuses else Decision.APPROVE

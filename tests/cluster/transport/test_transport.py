@@ -28,7 +28,7 @@ from cluster.transport import (
     listener,
     profile,
 )
-from cluster.transport.admission import MOST_UNKNOWN, Waiting, hang_up
+from cluster.transport.admission import MAX_UNAUTHENTICATED, Waiting, shut_down_connection
 from cluster.transport.bucket import PeerBuckets
 from cluster.transport.connector import LinkState
 
@@ -385,7 +385,7 @@ def test_who_is_put_off_comes_back_by_itself(net: Net) -> None:
     node.send(b"hello", SIGNATURE)
     take(coordinator)
     coordinator._allowed.put_off(public_of(HOME), 0.3)
-    hang_up(next(iter(net.descriptors(coordinator))))
+    shut_down_connection(next(iter(net.descriptors(coordinator))))
     until(lambda: not node.connected())
     assert node.state is LinkState.CONNECTING  # and not REFUSED, which would be final for its socket
     until(node.connected)
@@ -399,9 +399,9 @@ def test_only_so_many_strangers_stand_at_the_gateway(net: Net) -> None:
     take(coordinator)
     assert coordinator._admission.unknown == 0  # whoever was heard is no stranger
     host, port = coordinator.address.removeprefix("tcp://").split(":")
-    knocking = [socket.create_connection((host, int(port))) for _ in range(MOST_UNKNOWN + 40)]
+    knocking = [socket.create_connection((host, int(port))) for _ in range(MAX_UNAUTHENTICATED + 40)]
     until(lambda: coordinator._admission.turned_away >= 40)
-    assert coordinator._admission.unknown <= MOST_UNKNOWN
+    assert coordinator._admission.unknown <= MAX_UNAUTHENTICATED
     knocking[0].settimeout(5)
     assert knocking[0].recv(100)[:1] in {b"\xff", b""}  # the first has had its greeting, and its end
     assert node.send(b"still here", SIGNATURE)
@@ -416,16 +416,16 @@ def test_only_so_many_strangers_stand_at_the_gateway(net: Net) -> None:
 def test_the_crowd_at_the_gateway_is_thinned_where_it_is_thickest() -> None:
     waiting = Waiting()
     waiting.add(1, "honest")
-    for number in range(2, MOST_UNKNOWN + 1):
+    for number in range(2, MAX_UNAUTHENTICATED + 1):
         waiting.add(number, "flood")
     assert waiting.surplus() is None
-    waiting.add(MOST_UNKNOWN + 1, "also honest")
+    waiting.add(MAX_UNAUTHENTICATED + 1, "also honest")
     assert waiting.surplus() == 2
     waiting.add(3, "another has its number now")
-    assert len(waiting) == MOST_UNKNOWN
+    assert len(waiting) == MAX_UNAUTHENTICATED
     waiting.discard(1)
     waiting.discard(1)
-    assert len(waiting) == MOST_UNKNOWN - 1
+    assert len(waiting) == MAX_UNAUTHENTICATED - 1
 
 
 def test_buckets_count_messages_and_bytes() -> None:

@@ -10,7 +10,7 @@ import pytest
 from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
-from chain.source import ChainFault, Seen
+from chain.source import ChainFault, ChainTx
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, OutPoint, PublicWallet, WalletPath
@@ -40,7 +40,7 @@ def own(branch: int, index: int) -> bytes:
 class Recount:
     """The chain and the payments of ours that wait, counted anew each time."""
 
-    def __init__(self, chain: PaperChain, waiting: list[Seen]) -> None:
+    def __init__(self, chain: PaperChain, waiting: list[ChainTx]) -> None:
         confirmed = [one for _, seen in chain.made for one in seen]
         spent = {point for one in confirmed for point in one.spends}
         alive = [
@@ -60,7 +60,7 @@ class Recount:
 def a_history(book: WalletDb, seed: int) -> int:
     """Receive, spend, wait, replace and reorganise at random; the book is compared after each block."""
     chain = PaperChain(seed)
-    draw, waiting, compared = chain.draw, list[Seen](), 0
+    draw, waiting, compared = chain.draw, list[ChainTx](), 0
     for _ in range(25):
         now = Recount(chain, waiting)
         held = sorted(now.coins)

@@ -17,7 +17,7 @@ from cluster.keys.seed import Secrets
 from cluster.messages.codec import encode
 from cluster.messages.kinds import KeygenFault, KeygenPropose, Kind
 from cluster.node.owner_commands import Answer
-from cluster.node.recovering import records_again
+from cluster.node.recovering import recovery_records
 from cluster.records.journal import WalletRecord, read
 from cluster.roster.public_part import HOST_KEYS
 from cluster.roster.roster import RosterError, digest
@@ -111,7 +111,7 @@ class _Keys:
 def recovered(chain: Chain, *backups: Backup) -> list[Wallet]:
     """The wallets that a node rebuilt from these prints has, in the order of its records."""
     read_again = [read_backup("\n".join(qr_parts(backup)).encode()) for backup in backups]
-    records = records_again(
+    records = recovery_records(
         read_again, _Keys(chain.world, "node0"), chain.world.roster.nodes[0], at_ms=0, random=os.urandom
     )
     kept = [entry.charter for entry in map(read, records) if isinstance(entry, WalletRecord)]

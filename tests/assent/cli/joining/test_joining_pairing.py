@@ -19,12 +19,12 @@ from assent._device.joining import join
 from assent._device.joining.device import Device
 from assent._device.joining.driver import Driver, begin_pairing
 from assent._device.joining.events import RepeatedAttempts
-from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, keep, kept
+from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, load_progress, store_progress
 from assent.cli.joining.status import awaited
 from assent.events import ignore
 from cluster.errors import PeerError, Refused
 from cluster.joining.invitation import Invitation
-from cluster.joining.messages import Heard
+from cluster.joining.messages import ServerReply
 from cluster.joining.pairing import SUSPICIOUS_OPENINGS
 from cluster.joining.participant import PairingOver
 from cluster.keys.seed import Seed
@@ -65,7 +65,7 @@ def test_each_opening_is_stored_as_counted_before_it_is_sent(phone):
 
         with pytest.raises(KeyboardInterrupt):
             Driver(phone, connection(withholding), None, events.append).run(begin_pairing(phone, progress))
-        progress = kept(phone.datadir, "node", Progress)
+        progress = load_progress(phone.datadir, "node", Progress)
         assert progress.unanswered == attempt
     assert [event for event in events if isinstance(event, RepeatedAttempts)] == [RepeatedAttempts(3)]
 
@@ -82,13 +82,13 @@ def approved(phone: Device) -> Progress:
 
 
 def restarted(message: bytes) -> bytes:
-    return encode(Heard(1, "other-plan", "", "regtest", 2, ()))
+    return encode(ServerReply(1, "other-plan", "", "regtest", 2, ()))
 
 
 def test_an_approval_of_an_aborted_pairing_is_forgotten(phone):
     with pytest.raises(PairingOver):
         Driver(phone, connection(restarted), None, ignore).run(begin_pairing(phone, approved(phone)))
-    progress = kept(phone.datadir, "node", Progress)
+    progress = load_progress(phone.datadir, "node", Progress)
     assert progress.agreed is None
     assert begin_pairing(phone, progress).participant.opening, "it can join again with a new opening"
 
@@ -96,7 +96,7 @@ def test_an_approval_of_an_aborted_pairing_is_forgotten(phone):
 def test_a_new_invitation_replaces_an_approved_one_only_once_its_server_answers(phone, monkeypatch):
     """The device missed the rejection of its pairing, and the first device now has another invitation."""
     progress, invitation = approved(phone), fresh_invitation()
-    keep(phone.datadir, "node", progress)
+    store_progress(phone.datadir, "node", progress)
     owner = SimpleNamespace(unlock=lambda datadir: (phone.passphrase, phone.seed))
     options = join.JoinOptions(phone.datadir.root, "regtest", str(invitation))
 
@@ -109,11 +109,13 @@ def test_a_new_invitation_replaces_an_approved_one_only_once_its_server_answers(
     monkeypatch.setattr(join, "connect", serving(silent))
     with pytest.raises(PeerError):
         join.join_wallet(options, owner, ignore)
-    assert kept(phone.datadir, "node", Progress) == progress
+    assert load_progress(phone.datadir, "node", Progress) == progress
     monkeypatch.setattr(join, "connect", serving(restarted))
     with pytest.raises(PairingOver):
         join.join_wallet(options, owner, ignore)
-    assert kept(phone.datadir, "node", Progress) == replace(progress, invitation=str(invitation), agreed=None)
+    assert load_progress(phone.datadir, "node", Progress) == replace(
+        progress, invitation=str(invitation), agreed=None
+    )
 
 
 def test_where_the_first_device_was_reached_is_not_forgotten(phone, monkeypatch):
@@ -152,7 +154,7 @@ def test_a_name_that_was_taken_meanwhile_costs_no_seed_phrase(phone, is_half_ren
 
 
 def test_no_server_renames_a_device_after_its_approval(phone):
-    taken = connection(lambda message: encode(Heard(1, "name", "phone", "regtest", 2, ())))
+    taken = connection(lambda message: encode(ServerReply(1, "name", "phone", "regtest", 2, ())))
     with pytest.raises(Refused) as caught:
         join._run_under_free_name(Driver(phone, taken, None, ignore), approved(phone))
     assert caught.value.code == "name-taken"
@@ -172,9 +174,9 @@ def test_status_counts_those_who_have_come(phone, others, says):
     for one in (first, *(seat(invitation, name) for name in others)):
         at.receive(one.send(), 0)
     beside.create()
-    keep(phone.datadir, "node", Progress(PROGRESS_VERSION))
+    store_progress(phone.datadir, "node", Progress(PROGRESS_VERSION))
     invited = Invited(PROGRESS_VERSION, str(invitation), "", "solo", "savings", 2, 3, 0, 1, bytes(32))
-    keep(beside, "coordinator", invited)
+    store_progress(beside, "coordinator", invited)
     with (
         PairingListener(invitation.endpoint, invitation.line_key.secret) as gateway,
         ThreadPoolExecutor() as pool,

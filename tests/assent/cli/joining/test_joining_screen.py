@@ -11,7 +11,7 @@ from worlds.pairings import READY, fresh_invitation, meet, seat, table, three, t
 
 from assent._device.joining import prepare
 from assent._device.joining.owner import compare_codes
-from assent._device.joining.progress import PROGRESS_VERSION, Progress, keep, kept
+from assent._device.joining.progress import PROGRESS_VERSION, Progress, load_progress, store_progress
 from assent.cli.commands import run
 from assent.cli.joining import screen
 from assent.cli.joining.terminal_owner import TerminalOwner
@@ -101,7 +101,7 @@ def test_an_owner_who_checks_one_code_is_asked_whether_all_devices_are_their_own
 def test_a_custom_policy_is_marked_line_by_line_and_asked_about(met, monkeypatch):
     """It could contain the code that another device expects, or move the cursor."""
     other = dict(READY, solo=READY["solo"].replace("pocket-money", "small"))
-    monkeypatch.setattr("assent._device.joining.owner.ready_profiles", lambda: other)
+    monkeypatch.setattr("assent._device.joining.owner.built_in_policy_texts", lambda: other)
     text = met[0].read.plan.policies[0]
     assert text == ready_policy(READY["solo"], "home", met[0].read.roster)
     shown = Screen(monkeypatch, True, True, *codes_for(met[0]), verbose=True)
@@ -189,14 +189,14 @@ def test_where_somebody_lives_nothing_is_changed(tmp_path, capfd):
 def test_progress_of_another_version_or_damaged_is_named(tmp_path):
     datadir = DataDir(tmp_path, "regtest")
     datadir.create()
-    assert kept(datadir, "node", Progress) is None
-    keep(datadir, "node", Progress(PROGRESS_VERSION + 1))
+    assert load_progress(datadir, "node", Progress) is None
+    store_progress(datadir, "node", Progress(PROGRESS_VERSION + 1))
     with pytest.raises(StateError) as caught:
-        kept(datadir, "node", Progress)
+        load_progress(datadir, "node", Progress)
     assert caught.value.code == "progress-version"
     (datadir.path / "joining").write_bytes(os.urandom(9))
     with pytest.raises(StateError) as caught:
-        kept(datadir, "node", Progress)
+        load_progress(datadir, "node", Progress)
     assert caught.value.code == "malformed-progress"
 
 
@@ -210,7 +210,7 @@ def test_where_only_the_seed_is_missing_nothing_is_created(tmp_path):
     """Otherwise its owner would get a new seed phrase and discard the old one, which holds a share."""
     datadir = DataDir(tmp_path, "regtest")
     datadir.create()
-    keep(datadir, "node", Progress(PROGRESS_VERSION, on_paper=True))
+    store_progress(datadir, "node", Progress(PROGRESS_VERSION, on_paper=True))
     datadir.database.write_bytes(b"the records of a wallet")
     with pytest.raises(StateError) as caught:
         prepare.open_device(datadir, None, "node", "phone", 19)
