@@ -98,7 +98,7 @@ class Life:
 
     def asked(self, *words):
         at = self.held.gives(*words)
-        thousands = at.see(r"pay (\d+)_000sat")[1]
+        thousands = at.see(r"pay [\d.]+ BTC \((\d+),000 sat\)")[1]
         words = at.see(r"confirmation code: ([a-z ]+)\n")[1]
         self.phone.press(f"{thousands}\u202f000")
         self.phone.reads(words)
