@@ -17,9 +17,9 @@ HAS_LANDLOCK = (
 READS = """
 import sys, threading
 from pathlib import Path
-from cluster.process.sandbox import shut_out
+from cluster.process.sandbox import deny_reading
 home = Path(sys.argv[1])
-print(repr(shut_out(home / "node", home / "credentials", home / "missing")))
+print(repr(deny_reading(home / "node", home / "credentials", home / "missing")))
 def read():
     for name in ("node/seed", "link", "credentials/pass", "coordinator/seed", "coordinator/new", "beside"):
         try:
