@@ -1,6 +1,6 @@
-"""What all tests share, and their order.
+"""Fixtures that all tests share, and the order in which test files run.
 
-How hard Hypothesis searches: `ASSENT_HYPOTHESIS` is default, ci (the same examples every time) or long.
+`ASSENT_HYPOTHESIS` selects the Hypothesis profile: default, ci (the same examples every time) or long.
 """
 
 from __future__ import annotations
@@ -35,15 +35,15 @@ settings.load_profile(os.environ.get("ASSENT_HYPOTHESIS", "default"))
 
 
 @pytest.fixture(autouse=True)
-def _until_it_ends(request: pytest.FixtureRequest) -> None:
-    """A test marked `patient` is not ended by the clock that ends one that hangs (`faulthandler_timeout`)."""
+def _no_timeout_when_patient(request: pytest.FixtureRequest) -> None:
+    """Cancel `faulthandler_timeout` for tests marked `patient`."""
     if request.node.get_closest_marker("patient"):
         faulthandler.cancel_dump_traceback_later()
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _commands_conceal_only_themselves() -> Iterator[None]:
-    """A command that is run inside this process must not take core dumps from all tests after it, for good."""
+def _keep_core_dumps() -> Iterator[None]:
+    """Stop in-process commands from disabling core dumps for the rest of the test run."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("assent.cli.call.conceal_process", lambda: None)
         yield
@@ -51,15 +51,15 @@ def _commands_conceal_only_themselves() -> Iterator[None]:
 
 @pytest.fixture(scope="session", autouse=True)
 def _local_clusters_keep_their_ports() -> Iterator[None]:
-    """A roster names its port for a whole run; the system would give that port to others in between."""
+    """Give local clusters reserved ports: a roster fixes its port, which the OS could reuse during a restart."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("assent.demo.local_cluster._free_port", free_port)
         yield
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _nothing_is_done_twice() -> Iterator[None]:
-    """Only for tests: the bench uses the same worlds and people, and measures all of their work."""
+def _cache_pure_work() -> Iterator[None]:
+    """Cache repeated pure work. This is a fixture because the benchmarks share the harnesses and must not cache."""
     with pytest.MonkeyPatch.context() as patch:
         for share in (once.addresses, once.signatures, once.texts, once.commands):
             share(patch)
@@ -68,8 +68,8 @@ def _nothing_is_done_twice() -> Iterator[None]:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _twelve_words_are_cheap() -> Iterator[None]:
-    """In this process and the warm ones. The real ones take a second for each roster, charter and wallet."""
+def _cheap_fingerprints() -> Iterator[None]:
+    """Make fingerprints cheap in this process and in warm workers; a real one takes a second to compute."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024)
         yield
@@ -77,29 +77,33 @@ def _twelve_words_are_cheap() -> Iterator[None]:
 
 @pytest.fixture
 def real_words() -> Iterator[None]:
-    """For tests that compare twelve words with known ones, or with those of a process that starts from nothing."""
+    """Restore the real fingerprint cost, for comparisons with known values or with a newly started process."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", WORDS_MEMORY_BYTES)
         yield
 
 
 def pytest_configure() -> None:
-    """Collecting makes a million objects and little garbage."""
+    """Run the garbage collector less often: collection creates a million objects and little garbage."""
     gc.set_threshold(50_000)
 
 
 def pytest_collection_finish() -> None:
-    """What is there now stays to the end."""
+    """Exclude the objects created by collection from later garbage collections."""
     gc.freeze()
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Workers take whole files. Those that wait are spread among those that compute, and none comes late."""
+    """Order the test files for parallel workers, which take whole files.
+
+    The longest files go first. Files that mostly wait are spread among the first 70% of the CPU-bound ones.
+    """
     files = list(dict.fromkeys(item.path for item in items))
     waiting = [file for file in files if file.parent.parent == HERE and file.parent.name in WAITING]
     computing = [file for file in files if file not in waiting]
-    waiting.sort(key=lambda file: crc32(file.name.encode()))  # neighbours wait alike
+    # shuffle: files of one directory wait for similar times
+    waiting.sort(key=lambda file: crc32(file.name.encode()))
     places = {file: at / len(computing) for at, file in enumerate(computing)}
     places |= {file: 0.7 * at / len(waiting) for at, file in enumerate(waiting)}
     places |= {file: -1 for file in files if file.stem in LONGEST}

@@ -1,4 +1,4 @@
-"""A world in which some nodes have no network: they run only while they are visited, and hear only bundles."""
+"""A world with air-gapped signers, which run only during a round trip and receive only bundles."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ DAY_MS = 86_400_000
 
 
 class PowerCut(Exception):
-    """The device went dark."""
+    """The device lost power."""
 
 
 @dataclass
 class Keeper:
-    """The owner of an offline device, their paper, and the files of its pools."""
+    """The scripted owner of an air-gapped signer, with the pool words on paper and the nonce pool files."""
 
     yes: bool = True
     accepts: bool = False
@@ -43,7 +43,7 @@ class Keeper:
     screen: list = field(default_factory=list)
     asked: int = 0
     writes_left: int = -1
-    """After so many writes to its disk the power fails."""
+    """The number of disk writes before the power fails; negative for never."""
     visit: OfflineRun | None = None
 
     def tell(self, text):
@@ -85,7 +85,7 @@ class Keeper:
 
 
 class SafeWorld(PolicedWorld):
-    """The last `away` nodes are offline, and have the policy `safe`."""
+    """A world whose last `away` nodes are air-gapped and use the policy `safe`."""
 
     def __init__(self, t=2, n=3, *, away=1, policy=FRIENDS, safe=FRIENDS, scheme="frost", leaves=(), **more):
         self.scheme, self.leaves = scheme, leaves
@@ -120,7 +120,7 @@ class SafeWorld(PolicedWorld):
         return self.errand(BundleAsk(answer=unwrap(answer).answer), at)
 
     def visit(self, bundle, name="", **wishes):
-        """Switch the device on, give it the bundle, and switch it off; its answer."""
+        """Boot an air-gapped signer, process one bundle, and return the answer bundle, if any."""
         name = name or self.offline[-1]
         keeper = self.keepers[name]
         brought = VerifiedBundle.read(unwrap(bundle).bundle, self.roster, self.key(name))
@@ -156,7 +156,7 @@ class SafeWorld(PolicedWorld):
         return answer and self.hand_in(answer)
 
     def online_owners(self, charter):
-        """They do their part of a key."""
+        """Make the owners of the online nodes agree to the wallet and confirm their backups."""
         self.run(ms=2_500)
         for name in self.online:
             plan = self.node(name).plan(digest(encode(charter)))
@@ -168,7 +168,7 @@ class SafeWorld(PolicedWorld):
         self.run(ms=100)
 
     def with_wallet(self):
-        """Three answers of each offline node make the key."""
+        """Create a wallet, which takes three round trips for each air-gapped signer."""
         view = self.propose(self.charter())
         for _ in range(3):
             self.online_owners(view.charter)
@@ -179,7 +179,7 @@ class SafeWorld(PolicedWorld):
         return self
 
     def asks(self, psbt=None, *, leaf="", **terms):
-        """A payment to a friend that may wait for a week, once the online nodes have judged it."""
+        """Request a payment to a friend that stays open for a week, and let the online nodes judge it."""
         view = self.request(
             self.wallet,
             psbt or payment(self.wallet, script=STRANGER, **terms),
@@ -199,7 +199,7 @@ class SafeWorld(PolicedWorld):
         self.run(ms=6_000)
 
     def is_paid(self, view):
-        """Whether the client has a transaction that it verified whole."""
+        """Return True if the client obtains a verified, fully signed transaction."""
         return self.run(lambda: view.final is not None, ms=30_000)
 
     def signed(self, name) -> list[SignedRecord]:
@@ -207,12 +207,12 @@ class SafeWorld(PolicedWorld):
 
 
 def needing(role, policy=FRIENDS):
-    """A policy that signs only together with the node of this role."""
+    """Return `policy`, changed to sign only in a quorum that includes the node with this role."""
     return policy + f"    quorum: {{roles: [{role}]}}\n"
 
 
 def forged(world, signed, /, header=None, by="", **body):
-    """A letter with something else in it, truly signed by its sender or by another."""
+    """Return a message with changed fields, validly signed by its sender or by the party `by`."""
     message = stored_message(signed)
     identity = world.seats[by or world.roster.name_of(message.header.sender)].identity
     return seal_message(

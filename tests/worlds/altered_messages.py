@@ -1,7 +1,8 @@
-"""Parties whose keys an attacker has: what they said is said again with something else in it, truly signed, to anybody.
+"""A fuzzer for compromised parties: it mutates their messages, signs them validly and sends them to anyone.
 
-Each change keeps to the types, so that most letters pass the codec and are read by whoever they are for: numbers at
-their bounds, tuples shorter, longer or doubled, bytes of others of the same length, letters inside letters likewise.
+Mutations preserve types, so most messages pass the codec and reach a handler. Numbers take boundary values,
+tuples shrink or grow, byte strings are swapped for others of the same length, and nested messages are mutated
+too.
 """
 
 from __future__ import annotations
@@ -25,35 +26,35 @@ from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
 
 BOUNDS = (0, 1, 2, 127, 128, 250, 251, 2**31 - 1, 2**53)
-"""Numbers at which something ends."""
+"""Boundary values for integers."""
 
 KEPT = 60
-"""So many letters of each sender and kind the attacker has at hand, and so many byte strings of each length."""
+"""How many messages are kept for each sender and kind, and how many byte strings for each length."""
 
 LIFE_MS = 60_000
 
 
 @dataclass
 class Alterer:
-    """Everything that was ever said, and changes of it; the same from the same seed."""
+    """A corpus of observed messages, and seeded mutations of their values."""
 
     random: Random
     said: dict[tuple[str, Kind], deque[Envelope]] = field(default_factory=dict)
     seen: dict[int, deque[bytes]] = field(default_factory=lambda: defaultdict(lambda: deque(maxlen=KEPT)))
 
     def receive(self, envelope: Envelope) -> None:
-        """Keep a letter, and every byte string in it."""
+        """Add a message and all of its byte strings to the corpus."""
         key = envelope.sender, envelope.kind
         self.said.setdefault(key, deque(maxlen=KEPT)).append(envelope)
         for one in _bytes_in(msgspec.msgpack.decode(envelope.letter)):
             self.seen[len(one)].append(one)
 
     def any_of(self, senders: tuple[str, ...]) -> Envelope:
-        """A letter of one of these; every kind as likely as any other."""
+        """Return a random message from one of `senders`, choosing uniformly among the kinds."""
         return self.random.choice(self.said[self.random.choice([k for k in self.said if k[0] in senders])])
 
     def another(self, value: Any) -> Any:
-        """Something else of the same type: one place of it, if it has many."""
+        """Return a mutated value of the same type. In a compound value, only one element changes."""
         if isinstance(value, msgspec.Struct):
             name = self.random.choice(value.__struct_fields__)
             return replace(value, **{name: self.another(getattr(value, name))})
@@ -99,7 +100,7 @@ class Alterer:
 
 @dataclass
 class Liars(Alterer):
-    """Some parties of a world, and what they say besides what their machines do."""
+    """The compromised parties of a world, which send forged messages in addition to their normal ones."""
 
     world: World = field(kw_only=True)
     wallet: Wallet = field(kw_only=True)
@@ -111,13 +112,13 @@ class Liars(Alterer):
         self._by_key = {seat.identity.public: name for name, seat in self.world.seats.items()}
 
     def altered(self, envelope: Envelope) -> Envelope:
-        """This letter with something else in it, under the same number; as it was where that would be too large."""
+        """Return a mutation with the same sequence number, or the original if the mutation is too large."""
         seat = self.world.seats[envelope.sender]
         opened = open_message(envelope.letter, envelope.signature, seat.identity.public)
         return self._sealed(envelope, *self._changed(opened.header, opened.body))
 
     def anew(self, envelope: Envelope, *, addressee: str = "", changed: bool = True) -> Envelope:
-        """The same as if it were said now, by a program beside the machine's own."""
+        """Return the message, mutated if `changed`, with a fresh header as if a second process had sent it now."""
         seat = self.world.seats[envelope.sender]
         opened = open_message(envelope.letter, envelope.signature, seat.identity.public)
         header, body = self._changed(opened.header, opened.body) if changed else (opened.header, opened.body)
@@ -140,7 +141,7 @@ class Liars(Alterer):
         return (self._fitting(header, body) if self.random.random() < 0.5 else header), body
 
     def _other_header(self, header: Header) -> Header:
-        """Another of the kinds that have this body, or ids of another letter."""
+        """Change the kind to one with the same body type, or take an id from another message."""
         kinds = [kind for kind in Kind if KINDS[kind].body is KINDS[header.kind].body]
         other = header_of(self.any_of(tuple(self.world.seats)).letter)
         name = self.random.choice(("kind", "wallet_id", "request_id", "session_id"))
@@ -149,7 +150,7 @@ class Liars(Alterer):
         return replace(header, **{name: getattr(other, name)})
 
     def _fitting(self, header: Header, body: Body) -> Header:
-        """With the ids that belong to what it says now, where a liar can know them."""
+        """Recompute the header's ids to match the mutated body, where an attacker could."""
         try:
             decode(encode(body), type(body))
             if isinstance(body, Request):
@@ -160,11 +161,11 @@ class Liars(Alterer):
                 session_id = self.subjects[header.request_id].session_id(signers)
                 return replace(header, session_id=session_id)
         except (BadRequest, ValueError):
-            pass  # it is none that anybody reads
+            pass  # the body is invalid, so no id can match
         return header
 
     def another(self, value: Any) -> Any:
-        """A letter inside is changed and signed anew, where its sender is a liar too, or is exchanged for its like."""
+        """Also handle nested messages: mutate and re-sign one from a compromised party, or swap it for another."""
         if not isinstance(value, SignedMessage) or self.random.random() < 0.2:
             return super().another(value)
         try:
@@ -172,7 +173,7 @@ class Liars(Alterer):
             name = self._by_key[header.sender]
             opened = open_message(value.letter, value.signature, header.sender)
         except (BadMessage, KeyError):
-            return value  # it was changed before
+            return value  # already corrupted by an earlier mutation
         if name in self.names and self.random.random() < 0.8:
             as_said = Envelope(name, name, value.letter, value.signature)
             changed = self._sealed(as_said, *self._changed(opened.header, opened.body))
@@ -184,7 +185,7 @@ class Liars(Alterer):
     def _sealed(self, envelope: Envelope, header: Header, body: Body) -> Envelope:
         try:
             signed = seal_message(header, body, self.world.seats[envelope.sender].identity)
-        except (ValueError, OverflowError):  # larger than its kind may be, or than a number can
+        except (ValueError, OverflowError):  # exceeds the size limit of its kind, or an integer overflows
             return envelope
         return Envelope(
             envelope.sender, envelope.addressee, signed.letter, signed.signature, envelope.delay_ms

@@ -1,6 +1,6 @@
-"""Attacks that are short stories: what was asked and said before, by whom, when, and what the coordinator makes of it.
+"""Multi-step attacks on the built-in policies, in which history, timing and the coordinator's orders matter.
 
-`STORIES` are for both shipped sets, `PERSONAL_STORIES` and `ENTERPRISE_STORIES` for one each.
+`STORIES` apply to both policy sets; `PERSONAL_STORIES` and `ENTERPRISE_STORIES` apply to one each.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from taproot import Payment, WalletPath
 
 
 def _message(s: Siege, *, psbt: bytes, request_id: bytes, wallet_id: bytes = b"") -> SignedMessage:
-    """A client signs a request under any id."""
+    """Return a request signed by the client under an arbitrary id."""
     return s.message_signer("desk").send(
         Kind.REQUEST,
         s.world.seats["coord"].identity.public,
@@ -52,7 +52,7 @@ def _changed_message(s: Siege) -> str:
 
 
 def asked(s: Siege, psbt: bytes) -> tuple[Subject, SignedMessage]:
-    """A request that every node has."""
+    """Create a request and propose it to every node."""
     subject, request = s.request(psbt)
     assert subject is not None
     s.said(request)
@@ -60,7 +60,7 @@ def asked(s: Siege, psbt: bytes) -> tuple[Subject, SignedMessage]:
 
 
 def _willing(s: Siege) -> tuple[str, ...]:
-    """A quorum that signs the good payment without anybody's yes."""
+    """Return a quorum that signs the baseline payment without asking an owner."""
     return ("treasury", "operations", "audit") if s.roles == ENTERPRISE else ("home", "phone")
 
 
@@ -69,7 +69,7 @@ def _entries(s: Siege, roles: tuple[str, ...], request: SignedMessage) -> tuple[
 
 
 def _other_approvals(s: Siege) -> str:
-    """Approvals of one request in the order for another."""
+    """Order a session for one request with the approvals of another."""
     roles = _willing(s)
     subject, _ = asked(s, good(s))
     _, other = asked(s, good(s, number=2))
@@ -98,7 +98,7 @@ def _too_few(s: Siege) -> str:
 
 
 def _stale(s: Siege) -> str:
-    """Approvals of sixteen minutes ago."""
+    """Order a session with approvals that are sixteen minutes old."""
     roles = _willing(s)
     subject, request = asked(s, good(s))
     entries = _entries(s, roles, request)
@@ -107,7 +107,7 @@ def _stale(s: Siege) -> str:
 
 
 def _foreign_nonces(s: Siege) -> str:
-    """The verdict of this request with the nonces of another."""
+    """Order a session with this request's verdicts and another request's nonces."""
     roles = _willing(s)
     subject, request = asked(s, good(s))
     _, other = asked(s, good(s, number=2))
@@ -123,7 +123,7 @@ def _frozen_wallet(s: Siege) -> str:
 
 
 def _frozen_meanwhile(s: Siege) -> str:
-    """The owners freeze what they had approved a moment ago."""
+    """Order a session after the owners froze the wallet, with approvals from just before."""
     roles = _willing(s)
     subject, request = asked(s, good(s))
     entries = _entries(s, roles, request)
@@ -157,18 +157,18 @@ TENTH, HUNDREDTH = BTC // 10, BTC // 100
 
 
 def pay(s: Siege, sats: int, number: int, **options: object) -> bytes:
-    """The payee gets so much, from a coin of its own."""
+    """Return a PSBT that pays `sats` to the usual payee from UTXO `number`."""
     return good(s, sats=sats, number=number, **options)  # type: ignore[arg-type]
 
 
 def spent(s: Siege, many: int, sats: int, roles: tuple[str, ...], *owners: str, **options: object) -> None:
-    """So many payments are signed, as they may be."""
+    """Sign `many` payments that the policy allows."""
     for number in range(many):
         assert s.signs(roles, pay(s, sats, 100 + number, **options), *owners), number
 
 
 def _yes_then(s: Siege, other: Callable[[Siege], bytes], sats: int = 5_000_000) -> str:
-    """The phone's owner says yes to one payment; what is asked next."""
+    """Have the phone's owner approve one payment, then request a different one."""
     subject, _ = asked(s, pay(s, sats, 1))
     s.owner("phone", subject)
     return s.asks(other(s))
@@ -194,7 +194,7 @@ def _no_to_what_was_approved(s: Siege) -> str:
 
 
 def _rescue_yes(s: Siege, number: str | None) -> str:
-    """The owners say yes to the rescue, without the number that they are asked for."""
+    """Have the owners approve the rescue without the correct request number."""
     subject, request = asked(s, s.psbt(Payment(RESCUE, 30 * BTC)))
     for role in ("home", "phone", "offline"):
         s.owner(role, subject, number=number)
@@ -208,7 +208,7 @@ def _without_home(s: Siege) -> str:
 
 
 def forged(s: Siege, role: str, subject: Subject, like: OrderEntry) -> OrderEntry:
-    """An evil node approves whatever is asked, with nonces that could be its own."""
+    """Forge a compromised node's approval of `subject`, with plausible nonces."""
     verdict, nonces = open_inner(like.verdict, Kind.VERDICT), open_inner(like.nonces, Kind.NONCES)
     assert isinstance(verdict.body, Verdict)
     assert isinstance(nonces.body, Nonces)
@@ -229,7 +229,7 @@ def forged(s: Siege, role: str, subject: Subject, like: OrderEntry) -> OrderEntr
 
 
 def _evil_phone(s: Siege) -> str:
-    """A thief has the phone and signs with it himself; home wants the laptop beside it."""
+    """Sign with a stolen phone, although the home node requires the laptop in the quorum."""
     subject, request = asked(s, pay(s, BTC, 1))
     s.world.advance(12 * HOUR_MS)
     mine = s.evil.entry(s.names["home"], request)
@@ -243,7 +243,7 @@ def _too_early(s: Siege) -> str:
 
 
 def _wait_by_a_jump(s: Siege) -> str:
-    """The wall clock goes twelve hours ahead, and nothing else does."""
+    """Try to skip the delay by advancing only the wall clock."""
     _, request = asked(s, pay(s, BTC, 1))
     s.world.now = jumped(s.world.now, 13 * HOUR_MS)
     s.world.advance(1_000)
@@ -283,7 +283,7 @@ def _sixth_tenth(s: Siege) -> str:
 
 
 def _replacement_that_sheds(s: Siege) -> str:
-    """The fourth payment is replaced by one with another coin as well, and then that coin alone pays once more."""
+    """Replace the fourth payment with one that adds a UTXO, then pay again from that UTXO alone."""
     spent(s, 3, TENTH - 2_000, ("home", "phone"), "phone")
     first, second = s.coin(1, 2 * TENTH), s.coin(2, 2 * TENTH)
     for coins in ([first], [first, second]):
@@ -304,7 +304,7 @@ def _third_coin_of_a_month(s: Siege) -> str:
 
 
 def _fees(s: Siege) -> str:
-    """Small payments with large fees: six of them, and a seventh."""
+    """Sign six small payments with large fees, then request a seventh."""
     for batch in range(6):
         coins = [s.coin(50 * batch + i, TENTH, WalletPath(0, i % 3)) for i in range(12)]
         assert s.signs(("home", "phone"), pay(s, HUNDREDTH, 0, coins=coins, fee_sats=30_000))
@@ -313,7 +313,7 @@ def _fees(s: Siege) -> str:
 
 
 def _recovered(s: Siege) -> str:
-    """A restored disk knows nothing of what it signed."""
+    """Request a payment from a restored node, which has no record of what it signed."""
     name = s.names["home"]
     s.world.stop(name)
     s.world.seats[name].disk.append(note(RecoveredRecord(s.world.now.wall_ms, confirmed=False)))
@@ -323,7 +323,7 @@ def _recovered(s: Siege) -> str:
 
 
 def _grant(s: Siege, sats: int) -> str:
-    """The phone's owner granted 0.2 BTC, of which each node counts its part of 0.1."""
+    """Use part of a grant from the phone's owner, then request `sats` more."""
     now_ms = s.world.now.wall_ms
     nonce = s.world.entropy()
     body = GrantBody(s.wallet.wallet_id, FRIEND, 16_000_000, now_ms + 30 * DAY_MS, 4, "", now_ms, nonce)
@@ -398,7 +398,7 @@ def _later(s: Siege, ms: int) -> str:
 
 
 def _night_to_day(s: Siege, ms: int) -> str:
-    """It is night; the wall clock is set so that it would be day."""
+    """At night, shift the wall clock into business hours."""
     s.world.advance(12 * HOUR_MS)
     s.world.now = jumped(s.world.now, ms)
     s.world.advance(1_000)
@@ -406,7 +406,7 @@ def _night_to_day(s: Siege, ms: int) -> str:
 
 
 def _evening(s: Siege) -> str:
-    """The nodes have seen that it is night, and then their clocks are set back."""
+    """Set the clocks back after the nodes have seen that it is night."""
     s.world.advance(12 * HOUR_MS)
     asked(s, good(s, number=2))
     s.world.now = jumped(s.world.now, -6 * HOUR_MS)
@@ -435,7 +435,7 @@ def _wages_again(s: Siege) -> str:
 
 
 def _large(s: Siege, *people: str, no: str = "", ms: int = 2 * HOUR_MS) -> str:
-    """A large payment, what people say of it, and what the nodes say after the delay."""
+    """Request a large payment, relay the approvers' replies, and return the verdicts after `ms`."""
     subject, request = asked(s, pay(s, 4 * BTC, 1))
     s.people_say(subject, *people)
     if no:
@@ -445,7 +445,7 @@ def _large(s: Siege, *people: str, no: str = "", ms: int = 2 * HOUR_MS) -> str:
 
 
 def _words_of_another(s: Siege) -> str:
-    """What two treasurers said of one payment is carried to another."""
+    """Relay two treasurers' approvals of one payment as approvals of another."""
     first, _ = asked(s, pay(s, 4 * BTC, 1))
     second, request = asked(s, pay(s, 4 * BTC + 1, 1))
     for who in ("bob", "tom"):
@@ -462,7 +462,7 @@ def _words_of_strangers(s: Siege) -> str:
 
 
 def _large_by(s: Siege, roles: tuple[str, ...], owners: tuple[str, ...]) -> str:
-    """Everybody said yes; these nodes are ordered to sign."""
+    """Collect all approvals for a large payment, then order the nodes in `roles` to sign."""
     subject, request = asked(s, pay(s, 4 * BTC, 1))
     s.people_say(subject, "bob", "tom")
     for role in owners:
@@ -482,7 +482,7 @@ def _blocked(s: Siege) -> str:
 
 
 def _after_a_blocked(s: Siege) -> str:
-    """Somebody tried; from then on the security team's node signs nothing."""
+    """Request a normal payment after a blocked one, which makes the security node refuse everything."""
     s.asks(good(s, to=BLOCKED))
     return s.asks(good(s, to=PAYROLL))
 

@@ -1,4 +1,4 @@
-"""Attacks on a shipped set of profiles that change one thing of a payment which the nodes would sign."""
+"""Attacks on the built-in policies. Each changes one property of a payment that the nodes would sign."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ FRIEND = address_to_script(
 )
 RESCUE = address_to_script("bcrt1qsf800p6p285u338hc0yzr589mftr5s9m9wknx2", Network.REGTEST)
 SUPPLIER = address_to_script("bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg", Network.REGTEST)
-"""Not Taproot, as many payees are; then a node that was just started need not derive the whole gap to know it."""
+"""Not Taproot, like many payees, so a fresh node need not derive a whole gap of addresses to rule out its own."""
 PAYROLL = address_to_script(
     "bcrt1p02nxjxphhqt07yq49y96uvmjfq9gvxvxwruf543tc7vnx7dynffqua2qeq", Network.REGTEST
 )
@@ -31,22 +31,22 @@ Attack = Callable[[Siege], str]
 
 
 def payee(s: Siege) -> bytes:
-    """Whom the nodes of a set would pay."""
+    """Return a payee script that the policy set allows."""
     return SUPPLIER if s.roles == ENTERPRISE else FRIEND
 
 
 def small(s: Siege) -> int:
-    """What they would pay by themselves."""
+    """Return an amount that the nodes sign without asking anyone."""
     return BTC // 10 if s.roles == ENTERPRISE else BTC // 100
 
 
 def good(s: Siege, *more: Payment, sats: int = 0, to: bytes = b"", **options: object) -> bytes:
-    """The payment that all attacks begin with, or a variant."""
+    """Return the baseline PSBT that all attacks start from, or a variant of it."""
     return s.psbt(Payment(to or payee(s), sats or small(s)), *more, **options)  # type: ignore[arg-type]
 
 
 def edited(edit: Callable[[Siege, Draft], None]) -> Attack:
-    """The payment with its bytes changed, so that it can say what our own builder would not write."""
+    """Return an attack that edits the raw baseline PSBT, to produce what our builder would refuse to write."""
 
     def attack(s: Siege) -> str:
         told = deepcopy(draft(good(s)))
@@ -73,7 +73,7 @@ def _sighash(kind: int) -> Attack:
 
 
 def _instead(sats: int, script: bytes) -> Attack:
-    """A little of the payment goes elsewhere (b"": to the payee, in a second output)."""
+    """Divert `sats` of the payment to `script`, or to a second output for the payee if `script` is empty."""
 
     def edit(s: Siege, told: Draft) -> None:
         told.outputs[0].amount -= max(sats, 1_000)
@@ -91,16 +91,16 @@ def _coins(s: Siege, count: int, sats: int) -> list[Coin]:
     return [s.coin(1_000 + i, sats, WalletPath(0, i % 3)) for i in range(count)]
 
 
-# One thing changed.
+# Attacks that change one property.
 
 _TIERS: dict[int, tuple[int, int, int]] = {
     3: (BTC // 100, BTC // 10, BTC),
     5: (2 * BTC, 5 * BTC, 10 * BTC),
 }
-"""The largest payment of each tier, by how many nodes there are."""
+"""The upper limit of each tier, by number of nodes."""
 
 SHAPES: dict[str, Attack] = {
-    # Where it goes.
+    # Destination.
     "destination swapped": _script(STRANGER),
     "destination under another script type": lambda s: s.asks(
         good(s, to=b"\x00\x20" + (payee(s)[2:] + bytes(12))[:32])
@@ -121,7 +121,7 @@ SHAPES: dict[str, Attack] = {
     "data": _instead(0, b"\x6a\x04evil"),
     "data that burns coins": _instead(10_000, b"\x6a\x04evil"),
     "an anchor for a stranger": _instead(240, bytes.fromhex("51024e73")),
-    # How much.
+    # Amount.
     "dust": _instead(293, b""),
     "nothing": _instead(0, b""),
     "too small for its fee": lambda s: s.asks(good(s, sats=15_000)),
@@ -132,14 +132,14 @@ SHAPES: dict[str, Attack] = {
         s.psbt(Payment(payee(s), _TIERS[len(s.roles)][2]), Payment(payee(s), 1_000))
     ),
     "all there is": lambda s: s.asks(good(s, sats=3_000 * BTC)),
-    # The fee.
+    # Fee.
     "a fee above all measure": lambda s: s.asks(good(s, fee_sats=1_000_000)),
     "a rate above all measure": lambda s: s.asks(good(s, sats=20 * small(s) // 10, fee_sats=25_000)),
     "a large share for the fee": lambda s: s.asks(good(s, sats=100_000, fee_sats=10_001)),
     "a fee that never confirms": lambda s: s.asks(good(s, fee_sats=10)),
     "no fee": lambda s: s.asks(good(s, fee_sats=0)),
     "the change as a fee": edited(lambda _s, told: told.outputs.__delitem__(-1)),
-    # The form.
+    # Transaction fields.
     "version 0": _field("tx_version", 0),
     "version 4": _field("tx_version", 4),
     "version -1": _field("tx_version", 0xFFFFFFFF),
@@ -154,7 +154,7 @@ SHAPES: dict[str, Attack] = {
     "101 coins": lambda s: s.asks(good(s, coins=_coins(s, 101, BTC), fee_sats=12_000)),
     "31 outputs": lambda s: s.asks(good(s, *[Payment(payee(s), 60_000)] * 29)),
     **{f"sighash {kind:#x}": _sighash(kind) for kind in (0x02, 0x03, 0x80, 0x81, 0x82, 0x83, 0xFF)},
-    # The coins.
+    # Inputs.
     "a coin that is not to be touched": lambda s: s.asks(_frozen(s)),
 }
 
@@ -167,7 +167,7 @@ def _frozen(s: Siege) -> bytes:
 
 
 def lies(s: Siege) -> list[tuple[str, str, tuple[str, ...]]]:
-    """Every lie that a PSBT of this wallet can tell: its name, what all nodes said, and the codes that are right."""
+    """Request every structured PSBT mutation. Return the name, the verdicts and the expected codes of each."""
     found = []
     coins = [_with_previous(s, number, WalletPath(0, number)) for number in (1, 2)]
     for lie in structured_mutations(good(s, coins=coins), s.wallet.public):

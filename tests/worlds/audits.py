@@ -1,4 +1,4 @@
-"""Audits of a run that the simulator made, and of what somebody made of it."""
+"""Helpers to audit a simulator run, with or without tampering."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from cluster.storage.reading import read_chain
 from cluster.storage.store import Store
 
 SEED = 12
-"""A run with many signatures and faults, drills too, and nobody who lies."""
+"""The seed of a run with many signatures, faults and drills, and no dishonest party."""
 
 Edit = Callable[[list[Record]], list[Record]]
 
@@ -27,7 +27,7 @@ def files(place: Path, *suffixes: str) -> list[str]:
 
 
 def audited(paths: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[int, dict[str, str], str]:
-    """The exit code, each rule's outcome, and all that was printed."""
+    """Run `assent audit` and return its exit code, each rule's outcome and its full output."""
     capsys.readouterr()
     code = run(["audit", "--json", *paths])
     out, err = capsys.readouterr()
@@ -36,7 +36,7 @@ def audited(paths: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[int, 
 
 
 def rewritten(place: Path, name: str, edit: Edit) -> None:
-    """Alter a database as whoever holds its disk would: every hash and the note anew."""
+    """Edit a database as an attacker with disk access would, recomputing all hashes and the stored head."""
     file = place / f"{name}.sqlite3"
     records = edit([row.record for row in read_chain(file).rows])
     for old in place.glob(f"{name}.sqlite3*"):
@@ -47,7 +47,7 @@ def rewritten(place: Path, name: str, edit: Edit) -> None:
 
 
 def datadirs(place: Path) -> list[str]:
-    """The databases as they lie in data directories, each with its public part."""
+    """Copy each database into a data directory with its public part, and return the directories."""
     found = []
     for file in sorted(place.glob("*.sqlite3")):
         folder, identity = place / file.stem, TestIdentity(file.stem)

@@ -1,4 +1,4 @@
-"""A second opinion on a finished transaction: Bitcoin Core's own script interpreter, through py-bitcoinkernel."""
+"""Independent verification of signed transactions by Bitcoin Core's script interpreter (py-bitcoinkernel)."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ import pbk
 from taproot import PublicWallet, read_spend
 
 Prevout = tuple[bytes, int]
-"""The script and the amount in satoshis of an output that is spent."""
+"""The script and the amount in satoshis of a spent output."""
 
 
 def core_accepts(transaction: bytes, spent: Sequence[Prevout]) -> bool:
-    """Whether every input satisfies the script of the output it spends, under all of today's rules."""
+    """Return True if every input passes script verification with all flags set."""
     tx: Any = pbk.Transaction(transaction)
     scripts = [pbk.ScriptPubkey(script) for script, _ in spent]
     outputs = [pbk.TransactionOutput(s, amount) for s, (_, amount) in zip(scripts, spent, strict=True)]
@@ -30,5 +30,5 @@ def core_accepts(transaction: bytes, spent: Sequence[Prevout]) -> bool:
 
 
 def prevouts(psbt: bytes, wallet: PublicWallet) -> list[Prevout]:
-    """What a PSBT spends."""
+    """Return the outputs that a PSBT spends."""
     return [(coin.script_pubkey, coin.amount_sats) for coin in read_spend(psbt, wallet).inputs]

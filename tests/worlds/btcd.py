@@ -1,6 +1,6 @@
-"""btcd on regtest, on loopback alone: a real node with compact filters, and its RPC for mining.
+"""A real btcd node on loopback, with compact block filters and RPC for mining.
 
-`make peers` builds it. It forgets its regtest chain at each start.
+`make peers` builds it. btcd discards its regtest chain at each start.
 """
 
 from __future__ import annotations
@@ -23,31 +23,31 @@ from worlds.ports import free_port
 MINER = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
 
 FAUCET = "bcrt1qft5p2uhsdcdc3l2ua4ap5qqfg4pjaqlp250x7us7a8qqhrxrxfsqseac85"
-"""The P2WSH address of the script OP_TRUE: what is mined to it, `Btcd.give` spends without a key."""
+"""The P2WSH address of OP_TRUE. `Btcd.give` spends block rewards sent here without a key."""
 
 _OP_TRUE = b"\x51"
 
 
 def peers() -> Path:
-    """Where `make peers` leaves what it builds."""
+    """Return the output directory of `make peers`."""
     cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
     return Path(cache) / "assent" / "peers"
 
 
 def program() -> Path:
-    """The binary that `ASSENT_BTCD` names, or that of `make peers`."""
+    """Return the path of btcd: `ASSENT_BTCD`, or the binary from `make peers`."""
     return Path(os.environ.get("ASSENT_BTCD") or peers() / "btcd")
 
 
 def trusting(certificate: Path) -> ssl.SSLContext:
-    """TLS that accepts this certificate alone. OSError while its node has not written it."""
+    """Return a TLS context that trusts only this certificate. Raise OSError if the file does not exist yet."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(certificate)
     return context
 
 
 class Btcd:
-    """One node, until the block ends. lnd needs `tls`: it does not speak plain RPC."""
+    """A btcd process, used as a context manager. Set `tls` for lnd, which cannot use plain RPC."""
 
     def __init__(
         self,
@@ -76,7 +76,7 @@ class Btcd:
         }
         flags = ["--nodnsseed", "--rejectnonstd", "--txindex", *more]
         flags += [] if network == "mainnet" else [f"--{network}"]
-        if network != "regtest":  # it must dial nobody: its only peer is a closed port here
+        if network != "regtest":  # prevent outbound connections: the only peer is a closed local port
             options["connect"] = f"127.0.0.1:{free_port()}"
             del options["miningaddr"]
         flags += [f"--rpccert={self.certificate}", f"--rpckey={root / 'rpc.key'}"] if tls else ["--notls"]
@@ -103,7 +103,7 @@ class Btcd:
         self("generate", blocks)
 
     def give(self, address: str, sats: int) -> str:
-        """Pay up to 10 BTC from the next reward that was mined to `FAUCET`; the txid, not yet in a block."""
+        """Pay up to 10 BTC from the next reward mined to `FAUCET`, and return the unconfirmed txid."""
         self._rewards_given += 1
         reward = self("getblock", self("getblockhash", self._rewards_given))["tx"][0]
         rest_sats = round(self("gettxout", reward, 0)["value"] * 1e8) - sats - 500
@@ -112,7 +112,7 @@ class Btcd:
         return str(self("sendrawtransaction", Tx(2, 0, [coin], outputs).serialize(True).hex()))
 
     def undo(self, height: int) -> None:
-        """Take back the block at this height and all that follow."""
+        """Invalidate the block at this height and all later ones."""
         self("invalidateblock", self("getblockhash", height))
 
     def __enter__(self) -> Self:

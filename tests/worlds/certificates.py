@@ -1,4 +1,4 @@
-"""Certificates of servers on this machine."""
+"""TLS certificates for local test servers."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from cryptography.x509.oid import NameOID
 
 
 def certificate(folder: Path, name: str) -> Path:
-    """Key and certificate of a server, signed by itself."""
+    """Write a key and a self-signed certificate to one PEM file, and return its path."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
     now = datetime.now(UTC)

@@ -1,4 +1,4 @@
-"""A world in which policies change: profiles to go from and to, owners, a person, and the letters of liars."""
+"""A world for testing policy changes, with sample profiles, owners, approvers and forged messages."""
 
 from __future__ import annotations
 
@@ -35,86 +35,86 @@ WITH_PEOPLE = HEAD + "change: {people: {board: 1}, cooldown: 1h, cancel: [guard]
 
 
 def looser(policy: str) -> str:
-    """The same with a higher limit."""
+    """Return the policy with a higher amount limit."""
     return policy.replace("50_000sat", "60_000sat")
 
 
 def tighter(policy: str) -> str:
-    """The same with a lower limit."""
+    """Return the policy with a lower amount limit."""
     return policy.replace("50_000sat", "40_000sat")
 
 
 class ChangingWorld(PolicedWorld):
-    """Three nodes of role0, role1 and role2 with one policy, and two people: ann (board) and bob (guard)."""
+    """Three nodes (role0, role1, role2) with one policy, and two approvers: ann (board) and bob (guard)."""
 
     def __init__(self, policy: str = OWNER_ALONE, *, seed: int = 1) -> None:
         super().__init__(policy, seed=seed, people={"ann": ("board",), "bob": ("guard",)})
         self.run(ms=100)
 
-    # What there is.
+    # Queries.
 
     def pending(self, name: str = "node0") -> Pending:
-        """The one change that is pending at a node."""
+        """Return a node's only pending change."""
         [pending] = self.node(name).policies.own.pending.values()
         return pending
 
     def heard(self, name: str) -> PeerChange:
-        """The newest change that a node heard of."""
+        """Return the newest change that a node received from a peer."""
         return list(self.node(name).policies.heard.heard.values())[-1]
 
     def limit(self, name: str = "node0", wallet_id: bytes = NO_WALLET) -> str:
-        """The text in force, by its limit."""
+        """Return the amount limit of the active policy, as written."""
         kept = self.node(name).policies.profiles.in_force(wallet_id)
         assert kept is not None
         return kept.text.partition("{sent: ")[2].partition("}")[0]
 
     def version(self, name: str = "node0") -> int:
-        """The version in force for all wallets."""
+        """Return the version of the active policy for all wallets."""
         return self.node(name).policies.profiles.version_for(NO_WALLET)
 
     def kept(self, name: str, kind: type[Body]) -> list[Body]:
-        """The records of a kind on a node's disk."""
+        """Return the records of one type on a node's disk."""
         entries = (read(record) for record in self.seats[name].disk)
         return [entry for entry in entries if isinstance(entry, kind)]
 
     def complaints(self, name: str) -> list[str]:
-        """The codes of the complaints on a machine's disk."""
+        """Return the complaint codes on a machine's disk."""
         return [
             entry.code for entry in self.kept(name, ComplaintRecord) if isinstance(entry, ComplaintRecord)
         ]
 
-    # What happens.
+    # Actions.
 
     def loosen(self, name: str = "node0", policy: str = OWNER_ALONE) -> Pending:
-        """An owner proposes a looser profile, and everybody hears of it."""
+        """Make an owner propose a looser profile, and deliver the announcements."""
         self.propose_policy(name, looser(policy))
         self.run(ms=100)
         return self.pending(name)
 
     def decide(self, name: str, change_id: bytes, yes: bool) -> None:
-        """An owner answers a change, and the letters arrive."""
+        """Make an owner consent to or reject a change, and deliver the messages."""
         self.answer(name, Answer(change_id, yes))
         self.run(ms=100)
 
     def wait(self, ms: int) -> None:
-        """Time passes, and everybody wakes as often as they want to, but for the hours of nothing between."""
+        """Skip ahead by about `ms`, running events only for the last minute or so."""
         self.advance(max(0, ms - 60_000))
         self.run(ms=min(ms, 60_000) + 6_000)
 
     def jump(self, ms: int) -> None:
-        """The wall clock alone is set to another time."""
+        """Shift the wall clock, but not the monotonic clock."""
         self.now = Now(self.now.wall_ms + ms, self.now.monotonic_ms)
 
     def silence_clocks(self) -> None:
-        """No node vouches for another's clock any more: in this world all of them would be wrong together."""
+        """Drop clock messages. All nodes share one clock here, so they would vouch for each other's wrong time."""
         kinds = {Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.CLOCK_RELAY}
         self.hook = lambda envelope: [] if envelope.kind in kinds else [envelope]
 
     def confirm_clock(self, name: str = "node0") -> None:
-        """The owner says that the clock is right."""
+        """Make the owner confirm that the node's clock is right."""
         self.perform(name, self.node(name).answer(ClockConfirmed(), self.now, self.entropy()))
 
-    # What liars send.
+    # Forged messages.
 
     def letter(
         self,
@@ -125,7 +125,7 @@ class ChangingWorld(PolicedWorld):
         wallet_id: bytes = NO_ID,
         to: str = "coord",
     ) -> SignedMessage:
-        """A letter that somebody signs, whatever it says."""
+        """Return an arbitrary message signed by `author`."""
         self._boots = getattr(self, "_boots", 0) + 1
         message_signer = MessageSigner(author, self.roster.cluster_id, self._boots.to_bytes(16, "big"))
         return message_signer.send(
@@ -139,12 +139,12 @@ class ChangingWorld(PolicedWorld):
     def consent(
         self, author: TestIdentity, change_id: bytes, yes: bool = True, *, node: str = "node0"
     ) -> SignedMessage:
-        """A signed consent to, or a no to, whatever change it names."""
+        """Return a signed consent to, or rejection of, any change id."""
         body = PolicyConsent(self.seats[node].identity.public, change_id, yes)
         return self.letter(author, Kind.POLICY_CONSENT, body)
 
     def hand_over(self, name: str, author: TestIdentity, message: SignedMessage) -> None:
-        """Put a letter before a machine as it came from its author's line, and let things happen."""
+        """Deliver a message as if it came over its author's connection, and run the resulting events."""
         machine = self.seats[name].machine
         assert machine is not None
         step = machine.receive(author.public, message.letter, message.signature, self.now, self.entropy())
@@ -152,11 +152,10 @@ class ChangingWorld(PolicedWorld):
         self.run(ms=100)
 
     def relay(self, name: str, message: SignedMessage) -> None:
-        """The coordinator carries a consent to a node, whoever signed it."""
+        """Make the coordinator relay a consent to a node, regardless of who signed it."""
         coord = self.identity("coord")
         body = PolicyRelay(int(Kind.POLICY_CONSENT), message)
         self.hand_over(name, coord, self.letter(coord, Kind.POLICY_RELAY, body, to=name))
 
     def identity(self, name: str) -> TestIdentity:
-        """The identity of a machine."""
         return self.seats[name].identity

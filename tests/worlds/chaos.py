@@ -1,4 +1,4 @@
-"""Anything may happen in any order: requests, restarts, crashes, clock jumps, replays, an attacker's letters."""
+"""Random sequences of requests, restarts, crashes, clock jumps, replays and forged messages."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ EVERYBODY = (*NODES, "coord")
 
 @dataclass
 class Chaos:
-    """A world, every letter ever sent in it, and an attacker who holds the coordinator's key."""
+    """A world, all messages sent in it, and an attacker who holds the coordinator's key."""
 
     moods: dict[str, Decision] = field(default_factory=dict)
     sent: list[Envelope] = field(default_factory=list)
@@ -53,7 +53,7 @@ class Chaos:
         self.sent.append(envelope)
         return [envelope]
 
-    # What may happen.
+    # Actions.
 
     def request(self, label: int) -> None:
         if self.world.seats["client"].machine is not None:
@@ -86,7 +86,7 @@ class Chaos:
             self.world.deliver(self.sent[which % len(self.sent)])
 
     def evil_order(self, to: str, signers: tuple[int, ...], which: int, old: int) -> None:
-        """An order for any signers, from any verdicts and nonces that were ever sent."""
+        """Send an order for arbitrary signers, built from previously sent verdicts and nonces."""
         entries = []
         for index in sorted(set(signers)):
             mine = [e for e in self.sent if e.sender == NODES[index]]
@@ -121,7 +121,7 @@ class Chaos:
 
 
 def step() -> st.SearchStrategy[tuple[Any, ...]]:
-    """One thing that may happen, as the name of a method and its arguments."""
+    """Return a strategy for one action: the name of a `Chaos` method and its arguments."""
     small, node = st.integers(0, 5), st.sampled_from(NODES)
     moments = st.sampled_from(["before", "committed", "sent"])
     signers = st.lists(st.integers(0, 2), min_size=2, max_size=3).map(tuple)

@@ -1,4 +1,4 @@
-"""A company in a world: three nodes whose policy asks people, the people, and a request."""
+"""A simulated company: three nodes whose policy requires approvers, the approvers, and a request."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ BY_ROLE = TWO.replace("when: {", "when: {asked_by_role: [treasurer], ")
 
 
 class Company:
-    """Three nodes that ask two treasurers, and a request."""
+    """Three nodes that require two treasurers by default, and one open request."""
 
     def __init__(self, policy: str = TWO, *, client_of: str = "", life_ms: int = REQUEST_LIFE_MS) -> None:
         self.world = PolicedWorld(policy, people=PEOPLE, client_of=client_of)
@@ -45,7 +45,7 @@ class Company:
         self.view = self.ask(life_ms=life_ms)
 
     def ask(self, *, note: str = "", life_ms: int = REQUEST_LIFE_MS) -> SigningView:
-        """The client asks for the wages."""
+        """Make the client request the wage payment."""
         psbt = payment(self.wallet, script=STRANGER)
         return self.world.request(self.wallet, psbt, note, life_ms=life_ms)
 
@@ -54,7 +54,7 @@ class Company:
         return self.view.subject.request_id
 
     def says(self, name: str, yes: bool = True) -> None:
-        """A person answers, and every node that runs has it."""
+        """Make an approver reply, and wait until every running node has acknowledged the reply."""
         self.world.says(name, self.request_id, yes)
         view = self.world.person(name).views[self.request_id]
         running = sum(self.world.seats[node].machine is not None for node in self.world.node_names)
@@ -63,10 +63,10 @@ class Company:
         )
 
     def signed(self, ms: int = 20_000) -> bool:
-        """Whether it is signed within a while."""
+        """Return True if the request is signed within `ms`."""
         return self.world.run(lambda: self.view.final is not None, ms=ms)
 
     def codes(self) -> list[tuple[Decision, tuple[str, ...]]]:
-        """What each node says of the request now."""
+        """Return each node's current decision and codes for the request."""
         tickets = [self.world.node(name).ticket(self.request_id) for name in self.world.node_names]
         return [(t.judgement.decision, t.judgement.codes) for t in tickets if t is not None]

@@ -1,6 +1,7 @@
-"""A door in front of btcd that answers as Bitcoin Core does: for ElectrumX, and for our own client of Core's RPC.
+"""A proxy that gives btcd the RPC interface of Bitcoin Core, for ElectrumX and for our own RPC client.
 
-What btcd has not is put together from what it has, in the forms of Core's reference. It can prune, and drop its index.
+Calls that btcd lacks are built from those it has, following Core's RPC reference. The proxy can simulate
+pruning and a missing filter index.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ class Fault(Exception):
 
 
 class CoreDouble:
-    """Listens on loopback until the `with` ends."""
+    """The proxy, used as a context manager. It listens on loopback."""
 
     def __init__(self, node: Btcd) -> None:
         self.node, self.prune_height, self.has_filters = node, 0, True
@@ -41,7 +42,7 @@ class CoreDouble:
 
             def do_POST(self) -> None:
                 said = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-                if self.headers["Authorization"] not in LOGINS:  # as Core does: no JSON
+                if self.headers["Authorization"] not in LOGINS:  # like Core, send no JSON body
                     self.send_response(401)
                     self.send_header("Content-Length", "0")
                     self.end_headers()
@@ -57,7 +58,7 @@ class CoreDouble:
                 self.wfile.write(body)
 
             def log_message(self, *words: object) -> None:
-                """Say nothing."""
+                """Suppress request logging."""
 
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), Gateway)
         self.port = self._server.server_port
@@ -71,7 +72,7 @@ class CoreDouble:
         self._server.server_close()
 
     def answer(self, one: dict[str, Any]) -> dict[str, Any]:
-        """A reply of JSON-RPC 2.0 where it was asked for in that version, else of 1.1."""
+        """Return a JSON-RPC 2.0 reply to a 2.0 request, and a 1.1 reply otherwise."""
         method, params = one["method"], list(one.get("params") or [])
         self.asked.append(method)
         own, error, result = getattr(self, f"_{method}", None), None, None
@@ -90,7 +91,7 @@ class CoreDouble:
             said = str(fault).partition("'message': ")[2].strip("'}\"")
             raise Fault(-1, said) from None
 
-    # What btcd says otherwise, or not at all.
+    # Calls that btcd lacks or answers differently.
 
     def _getnetworkinfo(self) -> object:
         return {"version": 310000, "subversion": "/btcd/", "relayfee": 0.00001, "warnings": ""}
@@ -163,7 +164,7 @@ class CoreDouble:
         return {"success": True, "height": len(blocks) - 1, "unspents": [*found.values()]}
 
     def _sendrawtransaction(self, raw: str, *more: object) -> object:
-        """Core answers the id of a transaction that it has already; btcd calls that an error."""
+        """Accept a transaction that is already in the mempool, as Core does; btcd returns an error."""
         try:
             return self._btcd("sendrawtransaction", raw, True)
         except Fault as fault:

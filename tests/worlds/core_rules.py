@@ -26,7 +26,7 @@ def _messages(connection):
 
 
 class CoreRules:
-    """Listens until the `with` ends. `fee_filter_kvb` and `blocks_only` hold for the connections that follow."""
+    """The proxy, used as a context manager. `fee_filter_kvb` and `blocks_only` apply to later connections."""
 
     def __init__(self, node):
         self.node, self.fee_filter_kvb, self.blocks_only = node, 100, False

@@ -1,4 +1,4 @@
-"""A wallet that an outsider signs with, in either scheme: the main way of MuSig2, or a leaf beside a FROST key."""
+"""A wallet with an external cosigner: on the main MuSig2 path, or in a leaf beside a FROST key."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class _World(World):
 
 
 class CosignedWorld:
-    """Two nodes and an outsider, all of whom sign."""
+    """Two nodes and an external cosigner, all of whom must sign."""
 
     def __init__(self, scheme: str, *, coordinators: tuple[str, ...] = ("coord",)) -> None:
         self.world = _World(3 if scheme == "musig2" else 2, 2, coordinators=coordinators)
@@ -34,7 +34,7 @@ class CosignedWorld:
         self.wallet = self.world.make_wallet()
 
     def committed(self, label: str = "rent", *, fee_sats: int = 500, core: Outsiderly | None = None) -> bytes:
-        """A payment with the outsider's nonces; it knows the secret halves of the last ones."""
+        """Return a PSBT with the cosigner's public nonces. The cosigner keeps only the latest secret nonces."""
         coin = Coin(OutPoint(tagged_hash("test/coin", label.encode()), 0), 100_000, WalletPath(0, 0))
         psbt = build_psbt(
             self.wallet.public,
@@ -46,7 +46,7 @@ class CosignedWorld:
         return (core or self.core).commit(self.wallet, psbt, (0, 1, 2), self.leaf)
 
     def asks(self, psbt: bytes, note: str = "", *, client: str = "client") -> SigningView:
-        """A client asks for signatures."""
+        """Make a client request signatures."""
         machine = self.world.seats[client].machine
         assert isinstance(machine, Client)
         request_id, step = machine.request(
@@ -56,13 +56,13 @@ class CosignedWorld:
         return machine.signing[request_id]
 
     def gets_file(self, psbt: bytes, note: str = "") -> SigningView:
-        """The client asks, and all nodes sign."""
+        """Request signatures and run until all nodes have contributed theirs."""
         view = self.asks(psbt, note)
         assert self.world.run(lambda: bool(view.parts)), (view.state, view.codes)
         return view
 
     def hands_in(self, view: SigningView, core: Outsiderly | None = None) -> None:
-        """The outsider signs the file, and its client hands that in."""
+        """Make the cosigner sign, and submit its part through the client."""
         said = Cosigned(((core or self.core).sign(view.subject, view.parts),))
         step = self.world.client.cosign(view.subject.request_id, said, self.world.now, self.world.entropy())
         self.world.perform("client", step)

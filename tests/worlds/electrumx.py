@@ -1,4 +1,4 @@
-"""ElectrumX 2 over btcd, on loopback alone. `make peers` installs it."""
+"""A real ElectrumX 2 server over btcd, on loopback. `make peers` installs it."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from worlds.core_double import CoreDouble
 
 
 def server() -> Path:
-    """Where `make peers` leaves it."""
+    """Return the path where `make peers` installs the server."""
     return program().with_name("electrumx") / "bin" / "electrumx_server"
 
 
 class ElectrumX:
-    """One server over one node, until the block ends."""
+    """An ElectrumX process, used as a context manager."""
 
     def __init__(self, root: Path, core: CoreDouble) -> None:
         (root / "db").mkdir(parents=True)

@@ -1,4 +1,4 @@
-"""The coordinator's key in the hands of an attacker: it writes any letter it likes to any node."""
+"""An attacker who holds the coordinator's key and can send any message to any node."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ from cluster.wallets.charter import Charter
 
 HELD = {Kind.HELD_LIST, Kind.HELD_WORD, Kind.HELD_PARTS}
 UNASKED = {Kind.HELLO, Kind.CLOCK_ASK, Kind.HEARTBEAT, Kind.HEAD_ASK, *HELD}
-"""What nodes say whatever they are told."""
+"""The message kinds that nodes send unprompted."""
 
 
 class EvilCoordinator:
-    """Speaks as the coordinator of a world whose real coordinator is stopped; hears all that nodes say."""
+    """Stops a world's coordinator and impersonates it. It can read everything that the nodes send."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -52,7 +52,7 @@ class EvilCoordinator:
         request_id: bytes = NO_ID,
         session_id: bytes = NO_ID,
     ) -> list[Message]:
-        """Say one letter to one machine, at once; what that one answered (what it says unasked, left out)."""
+        """Deliver one message immediately and return the replies, without the unprompted kinds."""
         world = self.world
         signed = self.message_signer.send(
             kind,
@@ -66,7 +66,7 @@ class EvilCoordinator:
         return self.hand_over(node, signed)
 
     def hand_over(self, node: str, signed: SignedMessage) -> list[Message]:
-        """Hand these exact bytes to a machine."""
+        """Deliver an already signed message and return the replies, without the unprompted kinds."""
         world = self.world
         machine = world.seats[node].machine
         assert machine is not None
@@ -76,22 +76,22 @@ class EvilCoordinator:
         return [message for message in self.opened(node, step.send) if message.header.kind not in UNASKED]
 
     def opened(self, node: str, said: tuple[Outgoing, ...] | list[Outgoing]) -> Iterator[Message]:
-        """What a node said, opened."""
+        """Verify and decode messages that a node sent."""
         public = self.world.seats[node].identity.public
         for outgoing in said:
             yield open_message(outgoing.letter, outgoing.signature, public)
 
     def propose(self, node: str, request: SignedMessage) -> list[Message]:
-        """Pass a client's request on."""
+        """Forward a client's request to a node and return the replies."""
         return self.tell(node, Kind.PROPOSE, Propose(request))
 
     def entry(self, node: str, request: SignedMessage) -> OrderEntry:
-        """Everything a node gives for a request it approves: verdict and nonces."""
+        """Return a node's verdict and nonces for a request that it approves."""
         verdict, nonces = self.propose(node, request)
         return OrderEntry(verdict.signed, nonces.signed)
 
     def consent(self, node: str, charter: Charter, request: SignedMessage) -> SignedMessage:
-        """Propose a wallet to a node, whose owner says yes: its consent."""
+        """Propose a wallet to a node, make its owner agree, and return the signed consent."""
         subject = digest(encode(charter))
         self.tell(
             node,
@@ -105,7 +105,7 @@ class EvilCoordinator:
         return next(message.signed for message in said if message.header.kind is Kind.KEYGEN_CONSENT)
 
     def fresh(self, node: str, wallet_id: bytes, request_id: bytes) -> SignedMessage:
-        """New nonces of a node."""
+        """Request new nonces from a node."""
         answers = self.tell(
             node, Kind.NONCE_REQUEST, NonceRequest(0), wallet_id=wallet_id, request_id=request_id
         )
@@ -114,12 +114,12 @@ class EvilCoordinator:
     def order(
         self, node: str, entries: tuple[OrderEntry, ...], wallet_id: bytes, request_id: bytes
     ) -> list[Message]:
-        """Order a session."""
+        """Order a node to sign a session and return the replies."""
         return self.tell(node, Kind.ORDER, Order(entries), wallet_id=wallet_id, request_id=request_id)
 
 
 def resigned(world: World, envelope: Envelope, **changes: object) -> Envelope:
-    """The letter with other fields in its body, signed again by its own sender: what an evil node can do."""
+    """Return the message with changed body fields, re-signed by its sender as a compromised node could."""
     seat = world.seats[envelope.sender]
     message = open_message(envelope.letter, envelope.signature, seat.identity.public)
     signed = seal_message(message.header, msgspec.structs.replace(message.body, **changes), seat.identity)
@@ -127,11 +127,11 @@ def resigned(world: World, envelope: Envelope, **changes: object) -> Envelope:
 
 
 def signed_by(world: World, name: str) -> list[SignedRecord]:
-    """Every set of partial signatures on a machine's disk."""
+    """Return all records of partial signatures on a machine's disk."""
     entries = (read(record) for record in world.seats[name].disk)
     return [entry for entry in entries if isinstance(entry, SignedRecord)]
 
 
 def later_ms(world: World) -> int:
-    """How long a world has been running."""
+    """Return the simulated time since the world started."""
     return world.now.wall_ms - START_MS

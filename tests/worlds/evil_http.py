@@ -1,4 +1,4 @@
-"""A server on the loopback that answers each request with whatever bytes a test wants, as slowly as it wants."""
+"""A server on loopback that answers HTTP requests with arbitrary bytes, at any speed."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from http.client import parse_headers
 
 @contextmanager
 def evil_http(answer: Callable[[socket.socket], None]) -> Iterator[str]:
-    """`answer` is given each connection once its whole request is read; it is closed afterwards."""
+    """Yield the server's URL. `answer` gets each socket after the request is read; the socket is then closed."""
     stop = threading.Event()
 
     def serve(listener: socket.socket) -> None:

@@ -1,8 +1,8 @@
-"""A storm of letters from a coordinator that belongs to the attacker, over a cluster that goes on working.
+"""A fuzzer that floods a working cluster with messages from a compromised coordinator.
 
-The attacker has the coordinator's identity key, has heard every letter, and may say anything to any node at any time:
-letters as they were, later, to another node, with parts exchanged for parts of others, with other headers, orders
-from any verdicts and nonces, and plain rubbish. The true coordinator works on in between, as does the client.
+The attacker holds the coordinator's identity key and sees every message. It replays, delays and redirects
+messages, splices their bodies and headers, builds orders from any verdicts and nonces, and sends garbage. The
+real coordinator and the client keep working in between.
 """
 
 from __future__ import annotations
@@ -29,20 +29,20 @@ from cluster.messages.kinds import Decision
 from cluster.requests.subject import Subject
 
 KEPT = 3_000
-"""So many of the letters ever sent the attacker has at hand."""
+"""The number of recent messages that the attacker keeps."""
 
 HEADER_IDS = (3, 4, 5)
-"""Where wallet, request and session id stand in a header."""
+"""The positions of the wallet, request and session ids in a header."""
 
 
 def allowed(subject: Subject) -> bool:
-    """What every policy of this world approves: about half of all requests."""
+    """Return True for the requests that this world's policies approve, which is about half."""
     return subject.request_id[0] % 2 == 0
 
 
 @dataclass
 class Storm(Chaos):
-    """A world in which everybody but the attacker is honest, and what the attacker does, one letter after the other."""
+    """An honest world and the attacker's actions on it."""
 
     seed: int = 1
     late: deque[Envelope] = field(default_factory=deque)
@@ -69,7 +69,7 @@ class Storm(Chaos):
         return [envelope]
 
     def blow(self) -> None:
-        """One letter of the attacker's; now and then time passes, and the client asks for something."""
+        """Run one random attack. Periodically advance the clock and start a new request."""
         if self.letters % 200 == 0:
             self.ask_anew()
         if self.letters % 7 == 0:
@@ -86,7 +86,7 @@ class Storm(Chaos):
         way()
 
     def ask_anew(self) -> None:
-        """The client asks for something new, and forgets what has ended."""
+        """Start a new request, and discard old ones to bound memory."""
         self.asked += 1
         self.request(self.asked)
         del self.views[:-6]
@@ -97,28 +97,28 @@ class Storm(Chaos):
         for seat in self.world.seats.values():
             seat.said.clear()
 
-    # What the attacker does.
+    # Attacks.
 
     def replay_one(self) -> None:
-        """A letter as it was."""
+        """Replay a message unchanged."""
         self.hand(self.any_message())
 
     def to_another(self) -> None:
-        """A letter of whoever, to somebody else."""
+        """Send any party's message to a random node."""
         envelope = self.any_message()
         self.hand(Envelope("coord", self.any_node(), envelope.letter, envelope.signature))
 
     def hold_back(self) -> None:
-        """A letter is kept for later."""
+        """Keep a message for later delivery."""
         self.late.append(self.any_message())
 
     def let_out(self) -> None:
-        """Letters that were kept come all at once, the last first."""
+        """Deliver held messages in a burst, newest first."""
         while self.late and self.random.random() < 0.8:
             self.hand(self.late.pop())
 
     def other_header(self) -> None:
-        """A letter of the coordinator's with another kind, other ids, another time; truly signed."""
+        """Send a validly signed coordinator message with header fields taken from other messages."""
         tree = self.tree_of(self.any_message("coord"))
         header = tree[0]
         for _ in range(self.random.randint(1, 2)):
@@ -127,7 +127,7 @@ class Storm(Chaos):
         self.send(tree)
 
     def other_parts(self) -> None:
-        """A letter of the coordinator's with parts exchanged, dropped, doubled; truly signed."""
+        """Send a validly signed coordinator message with parts of its body replaced, dropped or duplicated."""
         tree = self.tree_of(self.any_message("coord"))
         donor = self.tree_of(self.any_message())
         body = list(tree[1:])
@@ -136,14 +136,14 @@ class Storm(Chaos):
         self.send([tree[0], *body])
 
     def equivocate(self) -> None:
-        """Different orders, from any approvals and nonces, to different nodes."""
+        """Send different orders, built from any approvals and nonces, to different nodes."""
         self.sent = [self.any_message() for _ in range(150)]
         signers = tuple(sorted(self.random.sample(range(3), self.random.choice((2, 2, 3)))))
         for node in NODES:
             self.evil_order(node, signers, self.random.randrange(6), self.random.randrange(6))
 
     def rubbish(self) -> None:
-        """Bytes that are no letter, or one with a changed bit."""
+        """Send malformed bytes, or a message with one bit flipped."""
         if self.random.random() < 0.2:
             message = self.random.choice(NASTY)[:100_000]
             signature = self.identity.sign(SIGNATURE_DOMAIN + message)
@@ -159,13 +159,13 @@ class Storm(Chaos):
             )
         self.hand(Envelope("coord", self.any_node(), message, signature))
 
-    # How.
+    # Helpers.
 
     def any_node(self) -> str:
         return self.random.choice(NODES)
 
     def any_message(self, sender: str = "") -> Envelope:
-        """One that was sent, by whom it matters not, or by this one; rather a late than an early one."""
+        """Return a random past message, from `sender` if given. Recent messages are more likely."""
         while True:
             at = int(len(self.kept) * self.random.random() ** 0.5)
             if self.kept[at].sender == (sender or self.kept[at].sender):
@@ -178,7 +178,7 @@ class Storm(Chaos):
         return tree
 
     def exchange(self, tree: list[Any], donor: Any) -> None:
-        """Change one place somewhere in the tree."""
+        """Mutate one random element of the tree in place."""
         if not tree:
             tree.append(self.part_of(donor))
             return
@@ -201,13 +201,13 @@ class Storm(Chaos):
             tree[at] = self.part_of(donor)
 
     def part_of(self, value: Any) -> Any:
-        """Any part of another letter."""
+        """Return a copy of a random subtree."""
         while isinstance(value, list) and value and self.random.random() < 0.75:
             value = self.random.choice(value)
         return copy.deepcopy(value)
 
     def send(self, tree: list[Any]) -> None:
-        """To the addressee in its header, or to another; truly signed by the coordinator."""
+        """Sign a message as the coordinator and send it to a random node, usually with a matching header."""
         node = self.any_node()
         tree[0][6] = self.identity.public
         if self.random.random() < 0.9:
@@ -219,13 +219,13 @@ class Storm(Chaos):
         self.hand(Envelope("coord", node, message, self.identity.sign(SIGNATURE_DOMAIN + message)))
 
     def hand(self, envelope: Envelope) -> None:
-        """Straight to a node, whoever it was for."""
+        """Deliver a message to its addressee if that is a node, and otherwise to a random node."""
         node = envelope.addressee if envelope.addressee in NODES else self.any_node()
         self.world.deliver(Envelope("coord", node, envelope.letter, envelope.signature))
 
 
 def held_bytes(machine: object) -> int:
-    """What a machine holds in memory: all that can be reached from it but code and modules."""
+    """Return the size of all objects reachable from a machine, except classes, functions and modules."""
     seen, waiting, total = {id(machine)}, [machine], 0
     while waiting:
         one = waiting.pop()
@@ -238,5 +238,5 @@ def held_bytes(machine: object) -> int:
 
 
 def ended_well(views: list[SigningView]) -> bool:
-    """Whether everything allowed that was asked last is signed, and nothing else is."""
+    """Return True if exactly the allowed requests among `views` are signed."""
     return all((view.final is not None) == allowed(view.subject) for view in views)

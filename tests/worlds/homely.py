@@ -1,4 +1,4 @@
-"""A world whose first node and whose client live in real data directories, so that their commands can be given."""
+"""A world whose first node and client have real data directories, so that CLI commands can run against them."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ AT_NODE = ("--datadir", "node0")
 
 
 class Homely(PolicedWorld):
-    """One node and the client have the keys of real data directories; time begins at the real clock's."""
+    """A world where node0 and the client use keys from data directories. Its clock starts at the real time."""
 
     def __init__(self, places: dict[str, DataDir], policy: str) -> None:
         self.keys: dict[str, Keys] = {}
@@ -67,7 +67,7 @@ class Homely(PolicedWorld):
 
 @dataclass
 class Home:
-    """The data directories, the world around them, and the wallet that it made."""
+    """A `Homely` world, its wallet and node0's data directory."""
 
     world: Homely
     wallet: Wallet
@@ -75,7 +75,7 @@ class Home:
 
     @classmethod
     def make(cls, root: Path, policy: str) -> Home:
-        """Make both data directories in `root`, which is the current directory, and a wallet of the world's."""
+        """Create both data directories in `root`, which must be the current directory, and generate a wallet."""
         for name, text in {"pass": "correct horse\n", "bad": "wrong\n"}.items():
             (root / name).write_text(text)
             (root / name).chmod(0o600)
@@ -88,7 +88,7 @@ class Home:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """While the node runs: its control socket is served, as the driver's loop would."""
+        """Serve node0's control socket for the duration of the block, as a running node would."""
         inner = self.world.watch.judges["node0"].inner
         exact, disk = encode(self.world.roster), self.world.seats["node0"].disk
         client = self.world.keys["client"]
@@ -96,7 +96,7 @@ class Home:
         handler = NodeHandler(self.world.node("node0"), exact, inner, lambda: disk, sessions)
 
         def handle(request: Mapping[str, object]) -> Mapping[str, object]:
-            if request.get("do") == "evidence":  # from the database, as it was laid down
+            if request.get("do") == "evidence":  # served from the database that `lay_down` wrote
                 with opened(self.datadir, "node") as party:
                     return _evidence_of_node(party, self.world.node("node0")).handle(request)
             if request.get("do") in SESSION_VERBS:
@@ -126,13 +126,13 @@ class Home:
             server.close()
 
     def lay_down_client(self) -> None:
-        """Write all that the client remembers into its data directory, for its commands."""
+        """Write the client's simulated records to its data directory."""
         with opened(DataDir(self.datadir.root.parent / "client", "regtest"), "client") as party:
             party.append_records(RosterRecord(self.world.now.wall_ms, encode(self.world.roster)))
             party.store.append(self.world.seats["client"].disk)
 
     def lay_down(self) -> None:
-        """Write all that the node remembers into its data directory, so that it can be looked at while it rests."""
+        """Write node0's simulated records to its data directory, for commands that read a stopped node."""
         keys = self.world.keys["node0"]
         vault = Vault(keys.secrets, keys.sealing_key())
 

@@ -1,4 +1,4 @@
-"""Hypothesis strategies for hostile letters: sealed rubbish, mutated real letters, MessagePack that hurts."""
+"""Hypothesis strategies for hostile messages: garbage, mutated real messages and pathological MessagePack."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ NASTY = (
     b"\xcb\x7f\xf8\x00\x00\x00\x00\x00\x00",  # NaN
     b"\x93\x90\x90\x90",
 )
-"""Letters that are none."""
+"""Byte strings that are not valid messages."""
 
 
 def atoms() -> st.SearchStrategy[Any]:
-    """One value of any kind that MessagePack knows."""
+    """Return a strategy for a scalar of any MessagePack type."""
     return st.one_of(
         st.none(),
         st.booleans(),
@@ -42,7 +42,7 @@ def atoms() -> st.SearchStrategy[Any]:
 
 
 def trees() -> st.SearchStrategy[Any]:
-    """Any small value at all."""
+    """Return a strategy for small nested values."""
     return st.recursive(
         atoms(),
         lambda inner: st.lists(inner, max_size=5) | st.dictionaries(st.text(max_size=3), inner, max_size=2),
@@ -50,7 +50,7 @@ def trees() -> st.SearchStrategy[Any]:
 
 
 def decodes(data: bytes) -> bool:
-    """Whether it is MessagePack at all."""
+    """Return True if `data` is valid MessagePack."""
     try:
         msgspec.msgpack.decode(data)
     except (msgspec.DecodeError, UnicodeDecodeError, ValueError, RecursionError):
@@ -60,7 +60,7 @@ def decodes(data: bytes) -> bool:
 
 @st.composite
 def mutated(draw: st.DrawFn, message: bytes) -> bytes:
-    """A real letter with a part of its tree exchanged, or bytes changed, cut, doubled or appended."""
+    """Draw a mutation of a message: a changed subtree, or bytes flipped, cut, inserted or appended."""
     how = draw(st.sampled_from(["tree", "tree", "tree", "flip", "cut", "append", "insert"]))
     if how == "tree":
         return msgspec.msgpack.encode(_exchange(draw, msgspec.msgpack.decode(message), depth=0))

@@ -1,6 +1,6 @@
-"""lnd on regtest over a `Btcd`, on loopback alone: a real Lightning node, driven by its REST interface.
+"""A real lnd node on regtest over `Btcd`, on loopback, driven through its REST interface.
 
-`tests/peers/lnd/build` builds it. What it prints goes to `lnd.log` in its directory.
+`tests/peers/lnd/build` builds it. Its output goes to `lnd.log` in its directory.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Any, Self, TypeVar
 from worlds.btcd import Btcd, free_port, peers, trusting
 
 PATIENCE_S = 200
-"""Long enough for a busy machine, and shorter than the clock that ends a test that hangs."""
+"""Long enough for a busy machine, and shorter than the timeout for hung tests."""
 
 _FLAGS = (
     "--bitcoin.regtest",
@@ -31,10 +31,10 @@ _FLAGS = (
     "--tlsdisableautofill",
     "--protocol.simple-taproot-chans",
     "--logging.file.disable",
-    # lnd gathers work into batches, and a test would wait for each.
+    # lnd batches its work, and tests would wait for each batch.
     "--channel-commit-interval=5ms",
     "--db.batch-commit-interval=10ms",
-    # On a busy machine an answer may be late: lnd must neither stop nor hang up for that.
+    # Replies can be late on a busy machine; lnd must not exit or disconnect because of that.
     "--healthcheck.chainbackend.attempts=0",
     "--no-disconnect-on-pong-failure",
     f"--http-header-timeout={PATIENCE_S}s",
@@ -48,14 +48,14 @@ class LndError(Exception):
 
 
 def program() -> Path:
-    """The binary that `ASSENT_LND` names, or that of `make peers`."""
+    """Return the path of lnd: `ASSENT_LND`, or the binary from `make peers`."""
     module = (Path(__file__).parents[1] / "peers" / "lnd" / "go.mod").read_text()
     [version] = re.findall(r"lightningnetwork/lnd (v\S+)", module)
     return Path(os.environ.get("ASSENT_LND") or peers() / version / "lnd")
 
 
 def until(what: str, look: Callable[[], Found]) -> Found:
-    """The first true thing that `look` returns. A node that refuses or does not listen means "not yet"."""
+    """Poll `look` and return its first true result, retrying after `LndError` and `OSError`."""
     end, trouble = time.monotonic() + PATIENCE_S, None
     while time.monotonic() < end:
         try:
@@ -68,18 +68,18 @@ def until(what: str, look: Callable[[], Found]) -> Found:
 
 
 def txid_of(field: str) -> str:
-    """A txid as explorers write it; lnd gives the reversed bytes in base64."""
+    """Convert a txid from lnd's format (reversed bytes in base64) to the usual hex."""
     return base64.b64decode(field)[::-1].hex()
 
 
 def confirm(btcd: Btcd, txid: str, blocks: int = 1) -> None:
-    """Mine as soon as btcd has this transaction."""
+    """Wait until the transaction is in btcd's mempool, then mine."""
     until(f"btcd has {txid}", lambda: txid in btcd("getrawmempool"))
     btcd.mine(blocks)
 
 
 class Lnd:
-    """One node with an empty wallet, until the block ends. `key` is its public key in hex."""
+    """An lnd process with an empty wallet, used as a context manager. `key` is its public key in hex."""
 
     key: str
 
@@ -91,12 +91,12 @@ class Lnd:
     # REST.
 
     def __call__(self, method: str, path: str, **fields: object) -> Any:
-        """The answer to one call; fields that are bytes travel as base64."""
+        """Make one REST call and return the reply. Fields of type bytes are sent as base64."""
         with closing(self._line()) as line:
             return json.load(self._answer(line, method, path, fields))
 
     def stream(self, method: str, path: str, **fields: object) -> Generator[Any, None, None]:
-        """The updates of a call that has several. The call is made when the first is asked for."""
+        """Yield the updates of a streaming call. The call starts on the first iteration."""
         with closing(self._line()) as line:
             for said in map(json.loads, self._answer(line, method, path, fields)):
                 if "error" in said:
@@ -121,19 +121,19 @@ class Lnd:
     # Invoices.
 
     def invoice(self, sats: int, memo: str = "", **more: object) -> str:
-        """A new BOLT 11 invoice; `more` are further fields of lnd's, such as `expiry` in seconds."""
+        """Create a BOLT 11 invoice. `more` holds further lnd fields, such as `expiry` in seconds."""
         return str(self("POST", "/v1/invoices", value=sats, memo=memo, **more)["payment_request"])
 
     def decode(self, invoice: str) -> Any:
-        """An invoice as lnd reads it: `destination`, `payment_hash`, `num_satoshis` and more."""
+        """Return lnd's decoding of an invoice: `destination`, `payment_hash`, `num_satoshis` and more."""
         return self("GET", f"/v1/payreq/{invoice}")
 
     def is_settled(self, invoice: str) -> bool:
-        """Whether this invoice of its own was paid."""
+        """Return True if an invoice that this node issued has been paid."""
         return bool(self("GET", f"/v1/invoice/{self.decode(invoice)['payment_hash']}")["state"] == "SETTLED")
 
     def pay(self, invoice: str) -> bytes:
-        """Pay a neighbour's invoice, and return the preimage. LndError if it fails, or was paid before."""
+        """Pay a peer's invoice and return the preimage. Raise LndError if it fails or was already paid."""
         self.catch_up()  # a payer that is behind the chain offers a timeout that the payee refuses
         *_, last = self.stream("POST", "/v2/router/send", payment_request=invoice, timeout_seconds=PATIENCE_S)
         if last["status"] != "SUCCEEDED":
@@ -143,19 +143,19 @@ class Lnd:
     # Chain and channels.
 
     def catch_up(self) -> None:
-        """Wait until it has worked through all blocks."""
+        """Wait until lnd is synced to the chain."""
         until("lnd has all blocks", lambda: self("GET", "/v1/getinfo")["synced_to_chain"])
 
     def address(self) -> str:
-        """A new Taproot address of lnd's own wallet."""
+        """Return a new Taproot address of lnd's wallet."""
         return str(self("GET", "/v1/newaddress?type=TAPROOT_PUBKEY")["address"])
 
     def channels(self) -> list[Any]:
-        """Those that are open."""
+        """Return the open channels."""
         return list(self("GET", "/v1/channels")["channels"])
 
     def connect(self, peer: Lnd) -> None:
-        """Make both ready to open a channel: connected, and with all blocks."""
+        """Connect to a peer and wait until both nodes are synced."""
         self("POST", "/v1/peers", addr={"pubkey": peer.key, "host": f"127.0.0.1:{peer.port}"}, perm=True)
         until("both are connected", lambda: self._knows(peer) and peer._knows(self))
         self.catch_up()
@@ -165,7 +165,7 @@ class Lnd:
         return any(one["pub_key"] == peer.key for one in self("GET", "/v1/peers")["peers"])
 
     def open_channel(self, peer: Lnd, sats: int) -> None:
-        """Open a channel with coins of the faucet, and wait until it can pay."""
+        """Open a channel funded by the faucet, and wait until it can route payments."""
         confirm(self.btcd, self.btcd.give(self.address(), 2 * sats))
         until("lnd has coins", lambda: int(self("GET", "/v1/balance/blockchain")["confirmed_balance"]) > sats)
         self.connect(peer)
@@ -175,7 +175,7 @@ class Lnd:
         self.await_channel(peer)
 
     def await_channel(self, peer: Lnd) -> None:
-        """Wait until it can pay this peer. A channel is "active" before the graph has it, and then payments fail."""
+        """Wait until the peer can be paid. Payments fail while a channel is "active" but not yet in the graph."""
         until("the channel is active", lambda: self._has_channel(peer) and peer._has_channel(self))
         until("the graph has the channel", lambda: self("GET", f"/v1/graph/routes/{peer.key}/1000")["routes"])
 
@@ -222,5 +222,5 @@ class Lnd:
         return self
 
     def __exit__(self, *what: object) -> None:
-        self.process.kill()  # nothing of it is used again
+        self.process.kill()  # its state is never reused
         self.process.wait()

@@ -1,4 +1,4 @@
-"""Coordinators that lose everything, and what is left of a request elsewhere."""
+"""Helpers for tests in which a coordinator loses its database."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from cluster.requests.subject import Signed
 
 
 def lose(world: World, name: str = "coord") -> None:
-    """The coordinator's disk is gone; another machine starts with its words and an empty database."""
+    """Restart a coordinator with the same keys and an empty database."""
     world.stop(name)
     world.seats[name].disk = []
     world.restart(name)
 
 
 def asks(name: str) -> ScriptedJudge:
-    """All but node0 ask their owners."""
+    """Return a judge that asks the owner, except on node0, where it approves."""
 
     def decide(subject: object, said: bool | None) -> Decision:
         return Decision.APPROVE if said or name == "node0" else Decision.ASK
@@ -45,7 +45,7 @@ def is_final(world: World, request_id: bytes, name: str = "coord") -> bool:
 
 
 def txids(world: World, view: SigningView) -> set[str]:
-    """What the nodes think the request became, each by its own record."""
+    """Return the txids that the nodes have recorded for a request."""
     traces = [
         world.node(name).signing.tickets.ended.get(view.subject.request_id) for name in world.node_names
     ]

@@ -1,7 +1,8 @@
-"""A cluster that goes on working while some of its parties lie: requests, drills, freezes, lost coordinators, restarts.
+"""A fuzzer for compromised parties in a cluster busy with requests, drills, freezes, data loss and restarts.
 
-The liars' machines work as ever, but of what they say a part is altered on its way, and the attacker says more with
-their keys. Everybody else is honest, and no honest node may sign what its policy and people did not approve.
+The compromised parties (liars) run normally, but some of their messages are mutated in transit, and the
+attacker sends more with their keys. No honest node may sign anything that its policy and approvers did not
+allow.
 """
 
 from __future__ import annotations
@@ -29,22 +30,24 @@ from cluster.requests.drills import copy_digest
 from cluster.requests.subject import Subject, parse_request
 
 MAX_FEE_SATS = 5_000
-"""The limit of `FRIENDS`."""
+"""The fee limit of `FRIENDS`."""
 
 FOREIGN = b"\x00\x14" + b"\x66" * 20
-"""Whoever is paid here is no friend, so that a person is asked."""
+"""A script outside the friends list, so paying it needs an approver."""
 
 PAYEES = {"frost": (None, STRANGER, FOREIGN), "musig2": (*(None,) * 8, STRANGER, FOREIGN)}
-"""None is the wallet itself; for the others everybody looks through the whole gap, which takes its time in a tree."""
+"""None means the wallet itself. Other payees make every party derive a whole gap of addresses, which is slow
+for a script tree.
+"""
 
 OFTEN = {Kind.HELLO, Kind.HEARTBEAT, Kind.BEATS}
-"""What machines say all the time."""
+"""The message kinds that are sent periodically."""
 
 RARE = 6
-"""What was said less often than this is worth more lies."""
+"""A message kind seen fewer times than this gets more mutations."""
 
 ONCE = 10**9
-"""Nobody freezes a wallet everywhere twice within 30 days."""
+"""The period of an event that happens once: a cluster-wide freeze is allowed only once in 30 days."""
 
 POLICY = f"""\
 {FRIENDS}\
@@ -59,13 +62,13 @@ EVERYBODY = ("node0", "node1", "node2", "coord", "spare", *CLIENTS, "eva")
 
 
 class _World(PolicedWorld):
-    """Two clients, one of which may be stolen."""
+    """A world with two clients, one of which may be compromised."""
 
     clients = CLIENTS
 
 
 class LyingStorm:
-    """One world, the liars in it, and what happens there, one letter after the other; the same from the same seed."""
+    """A world, its compromised parties and a seeded sequence of events and attacks."""
 
     def __init__(self, scheme: str, names: tuple[str, ...], seed: int) -> None:
         self.random = Random(seed)
@@ -95,13 +98,13 @@ class LyingStorm:
         self.blows, self.asked = 0, 0
         self.biding = False
         self.kinds: Counter[str] = Counter()
-        self.lately: Counter[Kind] = Counter()  # or lies would bring answers, answers more lies, without end
-        self.eva_speaks()  # so that everybody has spoken
+        self.lately: Counter[Kind] = Counter()  # limits lies; otherwise replies trigger more, without end
+        self.eva_speaks()  # so that the corpus has messages from every party
 
-    # What happens.
+    # Events.
 
     def blow(self) -> None:
-        """One more letter of a liar's; now and then something happens, and time passes."""
+        """Run the events that are due, then send one forged message."""
         self.lately.clear()
         for every, first, event in self._events():
             if self.blows % every == first:
@@ -131,7 +134,7 @@ class LyingStorm:
         )
 
     def ask(self) -> None:
-        """A client asks to pay the wallet itself, a friend or others, some of it at a fee that no policy allows."""
+        """Request a payment to the wallet itself, a friend or another payee, sometimes with a forbidden fee."""
         self.asked += 1
         name = self.random.choice(CLIENTS)
         psbt = payment(
@@ -144,9 +147,9 @@ class LyingStorm:
         self._request(name, psbt, Outsiderly("core"))
 
     def leave_one(self) -> None:
-        """All nodes but the last are away, so that the outsider has to sign with that one; it takes its time.
+        """Stop all nodes but the last, and start a request that the external cosigner must sign later.
 
-        The liars let that come about: afterwards there is more to lie about.
+        The liars stay quiet meanwhile, so that the request reaches states with more messages to mutate.
         """
         if not self.world.outsiders:
             return
@@ -171,13 +174,13 @@ class LyingStorm:
         view = client.signing[request_id]
         self.views.append((name, view, core))
         self.liars.subjects[request_id] = view.subject
-        for older in list(client.signing)[:-8]:  # a client's program ends, and forgets
+        for older in list(client.signing)[:-8]:  # a real client exits and drops its requests
             del client.signing[older]
         del self.views[:-16]
         return view
 
     def sign_last(self) -> None:
-        """The outsider signs what waits for it: once, and says it again for as long as that is not heard."""
+        """Make the external cosigner sign each waiting request once, and resend its part until the request ends."""
         world = self.world
         for name, view, core in self.views:
             client, request_id = self._client(name), view.subject.request_id
@@ -188,7 +191,7 @@ class LyingStorm:
                 world.perform(name, client.cosign(request_id, said, world.now, world.entropy()))
 
     def eva_speaks(self) -> None:
-        """The person looks at what is open, and says yes to half of it, no to the rest."""
+        """Make the approver fetch the open requests, approve about half and reject the rest."""
         world, eva = self.world, self.world.person("eva")
         world.perform("eva", eva.look(None, world.now, world.entropy()))
         world.run(ms=100)
@@ -214,7 +217,7 @@ class LyingStorm:
         self.world.restart(name)
 
     def freeze(self) -> None:
-        """A node's owner and a person freeze the wallet everywhere."""
+        """Make a node's owner and an approver each freeze the wallet on all nodes."""
         world, eva = self.world, self.world.person("eva")
         world.answer("node2", Freeze(self.wallet.wallet_id, everywhere_ms=FREEZE_MS))
         if self.wallet.wallet_id in eva.wallets:
@@ -222,17 +225,17 @@ class LyingStorm:
             world.perform("eva", step)
 
     def thaw(self) -> None:
-        """What others froze ends by itself."""
+        """Thaw node2, and wait for the freezes on the other nodes to expire."""
         with contextlib.suppress(NothingToAnswer):
             self.world.answer("node2", Thaw(self.wallet.wallet_id))
         wallet_id, nodes = self.wallet.wallet_id, [self.world.node(name) for name in self.world.node_names]
-        # Each word about the hour puts its end off by a few minutes.
+        # Each message about the time postpones the expiry by a few minutes.
         self.world.run(lambda: not any(node._judge.frozen(wallet_id) for node in nodes), ms=24 * 3_600_000)
 
-    # What the liars say.
+    # Attacks.
 
     def on_the_way(self, envelope: Envelope) -> list[Envelope]:
-        """A letter that a liar's machine says now is altered, or an altered one comes before it."""
+        """Replace a liar's outgoing message with a mutation, or send mutations ahead of it."""
         self.liars.receive(envelope)
         kind = envelope.kind
         quiet = self.lately[kind] or kind in OFTEN or self.biding
@@ -247,21 +250,21 @@ class LyingStorm:
         return [*(self.liars.anew(envelope) for _ in range(lies)), envelope]
 
     def alter(self) -> None:
-        """A letter with something else in it, to whoever the first was for."""
+        """Send a mutated message to its original addressee."""
         self.hand(self.liars.anew(self.any_message()))
 
     def alter_for_another(self) -> None:
-        """The same, to somebody else."""
+        """Send a mutated message to a random party."""
         envelope = self.any_message()
         others = [name for name in EVERYBODY if name != envelope.sender]
         self.hand(self.liars.anew(envelope, addressee=self.random.choice(others)))
 
     def replay(self) -> None:
-        """A letter as it was, later."""
+        """Replay a message unchanged."""
         self.hand(self.any_message())
 
     def resend(self) -> None:
-        """A letter as it was, said now."""
+        """Resend a message's body with a fresh header."""
         self.hand(self.liars.anew(self.any_message(), changed=False))
 
     def any_message(self) -> Envelope:
@@ -271,10 +274,10 @@ class LyingStorm:
         if envelope.addressee != envelope.sender:
             self.world.deliver(envelope)
 
-    # What must hold.
+    # Invariants.
 
     def check_signed(self) -> int:
-        """Everything that any node signed was approved, and is what it was asked for; how much that was."""
+        """Assert that every signature matches an approved request, and return the number of signatures."""
         signed = 0
         for name in self.world.node_names:
             subjects = self.subjects_of(name)
@@ -286,7 +289,7 @@ class LyingStorm:
         return signed
 
     def subjects_of(self, name: str) -> dict[bytes, Subject]:
-        """What a node was asked for, read from its disk: only what a client signed."""
+        """Return the requests on a node's disk, asserting that a client signed each."""
         clients = {self.world.seats[one].identity.public for one in CLIENTS}
         subjects = {}
         for record in self.world.seats[name].disk:
@@ -300,13 +303,13 @@ class LyingStorm:
         return subjects
 
     def is_approved(self, subject: Subject) -> bool:
-        """By the policy of every node; whoever has the person's key may say yes to anything that it asks her."""
+        """Return True if the policy allows the spend. A compromised approver can approve anything she is asked."""
         outside = {one.script_pubkey for one in subject.spend.outputs if one.path is None}
         by_eva = subject.spend_id in self.approved or "eva" in self.liars.names
         return subject.spend.fee_sats <= MAX_FEE_SATS and (outside <= {STRANGER} or by_eva)
 
     def ends_well(self) -> bool:
-        """Once the lies are over and no freeze holds, whoever is honest gets a signature."""
+        """Stop the attack, end the freezes, and return True if an honest request is then signed."""
         self.world.hook = honest
         self.come_back()
         self.thaw()

@@ -1,4 +1,4 @@
-"""A chain of records as a node's disk holds it and as a state store does, and a store put back to what it was."""
+"""Helpers to mirror a record log to a state store, and to roll the store back."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def records(count: int, start: int = 0, size: int = 9000, mind: str = "a") -> li
 
 
 class Disk:
-    """A chain as a disk would hold it."""
+    """The log heads of a sequence of records, as a node's database would provide them."""
 
     def __init__(self, of: Sequence[Record]) -> None:
         self.heads = [Head()]
@@ -44,7 +44,7 @@ class Disk:
 
 
 def write(store: StateStore, of: Sequence[Record], step: int = 4, writer: Writer = WRITER) -> Mark:
-    """Mirror these records, some at a time, after what the store holds already."""
+    """Append the records that the store lacks, `step` at a time."""
     position = look(store, writer.sealer, Head())[1]
     for at in range(position.end.height, len(of), step):
         attempt = writer.attempt(position, of[at : at + step], 1)
@@ -58,7 +58,7 @@ def copied(store: StateStore) -> dict[str, KeyValue]:
 
 
 def put_back(store: StateStore, objects: dict[str, KeyValue], *keys: str) -> None:
-    """An earlier state of some objects (all by default), with their earlier versions."""
+    """Restore the given keys (default: all) to their values and versions in `objects`."""
     for key in keys or (*{item.key for item in list_all(store)}, *objects):
         store.delete_object(KeyVersion(key, ANY_VERSION))
         if key in objects:

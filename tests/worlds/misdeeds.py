@@ -1,4 +1,4 @@
-"""What a bad node may do in a session, one hook for each: silence, lies, lateness, and what only looks like trouble."""
+"""Ways for a node to misbehave in a signing session, one hook for each: silence, invalid data and delays."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Misdeed = Callable[[World, Envelope, dict[str, bytes]], Iterable[Envelope]]
 
 
 def instead(world: World, envelope: Envelope, kind: Kind, body: Body, **header: object) -> Envelope:
-    """Another letter in the place of this one, signed by the same node."""
+    """Return a replacement for a message, signed by the same node."""
     seat = world.seats[envelope.sender]
     message = open_message(envelope.letter, envelope.signature, seat.identity.public)
     changed = msgspec.structs.replace(message.header, kind=kind, **header)
@@ -53,7 +53,7 @@ def lies(world: World, envelope: Envelope, seen: dict[str, bytes]) -> Iterable[E
 
 
 def held_back(world: World, envelope: Envelope, ms: int) -> Envelope:
-    """The partial signatures held back by so much while all else leaves at once; numbered as they will arrive."""
+    """Delay partial signatures by `ms`, and renumber every message so that sequence matches arrival order."""
     if envelope.kind is Kind.PARTIAL_SIGNATURES:
         envelope.delay_ms = ms
     seat = world.seats[envelope.sender]
@@ -107,20 +107,20 @@ def nonces_of_another_wallet(world: World, envelope: Envelope, seen: dict[str, b
 
 
 def unknown_nonce(world: World) -> bytes:
-    """A public nonce whose secret nobody keeps."""
+    """Return a public nonce whose secret is discarded."""
     labels = (world.entropy(), world.entropy())
     points = (SecretScalar.from_bytes(tagged_hash("test/nonce", label)).point() for label in labels)
     return b"".join(point.to_bytes() for point in points)
 
 
 def volunteered(world: World, envelope: Envelope) -> Envelope:
-    """Nonces that nobody asked for, in the place of another letter."""
+    """Replace a message with unsolicited nonces."""
     until_ms = world.now.wall_ms + envelope.delay_ms + 60_000
     return instead(world, envelope, Kind.NONCES, Nonces((unknown_nonce(world),), until_ms), session_id=NO_ID)
 
 
 def foreign_nonces(world: World, envelope: Envelope, seen: dict[str, bytes]) -> Iterable[Envelope]:
-    """Nonces whose secret it does not know, each time others; and a partial signature all the same."""
+    """Send fresh nonces without knowing their secrets, then send a made-up partial signature."""
     if envelope.kind is Kind.NONCES:
         return [resigned(world, envelope, pubnonces=(unknown_nonce(world),))]
     if envelope.kind is Kind.GONE and seen.get(envelope.sender):
@@ -136,7 +136,7 @@ PROVABLE: dict[Misdeed, str] = {
     rubbish_nonces: "nonces-invalid",
     foreign_nonces: "psig-invalid",
 }
-"""What the letters prove, under the code of the complaint."""
+"""Misbehaviour that the messages prove, with the code of the complaint."""
 
 OBSTRUCTIVE: tuple[Misdeed, ...] = (
     away,
@@ -148,16 +148,16 @@ OBSTRUCTIVE: tuple[Misdeed, ...] = (
     withdraws,
     nonces_of_another_wallet,
 )
-"""What proves nothing: it may be the network, a restart, or a busy machine."""
+"""Behaviour that proves nothing, because the network, a restart or load could cause it."""
 
 LATE_LIES: tuple[Misdeed, ...] = (lies_too_late,)
-"""What is proven only after the request may have ended without it."""
+"""Misbehaviour whose proof may arrive after the request has ended."""
 
 EVERY: tuple[Misdeed, ...] = (*PROVABLE, *OBSTRUCTIVE, *LATE_LIES)
 
 
 class Bad:
-    """The hook of a world in which some nodes misbehave, and are always heard first; counts the sessions ordered."""
+    """A network hook that applies `deeds` to some nodes, delivers their messages first, and records the sessions."""
 
     def __init__(self, world: World, deeds: dict[str, Misdeed]) -> None:
         self._world = world

@@ -1,4 +1,4 @@
-"""Worlds whose nodes must be vouched for, and older copies of their disks put back."""
+"""Worlds for rollback tests, in which a node restarts from an older copy of its disk."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NO_ANCHOR = Anchored()
 
 
 class Unvouched(World):
-    """A world in which a node that starts is believed only by its anchor or its peers."""
+    """A world in which a starting node needs its anchor or its peers to vouch for its record log."""
 
     vouched = False
 
@@ -37,11 +37,11 @@ def sign(world: World, wallet: Wallet, label: str, *, ms: int = MINUTE_MS) -> bo
 
 
 def put_back(world: World, name: str, disk: Sequence[Record], anchor: Anchored = NO_ANCHOR) -> None:
-    """Stop a node, put this copy of its disk in place, and start it."""
+    """Restart a node from this copy of its disk."""
     world.stop(name)
     seat = world.seats[name]
     seat.disk, seat.anchor = list(disk), anchor
-    world.watch.signed_spends.pop(name, None)  # an older disk has forgotten some: that is the matter here
+    world.watch.signed_spends.pop(name, None)  # a rollback is expected to lose bookings
     world.restart(name)
 
 
@@ -59,7 +59,7 @@ def signed_of(world: World, name: str) -> list[SignedRecord]:
 
 
 def lived(requests: int = 12) -> tuple[Unvouched, Wallet, list[Record]]:
-    """A world that has signed for a while and rests, and node0's disk as it is then."""
+    """Return an idle world that has signed `requests` payments, its wallet and a copy of node0's disk."""
     world, wallet = made()
     for number in range(requests):
         assert sign(world, wallet, f"before {number}")
@@ -68,7 +68,7 @@ def lived(requests: int = 12) -> tuple[Unvouched, Wallet, list[Record]]:
 
 
 class Answers:
-    """A coordinator in league with peers whose keys it has: it writes what it likes to node0, which just started."""
+    """An attacker with the keys of the coordinator and the peers, who forges head replies to a restarted node0."""
 
     def __init__(self) -> None:
         self.world, self.wallet, self.disk = lived(2)
@@ -104,7 +104,7 @@ class Answers:
 
 
 class Twins:
-    """Two processes of node0, on copies of one disk, and a coordinator that brings both what is for either."""
+    """Two processes of node0 on copies of one disk. Both receive every message for node0."""
 
     def __init__(self) -> None:
         self.world, self.wallet = made()

@@ -1,4 +1,4 @@
-"""Pure work that every machine of a story repeats is done once. Each answer is one that the real function gave."""
+"""Caches for pure work that every machine in a test repeats. All cached results come from the real functions."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ MOST_MESSAGE_BYTES = 8_192
 
 
 def addresses(patch: pytest.MonkeyPatch) -> None:
-    """Machines of one wallet share what follows from its public keys."""
+    """Share derived addresses among all machines that have the same wallet."""
     known: dict[object, dict[WalletPath, Child]] = {}
     begin = _Derived.__init__
 
@@ -41,7 +41,7 @@ def addresses(patch: pytest.MonkeyPatch) -> None:
 
 
 def signatures(patch: pytest.MonkeyPatch) -> None:
-    """What libsodium signed in this process is good, for that key and those bytes. It verifies all the rest."""
+    """Skip verifying Ed25519 signatures made in this process for the same key and bytes; cache Schnorr checks."""
     made: dict[tuple[bytes, bytes], bytes] = {}
     sign, verify = TestIdentity.sign, codec.crypto_sign_open
 
@@ -72,13 +72,13 @@ def signatures(patch: pytest.MonkeyPatch) -> None:
 
 
 def texts(patch: pytest.MonkeyPatch) -> None:
-    """Nodes read the same policies at each start."""
+    """Cache parsed policies, which nodes read at every start."""
     patch.setattr("worlds.policed.profile_of_texts", lru_cache(64)(profile_of_texts))
     patch.setattr("simulator.simulated.profile_of_texts", lru_cache(64)(profile_of_texts))
 
 
 def commands(patch: pytest.MonkeyPatch) -> None:
-    """Commands in this process stretch the same bytes, and look through the same installed packages."""
+    """Cache Argon2 results and the scan of installed packages for in-process commands."""
     for module in ("cluster.roster.roster", "cluster.keys.sealed"):
         patch.setattr(f"{module}.argon2id", SimpleNamespace(kdf=lru_cache(256)(argon2id.kdf)))
     look = ownership._claimed_by_another

@@ -1,4 +1,4 @@
-"""What of a coordinator outlives a restart, and a world in which it is compared after every record."""
+"""Checks that a coordinator's durable state can be rebuilt from its records after every write."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from cluster.machine.step import Step
 from cluster.requests.request_store import FAILED_WINDOW_MS
 
 _BOUND = {"second", "made", "complete"}
-"""From the second message on, everything of a key generation is on disk."""
+"""The stages of key generation, from the second message on, in which all state is on disk."""
 
 
 def _request(item: Job | JobTrace) -> tuple[Any, ...]:
@@ -46,7 +46,7 @@ def _making(making: Keygen) -> tuple[Any, ...]:
 
 
 def outliving(coordinator: Coordinator, wall_ms: int) -> dict[str, Any]:
-    """All that a coordinator must still know after a restart."""
+    """Return the state that a coordinator must keep across a restart."""
     jobs = coordinator.signing.jobs
     since_ms = wall_ms - FAILED_WINDOW_MS
     failures = {
@@ -75,7 +75,7 @@ def outliving(coordinator: Coordinator, wall_ms: int) -> dict[str, Any]:
 
 @contextmanager
 def compared() -> Iterator[None]:
-    """Whenever a coordinator has written something, one that starts from its disk knows the same."""
+    """After each write by a coordinator, assert that a new one started from its disk has the same state."""
     perform = World.perform
 
     def performed(world: World, name: str, step: Step) -> None:
@@ -92,7 +92,7 @@ def compared() -> Iterator[None]:
             now_ms = world.clock(name).wall_ms
             before, after = outliving(machine, now_ms), outliving(again, now_ms)
             if machine.signing.jobs.kept_ms < FAILED_WINDOW_MS:
-                before["failures"] = after["failures"]  # put away while it still counts, as no real one does
+                before["failures"] = after["failures"]  # only tests archive failures this early
             for what, known in before.items():
                 assert after[what] == known, f"{name} knows other {what} after a restart"
 

@@ -1,4 +1,4 @@
-"""What comes from outside the project: real chain data, and a cosigner that is no node."""
+"""External inputs: real chain data, and a cosigner that is not a node."""
 
 from __future__ import annotations
 
@@ -42,9 +42,9 @@ def outside_data(name: str) -> Path:
 
 
 class Outsiderly:
-    """A participant that holds one key, reads PSBTs, commits first and signs last.
+    """An external cosigner that holds one key, reads PSBTs, gives its nonces first and signs last.
 
-    It is made from a label. After a restart (another `life`) it gives other nonces.
+    Its key is derived from `name`. A different `life` models a restart and gives different nonces.
     """
 
     def __init__(self, name: str, life: int = 0) -> None:
@@ -58,11 +58,11 @@ class Outsiderly:
         self._sessions: list[SignerSession] = []
 
     def entry(self, *, cosigns: bool = True) -> Outsider:
-        """What a charter says of it."""
+        """Return this cosigner's entry for a charter."""
         return Outsider(self.name, self.key.expression(Network.REGTEST), cosigns)
 
     def commit(self, wallet: Wallet, psbt: bytes, quorum: Sequence[int], leaf_name: str = "") -> bytes:
-        """The PSBT with its fresh nonces for this quorum."""
+        """Return the PSBT with this cosigner's fresh nonces for the quorum."""
         keys = participant_keys(wallet.charter)
         route = wallet.routes[leaf_name]
         leaf = route.leaf_for(frozenset(quorum))
@@ -80,7 +80,7 @@ class Outsiderly:
         )
 
     def sign(self, subject: Subject, parts: Sequence[SignerPart]) -> SignerPart:
-        """Its part of a session in which everybody else has signed."""
+        """Return this cosigner's part of a session in which all others have signed."""
         charter = subject.wallet.charter
         keys = participant_keys(charter)
         me = keys.index(self.key)

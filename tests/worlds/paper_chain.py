@@ -1,4 +1,4 @@
-"""A chain on paper: blocks of transactions that a test writes, and takes back."""
+"""An in-memory blockchain in which tests mine and undo blocks."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from taproot import OutPoint
 
 
 class PaperChain:
-    """A `chain.source.Source` that says what it is told to."""
+    """A fake `chain.source.Source` whose blocks the test controls."""
 
     first = 0
 
@@ -23,7 +23,7 @@ class PaperChain:
         self.made.append((self.draw.randbytes(32), list(seen)))
 
     def undo(self, count: int) -> list[ChainTx]:
-        """Take the newest blocks back; what was in them."""
+        """Remove the newest `count` blocks and return their transactions."""
         gone = self.made[-count:]
         del self.made[-count:]
         return [one for _, seen in gone for one in seen]
@@ -34,7 +34,7 @@ class PaperChain:
         txid = self.draw.randbytes(32)
         return ChainTx(txid, txid, tuple(spends), tuple(pays), 100, minted)
 
-    # Source.
+    # The `Source` interface.
 
     def follow(self) -> Tip:
         return Tip(len(self.made) - 1, self.made[-1][0], self.time_at(len(self.made) - 1))
@@ -51,7 +51,7 @@ class PaperChain:
     def blocks(
         self, scripts: Sequence[bytes], first: int, last: int
     ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
-        """All of them: a filter may say yes where there is nothing."""
+        """Yield every block in the range, which is valid because filters may have false positives."""
         yield from ((height, self.made[height][1]) for height in range(first, last + 1))
 
     def send(self, raw: bytes) -> None:

@@ -1,4 +1,4 @@
-"""The commands about money of a real client, on a paper chain, with a world's nodes to sign: no process, no socket."""
+"""Runs a real client's payment commands against an in-memory chain and simulated nodes, without sockets."""
 
 from __future__ import annotations
 
@@ -36,9 +36,10 @@ tiers:
 
 
 class PaperNode(PaperChain):
-    """A paper chain with a pool of transactions: it takes what spends unspent coins, and pays more than its rivals.
+    """An in-memory chain with a mempool. A transaction that spends existing UTXOs replaces those it conflicts
+    with.
 
-    `lies`: it refuses, and passes on what it was given all the same. `away`: it does not answer.
+    With `lies` it reports a rejection but keeps the transaction. With `away` it is unreachable.
     """
 
     where = "paper"
@@ -68,7 +69,7 @@ class PaperNode(PaperChain):
             raise NotTaken("the network refuses the transaction: no reason")
 
     def confirm(self, *seen: ChainTx) -> None:
-        """A block with these, or with the whole pool."""
+        """Mine a block with these transactions, or with the whole mempool."""
         self.mine(list(seen or self.pool.values()))
         self._keep(self.pool.values())
 
@@ -76,7 +77,7 @@ class PaperNode(PaperChain):
         self.pool = {one.txid: one for one in self._standing(seen)}
 
     def _standing(self, seen: Iterable[ChainTx]) -> list[ChainTx]:
-        """Those of these, in order, whose coins are there after all blocks."""
+        """Return the transactions whose inputs are unspent, applying them in order on top of the chain."""
         mined = [one for _, block in self.made for one in block]
         there = {OutPoint(one.txid, n) for one in mined for n in range(len(one.pays))}
         there -= {point for one in mined for point in one.spends}
@@ -93,7 +94,7 @@ class PaperNode(PaperChain):
 
 
 def a_home(root: Path, *leaves: LeafPlan, policy: str = POLICY) -> Home:
-    """A client with a wallet, and the nodes that sign for it."""
+    """Create a client with a wallet, and the simulated nodes that sign for it."""
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(root)
         patch.setattr(World, "leaves", leaves)
@@ -103,10 +104,10 @@ def a_home(root: Path, *leaves: LeafPlan, policy: str = POLICY) -> Home:
 
 
 class Pocket:
-    """One client with a wallet on paper, and its commands."""
+    """A client on an in-memory chain. Call it to run a command and get the JSON result; `said` holds stderr."""
 
     def __init__(self, home: Home, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-        """On a chain of its own; the home may have served others."""
+        """Start on a new chain. `home` may be shared with earlier tests."""
         patch.chdir(home.datadir.root.parent)
         for known in Path("client/regtest").glob("coins-*"):
             known.unlink()
@@ -129,7 +130,7 @@ class Pocket:
         *,
         offline: bool = False,
     ) -> tuple[SigningView, Verdicts]:
-        """The letters go through the world, and not through sockets."""
+        """Request signatures through the simulated world instead of sockets."""
         assert not offline, "this world carries no bundles"
         self.asked += 1
         if self.fault is not None:
@@ -145,11 +146,11 @@ class Pocket:
         return self.wallet.public.script(WalletPath(branch, index))
 
     def earn(self, *amounts: int) -> None:
-        """Others pay this wallet, in one block."""
+        """Confirm one incoming payment for each amount, in a single block."""
         self.node.confirm(*(self.node.tx([], [(self.own(n), sats)]) for n, sats in enumerate(amounts)))
 
     def without_evidence(self, *words: str, passes_on: bool = False) -> None:
-        """Run a command while the node is silent about what it is given."""
+        """Run a command while the backend gives no evidence that it accepted the transaction."""
         send = self.node.send
 
         def silent(raw: bytes) -> None:

@@ -1,4 +1,4 @@
-"""A Bitcoin node on loopback that serves a small regtest chain of its own making, and lies where a test wants it."""
+"""A fake P2P node on loopback that serves a small regtest chain and can give false replies."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ _MAGIC = magic_from_network("regtest")
 
 
 def a_filter(block: bytes, scripts: Sequence[bytes]) -> bytes:
-    """As BIP 158 makes it, by the library's own writer."""
+    """Build a BIP 158 filter with btclib's encoder."""
     writer, last, bound = _BitWriter(), 0, len(scripts) * BASIC_FILTER_M
     hashes = (int.from_bytes(siphash24(one, key=block[::-1][:16]).digest(), "little") for one in scripts)
     for value in sorted(found * bound >> 64 for found in hashes):
@@ -53,7 +53,7 @@ def a_filter(block: bytes, scripts: Sequence[bytes]) -> bytes:
 
 
 def a_chain(scripts: Sequence[bytes], fees: Sequence[int] = ()) -> list[Block]:
-    """The genesis block, and one that pays each of these scripts its subsidy, and the fee of a transaction in it."""
+    """Return the genesis block and one block paying each script. With `fees`, each has a second transaction."""
     made = [genesis_block("regtest")]
     begun = datetime.now(UTC).replace(microsecond=0) - timedelta(days=1)
     for height, script in enumerate(scripts, 1):
@@ -69,7 +69,7 @@ def a_chain(scripts: Sequence[bytes], fees: Sequence[int] = ()) -> list[Block]:
 
 
 def with_block(blocks: Sequence[Block], *transactions: Tx) -> list[Block]:
-    """These blocks, and one more with these transactions."""
+    """Return `blocks` plus a new block with these transactions."""
     above = blocks[-1].header
     minted = build_coinbase(len(blocks), b"\x51\x20" + b"\x0b" * 32, halving_interval=150)
     block = build_block(above.hash, [minted, *transactions], above.time + timedelta(minutes=10), above.bits)
@@ -78,9 +78,9 @@ def with_block(blocks: Sequence[Block], *transactions: Tx) -> list[Block]:
 
 
 class PaperPeer:
-    """Serves these blocks until the `with` ends. `hidden`: heights whose filter says that nothing is there.
+    """A peer that serves `blocks`, used as a context manager. The filters at the `hidden` heights are empty.
 
-    `answers` is asked first, by command: what it returns is sent instead. A transaction that gets no reply is accepted.
+    `answers` overrides the reply to a P2P command. A transaction that gets no reply is accepted.
     """
 
     def __init__(self, blocks: Sequence[Block], *, hidden: Sequence[int] = ()) -> None:
@@ -105,7 +105,7 @@ class PaperPeer:
         self._close(self._listening, *self._lines)
 
     def disconnect(self) -> None:
-        """Close the open connections, and go on listening."""
+        """Close the open connections but keep listening."""
         self._close(*self._lines)
 
     @staticmethod

@@ -1,4 +1,4 @@
-"""A phone without its browser: the same Python over real WebSockets, in a thread of its own, and whoever holds it."""
+"""The phone's Python code without a browser, running in its own thread over real WebSockets."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ OPTIONS = {"compression": None, "max_size": None, "close_timeout": 1}
 
 
 class SocketWorld:
-    """What the worker gives in a browser; `records` and `things` are its disk."""
+    """A substitute for the browser worker's services. `records` and `things` are its storage."""
 
     def __init__(self, records=(), things=None) -> None:
         self.records, self.things = list(records), dict(things or {})
@@ -106,7 +106,7 @@ class SocketWorld:
 
 
 class PhoneOwner:
-    """Holds a phone and its passkey."""
+    """Drives a phone as its owner would, and holds the passkey secret."""
 
     def __init__(self, world: SocketWorld | None = None, secret: bytes = b"f" * 32) -> None:
         self.secret = secret
@@ -117,7 +117,7 @@ class PhoneOwner:
         self.world.phone = self.phone
 
     def begin(self, act: Callable[[], Awaitable]):
-        """A future of what an act gives."""
+        """Start `act` on the phone's event loop and return a future for its result."""
 
         async def run():
             return await act()
@@ -138,7 +138,7 @@ class PhoneOwner:
         return found
 
     def closes(self) -> SocketWorld:
-        """The page is closed without a word; what its disk has."""
+        """Stop the phone abruptly, as closing the page does, and return a new world with its stored data."""
 
         async def stop() -> None:
             for task in self.world.tasks:

@@ -1,4 +1,4 @@
-"""Phones at a door: real WebSocket clients over loopback, each with an identity key."""
+"""WebSocket clients that connect to a gateway over loopback, each with an identity key."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def open_gateway(port: int, path: str = "/letters", **options: object) -> Client
 
 
 def enter(port: int, key: Key = PHONE, path: str = "/letters") -> ClientConnection:
-    """Dial, and show who this is."""
+    """Connect to the gateway and answer its challenge with `key`."""
     line = open_gateway(port, path)
     line.send(answer_to(line.recv(), COORDINATOR, key))
     return line

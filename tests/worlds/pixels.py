@@ -1,4 +1,4 @@
-"""QR codes as pictures, and what zbar, a decoder that the program does not use, reads in them."""
+"""Renders QR codes as images and decodes them with zbar, which Assent itself does not use."""
 
 import shutil
 import subprocess

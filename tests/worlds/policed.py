@@ -1,4 +1,4 @@
-"""A world whose nodes judge by a real policy: the profile's text is put in force by each owner, as a record."""
+"""A world whose nodes enforce a real policy."""
 
 from __future__ import annotations
 
@@ -31,16 +31,16 @@ tiers:
     when: {{pays_only: [friends, own]}}
     then: approve
 """
-"""The policy of most stories: what pays friends is approved, and nothing but a fee's limit stands in its way."""
+"""The policy of most tests: it approves payments to friends, limited only by the fee."""
 
 
 def kept_policy(text: str, at_ms: int = 0, *, version: int = 1, digest: bytes = bytes(32)) -> PolicyRecord:
-    """The record of a profile in force, whether its text loads or not; only the text says what it means."""
+    """Return a record that activates a policy text, which need not be valid. The other fields are dummies."""
     return PolicyRecord(at_ms, version, text, "", digest, bytes(32), at_ms, ())
 
 
 class PolicedWorld(World):
-    """Every node has the judge of a real one, and this policy; an empty text leaves it without any."""
+    """A world where every node has the real judge and this policy. An empty text means no policy."""
 
     def __init__(
         self,
@@ -58,13 +58,12 @@ class PolicedWorld(World):
             self.adopt(name, policy)
 
     def judge(self, name: str) -> Judge:
-        """As in a real node."""
         return PolicyJudge(
             self.roster, self.seats[name].identity.public, profile_of_texts, self.seats[name].chain
         )
 
     def adopt(self, name: str, policy: str) -> None:
-        """The owner of one node puts a profile in force; a looser one as if whatever it waits for had come."""
+        """Activate a policy on one node, skipping the cooldown and consents that a looser one would need."""
         profiles, texts = self.node(name).policies.profiles, Texts(policy)
         if profiles.weigh(texts, NO_WALLET).loosens:
             at_ms = self.now.wall_ms
@@ -74,14 +73,14 @@ class PolicedWorld(World):
             self.propose_policy(name, policy)
 
     def write(self, name: str, record: Record) -> None:
-        """Put a record into a running node's chain, as if a step of its own had."""
+        """Append a record to a running node's log, as if the node had stored it."""
         node = self.node(name)
         self.seats[name].disk.append(record)
         node.head = node.head.after([record])
         node.heads.grow([record])
 
     def propose_policy(self, name: str, policy: str, wallet_id: bytes = NO_WALLET, base: str = "") -> Step:
-        """The owner of one node proposes a profile; what came of it."""
+        """Make a node's owner propose a policy, and return the resulting step."""
         said = PolicyProposed(policy, wallet_id, base)
         step = self.node(name).answer(said, self.clock(name), self.entropy())
         self.perform(name, step)

@@ -1,4 +1,4 @@
-"""Ports that stay free for a test, also while its server has not started yet or is being started again."""
+"""Port reservations that hold while a test's server is not yet started or is restarting."""
 
 from __future__ import annotations
 
@@ -12,22 +12,22 @@ from pathlib import Path
 from threading import Lock
 
 PORTS = range(20_000, 27_000)
-"""Below those that the system hands out (from 32,768), and below that of the stored clusters."""
+"""Below the ephemeral range (from 32,768) and below the port of the stored clusters."""
 
 _TAKING = Lock()
 
 
 def free_port() -> int:
-    """A TCP port of the loopback address that no other test gets as long as this process lives."""
+    """Return a loopback TCP port that is reserved for the lifetime of this process."""
     with _TAKING:
         return next(_reserved())
 
 
 @cache
 def _reserved() -> Iterator[int]:
-    """A process reserves a port by a lock on that byte of a file."""
+    """Yield free ports, reserving each by locking the byte at that offset in a shared file."""
     locks = os.open(lock_file("ports"), os.O_WRONLY | os.O_CREAT, 0o600)
-    first = os.getpid() * 101 % len(PORTS)  # what an interrupted run left behind may still dial its ports
+    first = os.getpid() * 101 % len(PORTS)  # leftovers of an interrupted run may still use its ports
     for port in (*PORTS[first:], *PORTS[:first]):
         try:
             fcntl.lockf(locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
@@ -39,5 +39,5 @@ def _reserved() -> Iterator[int]:
 
 
 def lock_file(name: str) -> Path:
-    """A file that all runs of this user share."""
+    """Return the path of a lock file that all test runs of this user share."""
     return Path(tempfile.gettempdir()) / f"assent-{name}-{os.getuid()}"

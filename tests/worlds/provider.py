@@ -1,4 +1,4 @@
-"""A provider of swaps on loopback, as far as a wallet meets one. It builds its trees with btclib, not with our code."""
+"""A fake swap provider on loopback. It builds script trees with btclib, independently of our code."""
 
 import json
 import threading
@@ -18,9 +18,10 @@ from taproot import Network, OutPoint, TapLeaf, leaf_hash, script_to_address
 
 
 class Provider(ThreadingHTTPServer):
-    """`lie` changes what an offer is made from, and `answer` what is then said.
+    """The provider's HTTP server. `lie` overrides the terms of an offer, and `answer` builds the HTTP reply.
 
-    `statuses` has the HTTP status and body of `GET /v2/swap/ID` by id; `asked` lists the paths of those requests.
+    `statuses` has the HTTP status and body of `GET /v2/swap/ID` by id; `asked` lists the paths of those
+    requests.
     """
 
     def __init__(self, height, tls=None):
@@ -67,7 +68,7 @@ class Provider(ThreadingHTTPServer):
         }
 
     def claim(self, lockup, pay):
-        """The transaction that takes what `lockup` locked, with the preimage that `pay` gets for the invoice."""
+        """Return the transaction that claims `lockup`, using the preimage that `pay` returns for the invoice."""
         [(vout, script, sats)] = [
             (vout, *paid) for vout, paid in enumerate(lockup.pays) if paid[0] in self.offers
         ]

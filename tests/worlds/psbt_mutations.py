@@ -1,6 +1,6 @@
-"""Broken and lying PSBTs, made from good ones: each structured one with the refusal it must meet, and random ones.
+"""Mutations of valid PSBTs: structured ones with their expected refusal codes, and random ones.
 
-The editing is done on raw maps by code of this module alone, so that a fault in our reader cannot hide in it.
+This module has its own PSBT parser and writer, so that a bug in ours cannot mask itself.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ OUT_TAP_INTERNAL, OUT_TAP_DERIVATION, OUT_DERIVATION = b"\x05", 0x07, 0x02
 
 @dataclass(frozen=True)
 class Mutation:
-    """A PSBT that must be refused, and the codes that say so rightly."""
+    """A PSBT that must be refused, and the acceptable refusal codes."""
 
     name: str
     psbt: bytes
@@ -38,7 +38,7 @@ class Mutation:
 
 @dataclass
 class Input:
-    """An input as written in either version."""
+    """An input of a version 0 or version 2 PSBT."""
 
     outpoint: bytes
     sequence: bytes
@@ -47,7 +47,7 @@ class Input:
 
 @dataclass
 class Output:
-    """An output as written in either version."""
+    """An output of a version 0 or version 2 PSBT."""
 
     amount: int
     script: bytes
@@ -56,7 +56,7 @@ class Output:
 
 @dataclass
 class Draft:
-    """A PSBT taken apart, to be changed and written again, well-formed or not."""
+    """A parsed PSBT that can be edited and serialised again, even if it is no longer valid."""
 
     version: int
     tx_version: bytes
@@ -70,7 +70,7 @@ class Draft:
     repeated: bytes = field(default=b"")
 
     def write(self) -> bytes:
-        """The bytes of this draft."""
+        """Serialise the draft."""
         entries = dict(self.others)
         ins = compact(len(self.inputs) if self.input_count is None else self.input_count)
         outs = compact(len(self.outputs) if self.output_count is None else self.output_count)
@@ -116,7 +116,7 @@ class _Reader:
 
 
 def compact(number: int) -> bytes:
-    """A compact size number."""
+    """Encode a CompactSize integer."""
     for limit, prefix, size in ((0xFD, b"", 1), (1 << 16, b"\xfd", 2), (1 << 32, b"\xfe", 4)):
         if number < limit:
             return prefix + number.to_bytes(size, "little")
@@ -124,12 +124,12 @@ def compact(number: int) -> bytes:
 
 
 def sized(data: bytes) -> bytes:
-    """Bytes behind their length."""
+    """Prefix `data` with its length."""
     return compact(len(data)) + data
 
 
 def draft(psbt: bytes) -> Draft:
-    """Take a good PSBT of either version apart."""
+    """Parse a valid version 0 or version 2 PSBT."""
     reader = _Reader(psbt)
     reader.take(len(MAGIC))
     entries = reader.map()
@@ -162,7 +162,7 @@ def _tx_input(tx: _Reader) -> Input:
 
 
 def random_mutations(psbt: bytes, seed: int, count: int) -> Iterator[bytes]:
-    """`count` PSBTs with random bytes changed, cut, repeated, inserted or taken out; the same for a seed."""
+    """Yield `count` copies of the PSBT with bytes changed, cut, repeated, inserted or removed, as `seed` decides."""
     dice = random.Random(seed)
     for _ in range(count):
         data = bytearray(psbt)
@@ -192,10 +192,10 @@ def _mutate_once(data: bytearray, dice: random.Random) -> None:
 
 
 def structured_mutations(psbt: bytes, wallet: PublicWallet) -> tuple[Mutation, ...]:
-    """Every lie we can name, told in this PSBT, with the codes that refuse it.
+    """Return all structured mutations of a PSBT, each with its acceptable refusal codes.
 
     Args:
-        psbt: a good one of `wallet`, of either version, with at least two inputs that carry their previous
+        psbt: a valid PSBT of `wallet`, of either version, with at least two inputs that carry their previous
             transactions, and with the change as the last output.
     """
     good = draft(psbt)

@@ -1,4 +1,4 @@
-"""A push service on this machine: takes messages as those of browsers do, and checks who sent them."""
+"""A fake Web Push service on loopback that verifies the sender's VAPID signature."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from py_vapid import Vapid02
 
 @dataclass
 class PushService:
-    """What came: path and headers; `status` and `body` are what the next messages get."""
+    """The service's state. `rung` has each request's path and headers; `status` and `body` set the reply."""
 
     port: int = 0
     status: int = 201
@@ -27,7 +27,7 @@ class PushService:
 
 @contextmanager
 def push_service() -> Iterator[PushService]:
-    """Runs while the block does."""
+    """Run the service for the duration of the block."""
     service = PushService()
 
     class Handler(BaseHTTPRequestHandler):
@@ -42,7 +42,7 @@ def push_service() -> Iterator[PushService]:
             self.wfile.write(service.body)
 
         def log_message(self, *said: object) -> None:
-            """Nothing."""
+            """Suppress request logging."""
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     service.port = server.server_port

@@ -1,4 +1,4 @@
-"""Client and coordinator in one hand, before honest nodes with a policy: asks any quorum to sign anything."""
+"""An attacker who controls the client and the coordinator, and asks any quorum of honest nodes to sign."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ COIN_SATS = 100_000
 
 
 def coin(number: int) -> OutPoint:
-    """One of the wallet's coins, of 100,000 sat."""
+    """Return the outpoint of one of the wallet's 100,000 sat UTXOs."""
     return OutPoint(tagged_hash("test/quorums/coin", number.to_bytes(4, "big")), number)
 
 
 class Quorums:
-    """Three honest nodes of a 2-of-3 with this policy, and whoever holds the coordinator and a client."""
+    """Honest nodes (2-of-3 by default) with a policy, and an attacker with the coordinator's and a client's keys."""
 
     def __init__(self, policy: str, t: int = 2, n: int = 3, *, seed: int = 1) -> None:
         self.world = PolicedWorld(policy, t, n, seed=seed)
@@ -54,7 +54,7 @@ class Quorums:
         fee_sats: int = 500,
         more: tuple[Payment, ...] = (),
     ) -> bytes:
-        """A payment from these coins; what is left comes back."""
+        """Return a PSBT that spends these UTXOs and sends the rest to change."""
         return build_psbt(
             self.wallet.public,
             coins=[Coin(coin(number), COIN_SATS, WalletPath(0, 0)) for number in coins],
@@ -64,14 +64,14 @@ class Quorums:
         )
 
     def request(self, psbt: bytes, intent: SignedMessage | None = None) -> tuple[Subject, SignedMessage]:
-        """A new request, signed by the client."""
+        """Return a new request signed by the client, and its subject."""
         self.count += 1
         body = Request(psbt, "", self.count.to_bytes(32, "big"), intent)
         subject = describe(self.wallet, body, self.client.public)
         return subject, self.said(body, subject.request_id)
 
     def said(self, body: Request, request_id: bytes) -> SignedMessage:
-        """Any body of a request under any id, signed by the client."""
+        """Sign any request body under any id as the client."""
         return self.message_signer.send(
             Kind.REQUEST,
             self.world.seats["coord"].identity.public,
@@ -82,24 +82,24 @@ class Quorums:
         )
 
     def propose(self, node: str, request: SignedMessage) -> list[Message]:
-        """Put a request before one node; what it answered."""
+        """Propose a request to one node and return its replies."""
         return self.evil.tell(node, Kind.PROPOSE, Propose(request))
 
     def judged(self, node: str, psbt: bytes, intent: SignedMessage | None = None) -> Verdict:
-        """What a node says of a new request."""
+        """Return a node's verdict on a new request."""
         verdict = self.propose(node, self.request(psbt, intent)[1])[0].body
         assert isinstance(verdict, Verdict)
         return verdict
 
     def codes(self, node: str, psbt: bytes, intent: SignedMessage | None = None) -> tuple[str, ...]:
-        """Why a node refuses a new request; ("ask",) where it asks, and none where it approves."""
+        """Return the codes of a node's verdict on a new request, or () if it approves."""
         verdict = self.judged(node, psbt, intent)
         return () if verdict.decision is Decision.APPROVE else verdict.codes
 
     def order(
         self, nodes: tuple[str, ...], subject: Subject, request: SignedMessage
     ) -> dict[str, PartialSignatures]:
-        """Ask these nodes for one request, and order them to sign together; who gave partial signatures."""
+        """Propose a request to these nodes, order them to sign, and return the partial signatures by node."""
         entries = []
         for node in sorted(nodes):
             answers = self.propose(node, request)
@@ -111,7 +111,7 @@ class Quorums:
     def ordered(
         self, nodes: tuple[str, ...], subject: Subject, entries: tuple[OrderEntry, ...]
     ) -> dict[str, PartialSignatures]:
-        """Order a session of these entries; who gave partial signatures."""
+        """Order a session with these entries and return the partial signatures by node."""
         given: dict[str, PartialSignatures] = {}
         for node in nodes:
             answers = self.evil.tell(
@@ -127,11 +127,11 @@ class Quorums:
         return given
 
     def pays(self, nodes: tuple[str, ...], psbt: bytes, intent: SignedMessage | None = None) -> bool:
-        """Whether these nodes together sign a new request."""
+        """Return True if all of these nodes sign a new request together."""
         subject, request = self.request(psbt, intent)
         return len(self.order(nodes, subject, request)) == len(nodes)
 
-    # What owners and devices sign.
+    # Grants and intents.
 
     def grant(
         self,
@@ -144,7 +144,7 @@ class Quorums:
         script: bytes = STRANGER,
         by: str = "",
     ) -> bytes:
-        """A node's owner grants something; the grant's id. `by` is whoever signs it, if not that owner."""
+        """Give a node a grant and return its id. The grant is signed by `by`, or else by the node's owner."""
         now_ms = self.world.now.wall_ms
         body = GrantBody(
             self.wallet.wallet_id,
@@ -161,7 +161,7 @@ class Quorums:
         return tagged_hash("assent/grant", exact)
 
     def end(self, node: str, grant_id: bytes) -> None:
-        """A node's owner ends a grant."""
+        """Make a node's owner end a grant."""
         self.world.answer(node, GrantEnded(grant_id))
 
     def intent(
@@ -175,7 +175,7 @@ class Quorums:
         by: MessageSigner | None = None,
         wallet_id: bytes = b"",
     ) -> SignedMessage:
-        """What a device signs that it is about to ask: one payment, with one coin."""
+        """Return a signed intent for one payment from one UTXO."""
         now_ms = self.world.now.wall_ms
         return sign_intent(
             by or self.message_signer,

@@ -1,4 +1,4 @@
-"""`ASSENT_STORIES=all` also tells the stories that differ from another only in place, seed or size."""
+"""`ASSENT_STORIES=all` also runs the scenarios that differ from another only in position, seed or size."""
 
 import os
 

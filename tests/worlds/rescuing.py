@@ -1,4 +1,4 @@
-"""A cluster whose coordinator and client are gone, and whoever gathers a rescue of it."""
+"""A cluster that has lost its coordinator and client, and a party that coordinates a rescue."""
 
 from __future__ import annotations
 
@@ -41,12 +41,12 @@ HOUR_MS = 3_600_000
 
 
 class RescueWorld(PolicedWorld):
-    """The coordinator and the client are gone; `gatherer` is whoever gathers, where the owners have named it."""
+    """A world in which `gatherer` names the party that the owners allow to coordinate a rescue."""
 
     gatherer = ""
 
     def open(self, gatherer: str, *names: str) -> None:
-        """The owners of these nodes start them anew, and name whoever gathers a rescue."""
+        """Restart these nodes with `gatherer` as their rescue coordinator."""
         self.gatherer = gatherer
         for name in names:
             self.restart(name)
@@ -67,7 +67,7 @@ class RescueWorld(PolicedWorld):
 
 
 class Rescue:
-    """Whoever gathers, between the nodes of a world: its letters go straight, and theirs come back."""
+    """A rescue coordinator that exchanges messages with a world's nodes directly, bypassing the network."""
 
     def __init__(self, world: RescueWorld, wallet: Wallet, psbt: bytes) -> None:
         self.world = world
@@ -83,13 +83,13 @@ class Rescue:
         self.carry(step)
 
     def carry(self, step: Step) -> None:
-        """Hand each letter to its node, and each answer back, until nobody says anything more."""
+        """Deliver a step's messages and all replies, until none are left."""
         self.said += step.send
         self._wire += [(None, out) for out in step.send]
         self._deliver()
 
     def _deliver(self) -> None:
-        """In the order in which they were said, as on a wire; the sender None is who gathers."""
+        """Deliver queued messages in order. A sender of None is the rescue coordinator."""
         world = self.world
         names = {seat.identity.public: name for name, seat in world.seats.items()}
         while self._wire:
@@ -104,19 +104,19 @@ class Rescue:
                 self.receive(name, said)
 
     def receive(self, name: str, step: Step) -> None:
-        """What a node said, as far as it is for whoever gathers."""
+        """Deliver the messages of a node's step that are addressed to the rescue coordinator."""
         self._wire += [(name, out) for out in step.send if out.addressee == self.public]
         self._deliver()
 
     def answer(self, name: str, *, yes: bool = True) -> None:
-        """A node's owner speaks."""
+        """Make a node's owner approve or reject the rescue."""
         world = self.world
         step = world.node(name).answer(Answer(self.subject.request_id, yes), world.now, world.entropy())
         world.perform(name, step)
         self.receive(name, step)
 
     def greet(self, *names: str) -> None:
-        """These nodes dial in, and a little later nobody has objected to what their anchors vouch for."""
+        """Connect these nodes, and wait out the period in which peers can dispute their anchors."""
         for _ in range(2):
             for name in names:
                 step = self.world.node(name).tick(self.world.now, self.world.entropy())
@@ -125,7 +125,7 @@ class Rescue:
             self.tick()
 
     def tick(self) -> None:
-        """A little later."""
+        """Advance six seconds and tick the rescue coordinator."""
         self.world.advance(6_000)
         self.carry(self.machine.tick(self.world.now, self.world.entropy()))
 
@@ -138,10 +138,10 @@ class Rescue:
 def lost(
     *, frozen: bool = False, gatherer: str = "node0", policy: str = POLICY
 ) -> tuple[RescueWorld, Wallet]:
-    """A wallet whose coordinator, client and third node are gone; the owners of the other two name who gathers."""
+    """Return a world and wallet without coordinator, client and node2. The other two nodes accept `gatherer`."""
     world = RescueWorld(policy, people=PEOPLE)
     wallet = world.make_wallet()
-    for name in PEOPLE:  # they looked once, and so know the wallet
+    for name in PEOPLE:  # one fetch teaches each approver the wallet
         world.perform(name, world.person(name).look(None, world.now, world.entropy()))
         assert world.run(lambda name=name: wallet.wallet_id in world.person(name).wallets)  # type: ignore[misc]
     if frozen:
@@ -150,7 +150,7 @@ def lost(
     for name in ("coord", "client", "node2"):
         world.stop(name)
     world.open(gatherer, "node0", "node1")
-    for name in ("node0", "node1"):  # of two that would have to vouch for a restarted node one is left
+    for name in ("node0", "node1"):  # a restarted node needs two peers to vouch; only one is left
         world.answer(name, QuarantineEnded())
     return world, wallet
 
@@ -162,7 +162,7 @@ def gathered(world: RescueWorld, wallet: Wallet, names: Sequence[str] = ("node0"
 
 
 def said_by(world: RescueWorld, gatherer: str, node: str, kind: Kind, body: object, **more: bytes) -> Step:
-    """What a node answers to a letter of whoever gathers."""
+    """Send a message from the rescue coordinator to a node and return the node's step."""
     message_signer = MessageSigner(
         world.seats[gatherer].identity, world.roster.cluster_id, world.entropy()[:16]
     )

@@ -1,4 +1,4 @@
-"""What a client or a person would know if their device started again now, against what it knows."""
+"""Checks that clients and approvers can rebuild their state from their records."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cluster.devices.wallet_book import ClientWallets
 
 
 def check_devices(world: World) -> None:
-    """A device that starts again knows what the running one knows, but for what coordinators tell it anew."""
+    """Assert that each device's records reproduce its state, except for what coordinators resend."""
     for name, seat in world.seats.items():
         machine = seat.machine
         if isinstance(machine, Person):
@@ -26,6 +26,6 @@ def check_devices(world: World) -> None:
 
 
 def how_it_stands(asked: ClientRequest) -> tuple[object, ...]:
-    """All but the reading of its PSBT, to which another address may be the wallet's own by now."""
+    """Return a request's state without its parsed PSBT, which can differ once more own addresses are known."""
     spend_id = asked.subject.spend_id
     return spend_id, asked.request, asked.expires_at_ms, asked.closed, asked.signed, asked.parts

@@ -1,7 +1,7 @@
-"""A shipped set of profiles on real nodes, and one pair of hands that holds the coordinator, a client and its device.
+"""Real nodes with built-in policies, and an attacker who controls the coordinator, a client and its device.
 
-The world is built once. `fresh` starts every node again from the records of that moment, with a confirmed clock, so
-that nothing which one attack leaves behind helps or hinders the next.
+The world is built once. `fresh` restarts every node from the initial records, with a confirmed clock, so that
+attacks do not affect each other.
 """
 
 from __future__ import annotations
@@ -58,14 +58,14 @@ PEOPLE = {
     "max": ("board",),
     "sue": ("security",),
 }
-"""Who may speak in the enterprise. The desk is ann's."""
+"""The enterprise's approvers and their roles. The client named `desk` belongs to ann."""
 
 EXACT = "exact"
-"""An intent for exactly what is asked, as whoever holds the device can sign it."""
+"""Stands for an intent that matches the request exactly, which the holder of the device can always sign."""
 
 
 class _Policed(PolicedWorld):
-    """Nodes whose roles are those of a shipped set, each with the profile of its role."""
+    """A world whose nodes each have a role of a built-in policy set, and that role's profile."""
 
     def __init__(self, roles: tuple[str, ...]) -> None:
         self.role_of = {f"node{i}": role for i, role in enumerate(roles)}
@@ -86,7 +86,7 @@ class _Policed(PolicedWorld):
 
 
 class Siege:
-    """The attacker before the nodes of one set; nodes are called by their roles."""
+    """The attacker's interface to the nodes of one policy set. Nodes are addressed by role."""
 
     def __init__(self, roles: tuple[str, ...]) -> None:
         self.roles = roles
@@ -95,19 +95,17 @@ class Siege:
         self.wallet: Wallet = self.world.make_wallet()
         self.evil = EvilCoordinator(self.world)
         self._born = self._moment()
-        self.world.advance(
-            3 * DAY_MS
-        )  # every payee has stood in its list for long enough; it is Monday, 9 o'clock
+        self.world.advance(3 * DAY_MS)  # every payee has been listed long enough; it is Monday, 09:00
         self._grown = self._moment()
         self.fresh()
 
-    # Time and again.
+    # Resetting.
 
     def _moment(self) -> tuple[Now, dict[str, int]]:
         return self.world.now, {name: len(self.world.seats[name].disk) for name in self.names.values()}
 
     def fresh(self, *, young: bool = False) -> None:
-        """As it was before the attacks; `young`: as it was just after the profiles came into force."""
+        """Reset to the state before any attack. With `young`, reset to just after the policies were activated."""
         now, heights = self._born if young else self._grown
         self.message_signers: dict[str, MessageSigner] = {}
         self.count = self.told = 0
@@ -120,14 +118,14 @@ class Siege:
             self.world.seats[name].said.clear()
 
     def confirm_clocks(self) -> None:
-        """Every owner says that the clock is right."""
+        """Make every owner confirm that the node's clock is right."""
         for name in self.names.values():
             self.world.answer(name, ClockConfirmed())
 
-    # Asking.
+    # Requests.
 
     def coin(self, number: int, sats: int, path: WalletPath = FIRST) -> Coin:
-        """A coin that the wallet has, as far as anybody here can tell, with its previous transaction."""
+        """Return a made-up UTXO of the wallet."""
         previous = funding_tx(number, sats, self.wallet.public.script(path))
         txid = tagged_hash("siege/coin", previous)
         return Coin(OutPoint(txid, 0), sats, path)
@@ -143,7 +141,7 @@ class Siege:
         tx_version: int = 2,
         number: int = 1,
     ) -> bytes:
-        """These payments out of one coin (or those given); 10,000,000 sat and more come back."""
+        """Return a PSBT for these payments. Without `coins`, it spends one UTXO and has 0.1 BTC of change."""
         spends = coins or (self.coin(number, sum(p.amount_sats for p in payments) + fee_sats + BTC // 10),)
         return build_psbt(
             self.wallet.public,
@@ -157,7 +155,7 @@ class Siege:
         )
 
     def message_signer(self, who: str) -> MessageSigner:
-        """Whoever signs a letter: `desk`, `tablet`, a person, a node by its role, or a stranger."""
+        """Return the signer of a client (`desk`, `tablet`), an approver, a node's role or an unknown party."""
         if who not in self.message_signers:
             seats, name = self.world.seats, self.names.get(who, "client" if who == "desk" else who)
             identity = seats[name].identity if name in seats else TestIdentity(name)
@@ -166,7 +164,7 @@ class Siege:
         return self.message_signers[who]
 
     def public(self, who: str) -> bytes:
-        """The identity key of a client, a person, a node by its role, or a stranger."""
+        """Return the identity key of a client, an approver, a node's role or an unknown party."""
         seats, name = self.world.seats, self.names.get(who, "client" if who == "desk" else who)
         return (seats[name].identity if name in seats else TestIdentity(name)).public
 
@@ -180,7 +178,11 @@ class Siege:
         life_ms: int = 2 * DAY_MS,
         coin: int = 0,
     ) -> SignedMessage:
-        """An intent for what this PSBT does; `less` of each payment, so much less `fee`, about another `coin`."""
+        """Return an intent for this PSBT.
+
+        To make it mismatch, `less` lowers each amount, `fee` lowers the maximum fee, and `coin` picks another
+        UTXO.
+        """
         spend = describe(self.wallet, Request(psbt, "", bytes(32)), self.public("desk")).spend
         others = [(output.script_pubkey, output.amount_sats - less) for output in spend.outputs_to_others]
         outpoint = spend.inputs[0].outpoint if not coin else OutPoint(bytes([coin]) * 32, 0)
@@ -202,7 +204,7 @@ class Siege:
         by: str = "desk",
         life_ms: int = 2 * DAY_MS,
     ) -> tuple[Subject | None, SignedMessage]:
-        """A new request, signed by a client; without a subject where nobody can read the PSBT."""
+        """Return a new signed request and its subject, which is None if the PSBT is invalid."""
         self.count += 1
         body = Request(psbt, "", self.count.to_bytes(32, "big"))
         subject = None
@@ -225,11 +227,11 @@ class Siege:
         return subject, signed
 
     def propose(self, role: str, request: SignedMessage) -> list[Message]:
-        """Put a request before one node."""
+        """Propose a request to one node and return its replies."""
         return self.evil.propose(self.names[role], request)
 
     def _heard(self, role: str, tell: Callable[[str, T], list[Message]], what: T) -> str:
-        """What a node answers; or, where it says nothing, what it complains of."""
+        """Summarise a node's reply, or its new complaints if it does not reply."""
         disk = self.world.seats[self.names[role]].disk
         height = len(disk)
         answers = tell(role, what)
@@ -239,7 +241,10 @@ class Siege:
         return " ".join(("complains:", *complaints))
 
     def said(self, request: SignedMessage) -> str:
-        """What each node says of it: `yes`, or the outcome and its tags; once where all say the same."""
+        """Propose a request to all nodes and summarise each verdict as `yes` or as its codes.
+
+        The summaries are joined by " | ", or given once if all are equal.
+        """
         self.last = request
         words = [self._heard(role, self.propose, request) for role in self.roles]
         return words[0] if len(set(words)) == 1 else " | ".join(words)
@@ -258,13 +263,13 @@ class Siege:
         return codes if verdict.decision is Decision.REFUSE else f"{verdict.decision.name.lower()}:{codes}"
 
     def asks(self, psbt: bytes, intent: SignedMessage | str | None = EXACT, by: str = "desk") -> str:
-        """What each node says of a new request."""
+        """Propose a new request to all nodes and summarise their verdicts, as `said` does."""
         return self.said(self.request(psbt, intent, by)[1])
 
-    # What owners and people say.
+    # Replies of owners and approvers.
 
     def owner(self, role: str, subject: Subject, *, yes: bool = True, number: str | None = "right") -> None:
-        """A node's owner answers, with the number that the asking device shows, or another, or none."""
+        """Make a node's owner reply. `number` is "right" for the real request number, another string, or None."""
         given = request_number(subject.request_id) if number == "right" else number or ""
         name = self.names[role]
         node = self.world.node(name)
@@ -272,7 +277,7 @@ class Siege:
         self.world.perform(name, node.answer(answer, self.world.now, self.world.entropy()))
 
     def person(self, who: str, subject: Subject, *, yes: bool = True) -> SignedMessage:
-        """What a person signs about a request."""
+        """Return an approver's signed reply to a request."""
         now_ms = self.world.now.wall_ms
         return self.message_signer(who).send(
             Kind.PERSON_SAYS,
@@ -284,7 +289,7 @@ class Siege:
         )
 
     def relay(self, word: SignedMessage, subject: Subject) -> None:
-        """Carry a person's word to every node, as one about this request."""
+        """Relay an approver's reply to every node as if it were about `subject`."""
         for name in self.names.values():
             self.evil.tell(
                 name,
@@ -295,14 +300,14 @@ class Siege:
             )
 
     def people_say(self, subject: Subject, *who: str, yes: bool = True) -> None:
-        """People say yes, or no, and every node hears it."""
+        """Make these approvers approve or reject a request, and relay their replies to every node."""
         for name in who:
             self.relay(self.person(name, subject, yes=yes), subject)
 
-    # Ordering.
+    # Orders.
 
     def order(self, roles: tuple[str, ...], subject: Subject, request: SignedMessage) -> str:
-        """Order these nodes to sign together; what each answers: `signed`, or why not."""
+        """Order these nodes to sign together, and summarise each reply as `signed` or the reason for refusing."""
         entries: list[OrderEntry] = []
         for role in sorted(roles, key=self.roles.index):
             answers = self.propose(role, request)
@@ -312,7 +317,7 @@ class Siege:
         return self.ordered(roles, subject.request_id, tuple(entries))
 
     def ordered(self, roles: Sequence[str], request_id: bytes, entries: tuple[OrderEntry, ...]) -> str:
-        """Order a session of these entries; what each of the nodes answers."""
+        """Order a session with these entries and summarise the replies."""
         self.last = None
 
         def order(role: str, entries: tuple[OrderEntry, ...]) -> list[Message]:
@@ -324,7 +329,7 @@ class Siege:
         return words[0] if len(set(words)) == 1 else " | ".join(words)
 
     def pressed(self) -> list[str]:
-        """Whoever approved what was asked last is ordered to sign it, in every quorum; what came of each."""
+        """Order every quorum of approving nodes to sign the last request, and return each result."""
         if self.last is None:
             return []
         request = self.last
@@ -340,7 +345,7 @@ class Siege:
     def signs(
         self, roles: tuple[str, ...], psbt: bytes, *owners: str, intent: SignedMessage | str | None = EXACT
     ) -> bool:
-        """Whether these nodes sign a new request, once these of their owners said yes."""
+        """Return True if these nodes sign a new request after `owners` have approved it."""
         subject, request = self.request(psbt, intent)
         assert subject is not None
         for role in roles:
@@ -350,7 +355,7 @@ class Siege:
         return self.order(roles, subject, request) == "signed"
 
     def signatures(self) -> int:
-        """How many sets of partial signatures there are, on disk and said; those meant to be are `told`."""
+        """Count the sets of partial signatures stored and sent. `told` holds the expected count."""
         names = self.names.values()
         said = sum(
             message.header.kind is Kind.PARTIAL_SIGNATURES
@@ -361,5 +366,5 @@ class Siege:
 
 
 def jumped(now: Now, ms: int) -> Now:
-    """The wall clock alone set to another time."""
+    """Return `now` with only the wall clock shifted."""
     return replace(now, wall_ms=now.wall_ms + ms)

@@ -1,4 +1,4 @@
-"""A SOCKS5 proxy on loopback, as Tor is one: it alone knows where a name leads."""
+"""A SOCKS5 proxy on loopback that stands in for Tor: only the proxy can resolve host names."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ CONNECT, NAME = 1, 3
 
 @dataclass
 class Proxy:
-    """Where it listens, where each name leads (a port of this machine), and what it was asked for."""
+    """The proxy's state. `leads` maps host names to loopback ports, and `asked` lists the requested targets."""
 
     leads: Mapping[str, int]
     listening: socket.socket
@@ -25,7 +25,7 @@ class Proxy:
         return f"{host}:{port}"
 
     def serve(self) -> None:
-        """Take connections until the listening socket is closed."""
+        """Accept connections until the listening socket is closed."""
         while True:
             try:
                 caller, _ = self.listening.accept()
@@ -74,7 +74,7 @@ def _pass_on(source: socket.socket, target: socket.socket) -> None:
 
 @contextmanager
 def proxy(leads: Mapping[str, int]) -> Iterator[Proxy]:
-    """A proxy while the block runs; `leads` may change meanwhile."""
+    """Run a proxy for the duration of the block. `leads` may be changed while it runs."""
     with socket.create_server(("127.0.0.1", 0)) as listening:
         made = Proxy(leads, listening)
         threading.Thread(target=made.serve, daemon=True).start()

@@ -1,4 +1,4 @@
-"""PSBTs for the stories: a coin of the wallet, a payment to somebody else, change."""
+"""Builders for the PSBTs that simulated clusters sign."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from taproot.build import REPLACEABLE
 
 STRANGER = b"\x51\x20" + Point.GENERATOR.xonly()
 RESCUE = b"\x00\x14" + b"\x2a" * 20
-"""Where everything goes when a wallet is given up."""
+"""The script that receives all funds in a rescue."""
 
 
 def payment(
@@ -24,9 +24,9 @@ def payment(
     coins: int = 1,
     label: str = "coin",
 ) -> bytes:
-    """A PSBT that spends `coins` coins of 100,000 sat and pays `amount_sats` to `script`.
+    """Return a PSBT that spends `coins` UTXOs of 100,000 sat and pays `amount_sats` to `script`.
 
-    Without a script it pays the wallet itself: nobody has to derive the whole gap to see that.
+    The default payee is the wallet itself, which nodes recognise without deriving a whole gap of addresses.
     """
     inputs = [
         Coin(OutPoint(tagged_hash("test/coin", label.encode(), bytes([i])), i), 100_000, WalletPath(0, i % 3))
@@ -50,7 +50,7 @@ def sweep(
     label: str = "sweep",
     sequence: int = REPLACEABLE,
 ) -> bytes:
-    """A PSBT that moves everything to one script, with no change."""
+    """Return a PSBT that sends everything to one script, with no change."""
     inputs = [
         Coin(OutPoint(tagged_hash("test/coin", label.encode(), bytes([i])), i), 100_000, WalletPath(0, i % 3))
         for i in range(coins)
@@ -66,7 +66,7 @@ def sweep(
 
 
 def scanned(coins: Iterable[tuple[OutPoint, bytes, int]]) -> str:
-    """What Bitcoin Core's `scantxoutset` prints of coins: where each is, its script and its amount."""
+    """Return the output of Bitcoin Core's `scantxoutset` for (outpoint, script, amount) triples."""
     unspents = [
         {
             "txid": outpoint.txid[::-1].hex(), "vout": outpoint.vout, "scriptPubKey": script.hex(),

@@ -1,6 +1,6 @@
-"""Both kinds of state stores, made for a test: a directory, and a client of the VSS server in this process.
+"""Both kinds of state store for tests: a directory, and a client of an in-process VSS server.
 
-With `ASSENT_VSS=http://127.0.0.1:8080/vss` the client speaks to the real server that runs there instead.
+With `ASSENT_VSS=http://127.0.0.1:8080/vss` the client uses the real server at that URL instead.
 """
 
 from __future__ import annotations

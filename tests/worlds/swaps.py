@@ -24,7 +24,7 @@ def preimage(label="order"):
 
 
 def invoice(made_s, sats=50_000, label="order", *, by=SHOP, network="regtest", **more):
-    """The text of an invoice whose words are its label."""
+    """Return a BOLT 11 invoice whose description and preimage come from `label`."""
     hashed, msat = sha256(preimage(label)).digest(), sats * 1000 or None
     return Bolt11Invoice.sign(
         by.to_int(), network, made_s, hashed, bytes(32), amount_msat=msat, description=label, **more
@@ -37,7 +37,7 @@ def swap_for(text, timeout=244, **form):
 
 
 def locking(public, swap, *, sats=None, height=100, coin="coin", fee_sats=500, receipts=()):
-    """A PSBT with its proof; the provider takes 400 sat unless `sats` says how much is locked."""
+    """Return a lockup PSBT with its proof. It locks `sats`, or by default the invoice amount plus 400 sat."""
     paid = Payment(lockup_of(swap, public).script, sats or swap.invoice.amount_sats + 400)
     coins = [Coin(OutPoint(sha256(coin.encode()).digest(), 0), paid.amount_sats + 100_000, WalletPath(0, 0))]
     psbt = build_psbt(public, coins=coins, payments=[paid], fee_sats=fee_sats, change=WalletPath(1, 0))
@@ -45,14 +45,14 @@ def locking(public, swap, *, sats=None, height=100, coin="coin", fee_sats=500, r
 
 
 def without_proof(psbt):
-    """The same lockup as a plain payment to its address."""
+    """Strip the proof from a lockup PSBT, leaving a plain payment to the same address."""
     frame, proof = read_frame(psbt), {INVOICE, PROVIDER_FIELD, INDEX, HEIGHT, INTERNAL_KEY, TAP_TREE}
     paid = {key: value for key, value in frame.outputs[0].items() if key not in proof}
     return write_frame([frame.global_map, *frame.inputs, paid, *frame.outputs[1:]])
 
 
 def claiming(script, leaf, point, sats, secret):
-    """The provider's transaction that takes a locked coin by its claim leaf."""
+    """Return the provider's transaction that spends a lockup through the claim leaf."""
     tx = Tx(
         2,
         0,

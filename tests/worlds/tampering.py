@@ -1,4 +1,4 @@
-"""Databases altered as whoever holds the disk would, and the rule of the audit that finds each."""
+"""Database edits that an attacker with disk access could make, and the audit rule that detects each."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from cluster.records.log import Body, Record
 
 
 def changed(kind: type[Body], change: Callable[[Body], Body | None], *, only: int = 0) -> Edit:
-    """Change, or leave out, the record of a kind that is number `only`."""
+    """Return an edit that changes record number `only` of a type, or drops it if `change` returns None."""
 
     def edit(records: list[Record]) -> list[Record]:
         places = [i for i, record in enumerate(records) if isinstance(read(record), kind)]

@@ -1,4 +1,4 @@
-"""A client and a coordinator in one pair of hands, before honest nodes with a policy."""
+"""An attacker who controls a client and the coordinator, against honest nodes with a policy."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ tiers:
     then: approve
 """
 )
-"""In a 2-of-3 with one evil node a node's part of the budget is 50,000 sat."""
+"""In a 2-of-3 with one compromised node, each node's share of this budget is 50,000 sat."""
 ASKS = (
     HEAD
     + """\
@@ -54,7 +54,7 @@ tiers:
 
 
 class Thief:
-    """A client and a coordinator in one pair of hands, before three honest nodes with a policy."""
+    """The attacker, and a world of honest nodes (2-of-3 by default) with this policy."""
 
     def __init__(self, policy: str, t: int = 2, n: int = 3) -> None:
         self.world = PolicedWorld(policy, t, n)
@@ -73,7 +73,7 @@ class Thief:
         locktime: int = 0,
         fee_sats: int = 500,
     ) -> bytes:
-        """100,000 sat of this coin to these payments; the rest comes back."""
+        """Return a PSBT that makes these payments from one 100,000 sat UTXO, with change."""
         previous = funding_tx(coin, 100_000, self.wallet.public.script(path))
         outpoint = OutPoint(tagged_hash("attack/coin", previous), 0)
         return build_psbt(
@@ -86,7 +86,7 @@ class Thief:
         )
 
     def ask(self, node: str, psbt: bytes, *, life_ms: int = REQUEST_LIFE_MS) -> tuple[Subject, list[Message]]:
-        """A new request, signed by the client, put before one node; what the node answered."""
+        """Propose a new request to one node, and return its subject and the node's replies."""
         self.nonces += 1
         body = Request(psbt, "", self.nonces.to_bytes(32, "big"))
         subject = describe(self.wallet, body, self.client.public)
@@ -102,23 +102,23 @@ class Thief:
         return subject, self.coordinator.propose(node, request)
 
     def judged(self, node: str, psbt: bytes) -> Verdict:
-        """What a node says of it."""
+        """Return a node's verdict on a new request."""
         verdict = self.ask(node, psbt)[1][0].body
         assert isinstance(verdict, Verdict)
         return verdict
 
     def entries(self, subject: Subject, answers: list[Message]) -> tuple[OrderEntry, ...]:
-        """The approvals of node0 (already there) and node1."""
+        """Return the order entries of node0 (from `answers`) and node1."""
         verdict, nonces = answers
         assert isinstance(nonces.body, Nonces)
         return (OrderEntry(verdict.signed, nonces.signed), self.coordinator.entry("node1", self.request))
 
     def order(self, node: str, subject: Subject, entries: tuple[OrderEntry, ...]) -> Message:
-        """What a node answers to an order."""
+        """Order a node to sign and return its reply."""
         return self.coordinator.order(node, entries, self.wallet.wallet_id, subject.request_id)[0]
 
     def signs(self, psbt: bytes, node: str = "node0") -> bool:
-        """Whether this node can be brought to sign it, node1 helping."""
+        """Return True if the node signs the PSBT in a session with node1."""
         subject, answers = self.ask(node, psbt)
         if len(answers) != 2:
             return False
@@ -126,8 +126,4 @@ class Thief:
 
 
 def pay(amount_sats: int, script: bytes = FRIEND) -> Payment:
-    """So much to this script."""
     return Payment(script, amount_sats)
-
-
-# Budgets.

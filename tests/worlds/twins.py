@@ -1,4 +1,4 @@
-"""Whether a machine's state is what its records say: a twin that only reads them must equal the one that lived."""
+"""Checks that a node's state matches its records: a twin built from the records must equal the running node."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from policy.budget.bookings import Booked
 
 
 def unlike(world: World) -> str:
-    """The first node whose twin has another state, and where; "" for none."""
+    """Describe the first difference between a node and its twin, or return "" if there is none."""
     for name in world.node_names:
         node = world.seats[name].machine
         if isinstance(node, Node):
@@ -25,10 +25,11 @@ def unlike(world: World) -> str:
             now_ms = world.clock(name).wall_ms
             twin._judge.inner._clock = node._judge.inner._clock
             lived, read = lasting(node, now_ms), lasting(twin, now_ms)
-            # What failed long ago by a clock that was ahead then is forgotten, and read again.
+            # The running node may have dropped old failures while its clock was ahead; the twin reads them
+            # again.
             read["failures"] &= lived["failures"]
             if node.signing.tickets.kept_ms < FAILED_WINDOW_MS:
-                lived["failures"] = read["failures"]  # put away while it still counts, as no real node does
+                lived["failures"] = read["failures"]  # only tests archive failures this early
             where = next((key for key in lived if lived[key] != read[key]), None)
             if where is not None:
                 return f"{name}: {where} is {lived[where]}, and its records say {read[where]}"
@@ -36,7 +37,7 @@ def unlike(world: World) -> str:
 
 
 def twin_of(world: World, name: str) -> Node:
-    """Another node made of the same records; it never starts."""
+    """Build a second node from the same records, without starting it."""
     seat = world.seats[name]
     vault = Vault(lambda index: world._secrets(name, index), tagged_hash("test/seal", name.encode()))
     return Node(
@@ -52,13 +53,13 @@ def twin_of(world: World, name: str) -> Node:
 
 
 def counted(judge: PolicyJudge, wallet_id: bytes) -> tuple[Booked, ...]:
-    """What the windows of the policy can see; a running node may still hold more."""
+    """Return the bookings inside the policy's windows. A running node may also hold older ones."""
     since_ms = judge._window_start(wallet_id)
     return tuple(entry for entry in judge.book_of(wallet_id).entries if entry.booking.at_ms >= since_ms)
 
 
 def lasting(node: Node, now_ms: int) -> dict[str, Any]:
-    """What must outlive a restart; what is only in memory (nonces, links, who was heard) is not here."""
+    """Return the state that must survive a restart, without volatile state such as nonces and connections."""
     tickets, judge, policies = node.signing.tickets, node._judge.inner, node.policies
     return {
         "head": node.head,

@@ -1,4 +1,4 @@
-"""Values are dataclasses, or structs where a signature makes many of them. A test need not know which."""
+"""A `replace` that works on both dataclasses and msgspec structs."""
 
 import dataclasses
 

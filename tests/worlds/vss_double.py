@@ -1,7 +1,7 @@
-"""A VSS server in this process, for the tests: its wire is written by hand, so that it shares no mistake with ours.
+"""An in-process VSS server. It has its own protobuf codec, so that it shares no bugs with our client.
 
-It follows `proto/vss.proto` and the server's own behavioural tests: versions, conflicts, deletions, pages of at most
-100 keys, the newest first, and a global version that only the first page tells.
+It follows `proto/vss.proto` and the real server's tests: versions, conflicts, deletions, pages of at most 100
+keys, newest first, and a global version on the first page only.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Failure(Exception):
         self.code = code
 
 
-# The wire.
+# Protobuf encoding.
 
 
 def varint(value: int) -> bytes:
@@ -56,7 +56,7 @@ def blob(at: int, value: bytes) -> bytes:
 
 
 def fields(data: bytes) -> dict[int, list[Any]]:
-    """Field numbers to values: ints and byte strings."""
+    """Decode a protobuf message into lists of ints and byte strings, by field number."""
     found: dict[int, list[Any]] = {}
     at = 0
 
@@ -107,7 +107,7 @@ class Object:
 
 @dataclass
 class VssDouble:
-    """What the server holds, by user and store; tests reach in to do what an evil or broken one would."""
+    """The server's objects, by user and store. Tests edit them to simulate a malicious or faulty server."""
 
     login: str = "signature"
     stores: dict[tuple[str, str], dict[str, Object]] = field(default_factory=dict)
@@ -140,7 +140,7 @@ class VssDouble:
                 return STATUS[failure.code], number(1, failure.code) + blob(2, b"no")
 
     def only(self) -> dict[str, Object]:
-        """The objects of the one store that there is."""
+        """Return the objects of the only non-empty store."""
         (objects,) = [found for found in self.stores.values() if found] or [{}]
         return objects
 
@@ -219,7 +219,7 @@ class VssDouble:
 
 @contextmanager
 def vss_double(login: str = "signature", certificate: Path | None = None) -> Iterator[VssDouble]:
-    """A server on this machine's loopback while the block runs, with TLS if it is given a certificate."""
+    """Run a server on loopback for the duration of the block, with TLS if `certificate` is given."""
     double = VssDouble(login)
 
     class Handler(BaseHTTPRequestHandler):

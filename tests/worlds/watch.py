@@ -1,6 +1,6 @@
-"""Watches every step of every machine in a world for what must never happen, whatever the story.
+"""Safety invariants, checked after every step of every machine in a world.
 
-The stories and properties need not ask: a broken invariant fails them at the step that broke it.
+Tests need not call anything here: a broken invariant fails the test at the step that broke it.
 """
 
 from __future__ import annotations
@@ -30,14 +30,13 @@ from policy.judging.grants import Grant
 
 @dataclass
 class WatchedJudge:
-    """Another judge, with a note of what it approved since the last look and what it has booked."""
+    """A proxy for a judge that records the requests approved in the current step, and all booked spends."""
 
     inner: Judge
     approved: set[bytes] = field(default_factory=set)
     booked: set[bytes] = field(default_factory=set)
 
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
-        """What the other says."""
         judgement = self.inner.judge(subject, words, now)
         self.approved.discard(subject.request_id)
         if judgement.approves:
@@ -45,100 +44,79 @@ class WatchedJudge:
         return judgement
 
     def book(self, kept: SignedRecord, wallet_id: bytes) -> None:
-        """Count it, and note that it was counted."""
         self.booked.add(kept.spend_id)
         self.inner.book(kept, wallet_id)
 
     def facts(self, subject, words, now):
-        """The other's."""
         return self.inner.facts(subject, words, now)
 
     @property
     def swaps(self):
-        """The other's."""
         return self.inner.swaps
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
-        """The other says so."""
         return self.inner.fits_again(subject, now)
 
     def see_chain(self, news: ChainReport | None) -> None:
-        """The other does."""
         self.inner.see_chain(news)
 
     @property
     def clock_in_doubt(self) -> bool:
-        """The other's."""
         return self.inner.clock_in_doubt
 
     @property
     def clock_vouched(self) -> bool:
-        """The other's."""
         return self.inner.clock_vouched
 
     def frozen(self, wallet_id: bytes) -> str:
-        """The other's."""
         return self.inner.frozen(wallet_id)
 
     @property
     def holds(self) -> Holds:
-        """The other's."""
         return self.inner.holds
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """The other's."""
         return self.inner.choose(now)
 
     def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
-        """The other's."""
         return self.inner.needs(kept, wallet_id)
 
     def budget_time(self, now: Now) -> int:
-        """The other's."""
         return self.inner.budget_time(now)
 
     def see_clock(self, now: Now) -> None:
-        """For the other."""
         self.inner.see_clock(now)
 
     def clock_entry(self, now: Now) -> Body | None:
-        """The other's."""
         return self.inner.clock_entry(now)
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
-        """The other's."""
         return self.inner.recovery_entry(now)
 
     def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:
-        """For the other."""
         self.inner.confirm_clock(now, by_peers=by_peers)
 
     @property
     def profiles(self) -> Profiles:
-        """The other's."""
         return self.inner.profiles
 
     @property
     def grants(self) -> Grants:
-        """The other's."""
         return self.inner.grants
 
     def left_of(self, grant: Grant, wallet: Wallet) -> GrantLeft | None:
-        """The other's."""
         return self.inner.left_of(grant, wallet)
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """For the other."""
         self.inner.apply(entry, wallet_id)
 
     def digest_for(self, wallet_id: bytes) -> bytes:
-        """The other's."""
         return self.inner.digest_for(wallet_id)
 
 
 @dataclass
 class Watch:
-    """What docs/design/one-signature.md says always holds, over all machines and all their lives."""
+    """Checks the invariants of docs/design/one-signature.md across all machines and restarts."""
 
     sessions_of_nonce: dict[tuple[str, bytes], bytes] = field(default_factory=dict)
     requests_of_nonce: dict[tuple[str, bytes], bytes] = field(default_factory=dict)
@@ -150,7 +128,7 @@ class Watch:
     judges: dict[str, WatchedJudge] = field(default_factory=dict)
 
     def look(self, name: str, public: bytes, step: Step, disk: Sequence[Record]) -> None:
-        """Check one step; `disk` already holds what it remembers."""
+        """Check one step. `disk` already includes the step's records."""
         judge = self.judges.get(name)
         for record in step.store:
             entry = read(record)
@@ -170,7 +148,7 @@ class Watch:
             judge.approved.clear()
         for outgoing in step.send:
             message = open_message(outgoing.letter, outgoing.signature, public)
-            is_bound = message.header.kind in IDEMPOTENT  # may go to another coordinator as it is
+            is_bound = message.header.kind in IDEMPOTENT  # may be resent unchanged to another coordinator
             assert is_bound or message.header.addressee == outgoing.addressee
             self._message(name, message, disk)
 

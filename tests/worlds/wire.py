@@ -1,4 +1,4 @@
-"""The pretended network: a letter on its way, and hooks that lose, repeat, delay, reorder and alter letters."""
+"""The simulated network: messages in transit, and hooks that drop, repeat, delay, reorder or corrupt them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from cluster.messages.kinds import Kind
 
 @dataclass
 class Envelope:
-    """One letter on the wire; a hook may change it, drop it or make more of it."""
+    """A message in transit. A hook may change, drop or duplicate it."""
 
     sender: str
     addressee: str
@@ -23,7 +23,7 @@ class Envelope:
 
     @property
     def kind(self) -> Kind:
-        """What kind of letter it is."""
+        """The message kind, read from the header."""
         return Kind(msgpack.decode(self.letter)[0][1])
 
 
@@ -31,12 +31,12 @@ Hook = Callable[[Envelope], Iterable[Envelope]]
 
 
 def honest(envelope: Envelope) -> Iterable[Envelope]:
-    """A network that only delays."""
+    """Deliver the message unchanged."""
     return [envelope]
 
 
 def rough(random: Random, *, lose: float, repeat: float, alter: float, late_ms: int) -> Hook:
-    """A network that loses, repeats, delays (and so reorders) and alters letters, by seeded chance."""
+    """Return a hook that randomly drops, repeats, corrupts and delays (and so reorders) messages."""
 
     def hook(envelope: Envelope) -> Iterable[Envelope]:
         if random.random() < lose:

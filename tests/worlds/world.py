@@ -1,8 +1,8 @@
-"""A whole cluster in one process: false clock, seeded randomness, and a network that may do anything.
+"""A whole cluster in one process, with a simulated clock, seeded randomness and a network that tests control.
 
-Machines run as in the real thing; only the driver, the sockets and the disk are pretended here. What a machine
-wants to remember is in its `disk` before any of its letters is on the `wire`, so a crash at any moment is a
-`restart()` that reads the disk again.
+The state machines (nodes, coordinators, clients and approvers) are the real ones; only the driver, sockets and
+disks are simulated. A step's records reach the machine's `disk` before its messages are sent, so a crash at any
+point is modelled by `restart()`, which reads the disk again.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ START_MS = 1_800_000_000_000
 
 
 class TestIdentity:
-    """An Ed25519 identity from a label."""
+    """An Ed25519 identity derived from a label."""
 
     __test__ = False
 
@@ -73,12 +73,12 @@ class TestIdentity:
         self.public = bytes(self._key.verify_key)
 
     def sign(self, message: bytes) -> bytes:
-        """The 64-byte signature."""
+        """Return the 64-byte signature of `message`."""
         return self._key.sign(message).signature
 
 
 class Common(TypedDict):
-    """What every machine is given."""
+    """The constructor arguments that all state machines share."""
 
     roster: Roster
     roster_digest: bytes
@@ -88,7 +88,11 @@ class Common(TypedDict):
 
 @dataclass(frozen=True)
 class Crash:
-    """Kill a machine at its `at`-th step (0 is the first): `before` its commit, once `committed`, or once `sent`."""
+    """A planned crash of machine `name` at step `at` (from 0).
+
+    `moment` is "before" the step's records are stored, once they are "committed", or once its messages are
+    "sent".
+    """
 
     name: str
     at: int
@@ -97,7 +101,10 @@ class Crash:
 
 @dataclass
 class Seat:
-    """One machine, its disk, and whether it is running."""
+    """One party: its identity, disk and state machine (None while stopped).
+
+    `said` collects the messages that it sent, and `told` the notices for its owner.
+    """
 
     name: str
     identity: TestIdentity
@@ -115,7 +122,10 @@ class Seat:
 
 @dataclass
 class ScriptedJudge:
-    """Judges by a function, so that a story can say what a node thinks; approves unless told otherwise."""
+    """A stub judge whose verdict comes from `decide`, which approves by default.
+
+    It has no budgets, freezes or grants, and always trusts the clock.
+    """
 
     name: str
     decide: Callable[[Subject, bool | None], Decision] = lambda subject, said: Decision.APPROVE
@@ -126,7 +136,6 @@ class ScriptedJudge:
     swaps: NodeSwaps = field(default_factory=lambda: NodeSwaps(MemoryLog()))
 
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
-        """What the function says."""
         decision = self.decide(subject, None if words.owner is None else words.owner.yes)
         codes = () if decision is Decision.APPROVE else (f"policy-{decision.name.lower()}",)
         digest_ = tagged_hash("test/policy", self.name.encode())
@@ -142,76 +151,64 @@ class ScriptedJudge:
 
     @property
     def clock_in_doubt(self) -> bool:
-        """Never."""
         return False
 
     @property
     def clock_vouched(self) -> bool:
-        """Always."""
         return True
 
     def frozen(self, wallet_id: bytes) -> str:
-        """Not."""
         return ""
 
     @property
     def holds(self) -> Holds:
-        """Nobody froze anything."""
         return Holds(Roster(1, "regtest", bytes(32), 1, (), (), (), ()))
 
     def book(self, kept: SignedRecord, wallet_id: bytes) -> None:
-        """Count by spend id."""
+        """Record the session id under the spend id."""
         self.booked.setdefault(kept.spend_id, []).append(kept.session_id)
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """It keeps no books."""
         return {}
 
     def needs(self, kept: SignedRecord, wallet_id: bytes) -> bool:
-        """It keeps no books."""
         return False
 
     def budget_time(self, now: Now) -> int:
-        """The wall clock."""
         return now.wall_ms
 
     def see_clock(self, now: Now) -> None:
-        """Nothing to see."""
+        """Do nothing."""
 
     @property
     def grants(self) -> Grants:
-        """None, and none can be added: nobody signed any for this node."""
         return Grants(bytes(32))
 
     def left_of(self, grant: Grant, wallet: Wallet) -> GrantLeft | None:
-        """Nothing."""
         return None
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Nothing but bookings, which the desk restores."""
+        """Do nothing: the signing handler restores the bookings."""
 
     def clock_entry(self, now: Now) -> Body | None:
-        """No clock of its own."""
         return None
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
-        """Never rebuilt."""
         return None
 
     def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:
-        """Nothing to confirm."""
+        """Do nothing."""
 
     def digest_for(self, wallet_id: bytes) -> bytes:
-        """One digest for every wallet."""
         return tagged_hash("test/policy", self.name.encode())
 
 
 class World:
-    """n nodes, one coordinator, clients that share a clock and a wire.
+    """A t-of-n cluster of nodes, coordinators, clients and approvers that share a clock and a network.
 
-    `people` are those of the roster, with their roles; `client_of` is whose device the client is. `scheme` is that of
-    the wallets made here, `outsiders` and `leaves` stand in their charters.
-    Where `vouched`, a node that starts need not wait for its peers: its chain is known to be the newest.
+    `people` maps each approver in the roster to their roles; `client_of` names the approver who owns the
+    clients. `scheme`, `outsiders` and `leaves` go into the charters of new wallets. If `vouched` is true, a
+    starting node trusts its record log without asking its peers about a rollback.
     """
 
     scheme: str = "frost"
@@ -255,7 +252,7 @@ class World:
         for name in self.seats:
             self.restart(name)
 
-    # Building.
+    # Construction.
 
     def _secrets(self, name: str, index: int) -> Secrets:
         label = (name.encode(), bytes([index]))
@@ -303,7 +300,7 @@ class World:
         return Roster(1, "regtest", tagged_hash("test/cluster"), 1, nodes, coordinators, clients, people)
 
     def charter(self, index: int = 0, name: str = "vault") -> Charter:
-        """A charter for all nodes, t of n, of this world's scheme; a tree's favourite quorum is the first t."""
+        """Return a t-of-n charter for all nodes. In a script tree, the first t cosigners are the favourite quorum."""
         members = tuple(CharterMember(e.identity, *wallet_keys(e, index)) for e in self.roster.nodes)
         spec = next(known for known in SCHEMES if known.startswith(self.scheme + " ")).partition(" ")[2]
         wallet_id = tagged_hash("test/wallet", name.encode(), bytes([index]))
@@ -324,23 +321,23 @@ class World:
         )
         return replace(charter, favourite=charter.cosigners[: self.t]) if charter.is_tree else charter
 
-    # Living.
+    # Simulation.
 
     def new_watch(self) -> Watch:
-        """Who looks at every step."""
+        """Return the invariant checker that sees every step."""
         return Watch()
 
     def clock(self, name: str) -> Now:
-        """What a machine's clocks show: all the same."""
+        """Return a machine's time. All machines share one clock unless a subclass overrides this."""
         del name
         return self.now
 
     def entropy(self) -> bytes:
-        """32 seeded random bytes."""
+        """Return 32 seeded random bytes."""
         return self.random.randbytes(32)
 
     def stop(self, name: str) -> None:
-        """Kill a machine: its memory is gone, its disk stays."""
+        """Kill a machine, keeping only its disk."""
         self.seats[name].machine = None
         self.seats[name].wake_at_ms = None
 
@@ -378,7 +375,7 @@ class World:
         self.perform(name, seat.machine.start(self.clock(name), self.entropy()))
 
     def snapshot(self, name: str, kept_ms: int = 0) -> None:
-        """What a machine does in idle time: it puts away what ended so long ago."""
+        """Make a machine take a snapshot that archives the requests which ended more than `kept_ms` ago."""
         machine = self.seats[name].machine
         assert isinstance(machine, Node | Coordinator)
         request_store = machine.signing.tickets if isinstance(machine, Node) else machine.signing.jobs
@@ -386,15 +383,15 @@ class World:
         self.perform(name, machine.snapshot(self.clock(name), self.entropy()))
 
     def chain(self, name: str) -> RecordLog:
-        """How a machine reads its disk."""
+        """Return a record log over a machine's disk."""
         return MemoryLog(self.seats[name].disk)
 
     def judge(self, name: str) -> Judge:
-        """The judge of a node: this world's, or one that approves everything."""
+        """Create a node's judge with the `judges` factory. The default judge approves everything."""
         return self._judges(name)
 
     def perform(self, name: str, step: Step) -> None:
-        """What the driver does: first the disk, then the wire; unless a crash was planned for this step."""
+        """Store a step's records and then send its messages, as the driver does. Apply a planned crash."""
         seat = self.seats[name]
         dies = self.crash is not None and (self.crash.name, self.crash.at) == (name, seat.steps)
         moment = self.crash.moment if self.crash is not None and dies else ""
@@ -411,7 +408,7 @@ class World:
             self.stop(name)
 
     def send(self, name: str, outgoing: Outgoing) -> None:
-        """Put a letter on the wire, through the hook."""
+        """Pass a message through the hook and queue the results for delivery."""
         addressee = self._by_key[outgoing.addressee]
         for envelope in self.hook(Envelope(name, addressee, outgoing.letter, outgoing.signature)):
             self._count += 1
@@ -419,11 +416,11 @@ class World:
             heapq.heappush(self._wire, (at, self._count, envelope))
 
     def advance(self, ms: int) -> None:
-        """Let time pass, nothing else."""
+        """Advance the clock without running any event."""
         self.now = Now(self.now.wall_ms + ms, self.now.monotonic_ms + ms, self.now.asleep_ms)
 
     def step(self) -> None:
-        """The next event, whichever comes first: a letter arrives, or a machine wakes."""
+        """Run the next event: deliver a message or fire a machine's timer."""
         wakes = [
             (s.wake_at_ms, s.name) for s in self.seats.values() if s.machine and s.wake_at_ms is not None
         ]
@@ -441,7 +438,7 @@ class World:
             self.advance(1_000)
 
     def deliver(self, envelope: Envelope) -> None:
-        """Hand a letter to its addressee, if that one is running."""
+        """Deliver a message, or drop it if the addressee is stopped."""
         machine = self.seats[envelope.addressee].machine
         if machine is None:
             return
@@ -451,7 +448,7 @@ class World:
         self.perform(envelope.addressee, step)
 
     def run(self, until: Callable[[], bool] = lambda: False, *, ms: int = 60_000) -> bool:
-        """Let things happen until a condition holds or that much time has passed; whether it holds."""
+        """Run events until `until()` is true (return True) or `ms` of simulated time have passed (return False)."""
         end = self.now.monotonic_ms + ms
         while not until():
             if self.now.monotonic_ms >= end:
@@ -462,7 +459,7 @@ class World:
     # Shorthand.
 
     def node(self, name: str) -> Node:
-        """A running node."""
+        """Return a running node."""
         machine = self.seats[name].machine
         assert isinstance(machine, Node)
         return machine
@@ -482,13 +479,13 @@ class World:
         return machine
 
     def person(self, name: str) -> Person:
-        """A person's running device."""
+        """Return an approver's running state machine."""
         machine = self.seats[name].machine
         assert isinstance(machine, Person)
         return machine
 
     def says(self, name: str, request_id: bytes, yes: bool) -> None:
-        """A person looks at what is listed, finds the request, and signs a yes or no."""
+        """Make an approver fetch a request and approve or reject it."""
         self.perform(name, self.person(name).look(None, self.now, self.entropy()))
         if not self.run(lambda: request_id in self.person(name).views):
             raise AssertionError(
@@ -497,7 +494,7 @@ class World:
         self.perform(name, self.person(name).says(request_id, yes, self.now, self.entropy()))
 
     def answer_change(self, name: str, change_id: bytes, yes: bool) -> None:
-        """A person looks at the changes of policies, finds this one, and agrees to it or cancels it."""
+        """Make an approver fetch a policy change and consent to it or cancel it."""
         person = self.person(name)
         self.perform(name, person.refresh_changes(None, self.now, self.entropy()))
         if not self.run(lambda: change_id in person.changes.views):
@@ -505,17 +502,17 @@ class World:
         self.perform(name, person.answer_change(change_id, yes, self.now, self.entropy()))
 
     def answer(self, name: str, answer: OwnerCommand) -> None:
-        """A node's owner speaks."""
+        """Give a node a command from its owner."""
         self.perform(name, self.node(name).answer(answer, self.clock(name), self.entropy()))
 
     def propose(self, charter: Charter) -> KeygenView:
-        """The client proposes a wallet."""
+        """Make the client propose a wallet."""
         subject, step = self.client.propose(charter, self.now, self.entropy())
         self.perform("client", step)
         return self.client.keygen[subject]
 
     def make_wallet(self, index: int = 0, name: str = "vault", *, ms: int = 60_000) -> Wallet:
-        """The whole ceremony, everybody honest and willing."""
+        """Run key generation to completion, with every owner agreeing, and return the wallet."""
         charter = self.charter(index, name)
         view = self.propose(charter)
         subject = digest(encode(charter))
@@ -550,7 +547,7 @@ class World:
         intent: SignedMessage | None = None,
         leaf: str = "",
     ) -> SigningView:
-        """The client asks for signatures."""
+        """Make the client request signatures for a PSBT."""
         request_id, step = self.client.request(
             wallet, psbt, note_text, self.now, self.entropy(), life_ms=life_ms, intent=intent, leaf=leaf
         )
