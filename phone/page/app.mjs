@@ -1,4 +1,4 @@
-// The app: which view stands on the screen, and what the views need. No secret stays here.
+// The app: routing, and the helpers that views share. No secret is stored here.
 import { Chores } from "./chores.mjs";
 import { el, fault, notice, show } from "./dom.mjs";
 import { unlock } from "./passkey.mjs";
@@ -40,7 +40,7 @@ class App {
   #looks = 0;
   #missed = false;
 
-  // Show a view; the phone's own way back leads to the one before.
+  // Show a view, with a history entry for the phone's back button.
   go(name, args = {}, { replace = false } = {}) {
     const entry = { name, args };
     if (replace || !this.#at.name) history.replaceState(entry, "");
@@ -54,17 +54,17 @@ class App {
 
   ask = (request) => this.phone.ask(request);
 
-  // What only the owner may say: face or finger each time.
+  // Send a request that needs the owner's proof. Each call requires a biometric check.
   proven = async (request) => {
     const reply = await this.phone.ask(request, await unlock(this.state.passkey));
-    this.chores.anew();
+    this.chores.reset();
     return reply;
   };
 
-  // Look again after an act.
+  // Redraw the view after an action.
   again = () => this.#open(this.#at);
 
-  // Look again, as there is news; but nothing changes under a finger, nor while an act goes on.
+  // Redraw after a state change, but not during a touch or a running action.
   async refresh() {
     const isShown = document.body.dataset.view === this.#at.name;
     this.#missed = !isShown || this.#isBusy();
@@ -73,7 +73,7 @@ class App {
 
   #isBusy = () => this.#touched || Boolean(document.querySelector("main[aria-busy]"));
 
-  // An older look must not cover what a newer one found.
+  // A slow earlier render must not replace a newer one.
   async #open(entry, isNews = false) {
     this.#at = entry;
     const look = ++this.#looks;
@@ -93,7 +93,7 @@ class App {
 
   async begin() {
     addEventListener("popstate", ({ state }) => (state ? this.#open(state) : location.reload())); // no state: a link was opened
-    // WebKit keeps a page that was left for the way back, and with it the worker, its keys and its hold on the journal.
+    // WebKit's back-forward cache keeps a closed page alive, with the worker, its keys and its lock on the journal.
     addEventListener("pagehide", () => this.phone.end());
     addEventListener("pageshow", ({ persisted }) => persisted && location.reload());
     addEventListener("acted", () => this.#missed && this.refresh());
@@ -103,12 +103,12 @@ class App {
     }
     this.phone.addEventListener("line", ({ detail }) => {
       line(detail.up);
-      if (detail.up) this.chores.anew();
+      if (detail.up) this.chores.reset();
       if (detail.up && this.state?.trips?.length) this.refresh();
     });
     this.phone.addEventListener("step", () => this.refresh());
     this.phone.addEventListener("locked", () => this.lock());
-    setInterval(() => this.refresh(), 10_000); // times that are left go down by themselves
+    setInterval(() => this.refresh(), 10_000); // update the countdowns
     if (navigator.standalone === false) return show(tab());
     await alone(this.phone);
     show({ name: "starting", title: "Starting…", lead: "The first time this fetches the app; then it starts without the network.", body: [el("progress", { "aria-label": "Starting" })] });
@@ -119,7 +119,7 @@ class App {
     await this.start();
   }
 
-  // The worker from the beginning: at the start, and after the phone was locked.
+  // Start a new worker, at launch and after a lock.
   async begun() {
     this.phone.begin();
     await this.known();
@@ -137,7 +137,7 @@ class App {
     return this.go("locked", { opens: true }, { replace: true });
   }
 
-  // Only the worker's end clears its memory.
+  // Only terminating the worker clears its memory.
   async lock() {
     this.phone.end();
     line(false, "locked");

@@ -1,4 +1,4 @@
-// What the page does beside showing: no view waits for the first device, and each can say why it is not heard.
+// Background tasks. Views never wait for the first device, and can show a task's last error.
 export class Chores {
   #known = new Map();
   #done;
@@ -7,7 +7,7 @@ export class Chores {
     this.#done = done;
   }
 
-  // Begin this, unless it runs or ran lately; what went wrong with it the last time.
+  // Start a task unless it is running or ran recently, and return its last error.
   every(ms, name, act) {
     const known = this.#known.get(name) ?? { at: -Infinity, fault: "" };
     this.#known.set(name, known);
@@ -21,7 +21,7 @@ export class Chores {
     return known.fault;
   }
 
-  anew() {
+  reset() {
     for (const known of this.#known.values()) if (known.at !== Infinity) known.at = -Infinity;
   }
 }

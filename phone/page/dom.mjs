@@ -1,4 +1,4 @@
-// Builds what is shown out of nodes: a text is always a text, never markup, no matter who wrote it.
+// DOM helpers. Strings always become text nodes, never markup, so untrusted text is safe.
 import { btc, sats } from "./words.mjs";
 
 const SVG = "http://www.w3.org/2000/svg";
@@ -15,7 +15,7 @@ export function el(tag, props = {}, ...children) {
   return made;
 }
 
-// What is false or nothing is left out, so that a condition can stand where the node would.
+// Falsy children are skipped, so callers can write `condition && node`.
 const nodes = (all) => all.flat(Infinity).filter((one) => one !== null && one !== undefined && one !== false && one !== "");
 
 const svg = (tag, props, ...children) => {
@@ -36,7 +36,7 @@ const PATHS = {
 export const icon = (name) =>
   svg("svg", { viewBox: "0 0 24 24", class: `icon ${name}`, "aria-hidden": "true" }, svg("path", { d: PATHS[name] }));
 
-// A QR code from rows of 0 and 1, black on white in the dark too: scanners want it so.
+// Draw a QR code from rows of 0 and 1. It stays black on white in dark mode, for scanners.
 export function qr(rows, label) {
   const size = rows.length + 8;
   const dark = rows.flatMap((row, y) => [...row].map((cell, x) => (cell === "1" ? `M${x + 4} ${y + 4}h1v1h-1z` : "")));
@@ -48,11 +48,11 @@ export function qr(rows, label) {
   );
 }
 
-// An address in groups of four that are only spaced, so that it is copied and read out as one.
+// Show an address in groups of four, spaced by CSS only, so that it is copied and read aloud as one string.
 export const address = (text) =>
   el("span", { class: "address" }, (text.match(/^node:|.{1,4}/gu) ?? []).map((four) => el("span", {}, four)));
 
-// The amount that a view is about, in a size at which it fits one line.
+// Show a view's main amount, sized to fit on one line.
 export const amount = (number) =>
   el("p", { class: `amount ${number >= 1e11 ? "longest" : number >= 1e8 ? "long" : ""}` }, sats(number), el("small", {}, btc(number)));
 
@@ -68,14 +68,14 @@ export const choice = (id, label, options, chosen) =>
 
 export const card = (...children) => el("section", { class: "card" }, ...children);
 
-// Names and values; a row whose value is nothing is left out.
+// Show name and value pairs, skipping rows without a value.
 export const facts = (rows) =>
   el("dl", {}, rows.filter(([, value]) => value).map(([name, ...value]) => el("div", {}, el("dt", {}, name), el("dd", {}, ...value))));
 
 export const notice = (kind, ...children) =>
   el("div", { class: `notice ${kind}` }, icon(kind === "good" ? "check" : kind === "wait" ? "clock" : "warn"), el("div", {}, ...children));
 
-// A button whose act may take a while: nothing can be pressed twice, and what went wrong is said beside it.
+// A button with an async action. It prevents double presses, and shows any error next to it.
 export function button(label, act, kind = "") {
   const made = el("button", { type: "button", class: kind }, label);
   made.addEventListener("click", () => pressed(made, act));
@@ -112,7 +112,7 @@ function wayBack(back) {
   button.onclick = back;
 }
 
-// News must not take away what was typed, what went wrong, or the keyboard's place.
+// A redraw must preserve typed text, error messages and the keyboard focus.
 function kept(main) {
   const typed = [...main.querySelectorAll("input[id]")], said = main.querySelector(".fault")?.textContent ?? "";
   const focused = document.activeElement, named = (one) => `${one.tagName} ${one.id} ${one.textContent}`;
@@ -123,7 +123,7 @@ function kept(main) {
   };
 }
 
-// One view: a heading that is read out first, what there is to know, and the acts, always within reach of the thumb.
+// Show a view: a heading that screen readers announce first, the body, and the buttons within thumb reach.
 export function show({ name, title, lead, back, body = [], acts = [], below, small, isNews }) {
   const head = el("h1", { tabindex: "-1" }, title);
   const view = [
@@ -131,7 +131,7 @@ export function show({ name, title, lead, back, body = [], acts = [], below, sma
     lead && el("p", { class: "lead" }, lead),
     ...body,
     el("div", { class: small ? "acts small" : "acts" }, el("p", { class: "fault", role: "alert" }), ...acts),
-    below, // a rare act, which the keyboard reaches after the answers
+    below, // a rare action, placed after the main buttons in the tab order
   ];
   const main = document.querySelector("main");
   const isNew = document.body.dataset.view !== name;

@@ -1,5 +1,5 @@
-// Face or finger: the passkey's PRF output is the key under which this phone's seed is sealed. It is made anew each
-// time, handed to the worker and to nobody else, and never kept here.
+// The passkey's PRF output is the key that encrypts this phone's seed. It is derived after each biometric check,
+// passed only to the worker, and never stored.
 const SALT = new TextEncoder().encode("assent/phone/seed/v1");
 const prf = { eval: { first: SALT } };
 const random = (length) => crypto.getRandomValues(new Uint8Array(length));
@@ -42,7 +42,7 @@ export async function unlock(passkey) {
   return secret;
 }
 
-// A new passkey. Some phones have given another output the second time; what was sealed under the first would be lost.
+// Create a passkey and evaluate it twice. Some phones return a different output the second time, which would lose the seed.
 export async function make(name) {
   const made = await asked("create", {
     rp: { name: "Assent" },

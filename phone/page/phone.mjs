@@ -1,4 +1,4 @@
-// The line to the worker, in which the node lives. What it says by itself arrives as events.
+// The page's connection to the worker that runs the node. The worker's notifications arrive as events.
 export class Phone extends EventTarget {
   #worker;
   #waiting = new Map();
@@ -17,7 +17,7 @@ export class Phone extends EventTarget {
     this.#fail("The app was locked while this went on.");
   }
 
-  // A secret leaves this page's memory with the message that carries it.
+  // A secret is transferred with its message, so no copy stays in the page's memory.
   act(act, args = {}) {
     return new Promise((resolve, reject) => {
       if (!this.#worker) throw new Error("The app is locked.");
@@ -27,7 +27,7 @@ export class Phone extends EventTarget {
     });
   }
 
-  // The same requests and answers as at any node's control socket.
+  // Requests and replies are those of a node's control socket.
   async ask(request, secret) {
     const reply = await this.act("ask", secret ? { request, secret } : { request });
     if (reply.error) throw new Error(reply.error.text ?? reply.error);

@@ -1,12 +1,12 @@
-// The release that runs here. The service worker holds all its files, each checked by its hash before any of it runs,
-// and goes on with them until the owner takes another.
+// The running release. The service worker caches all its files, verifies their hashes before any of them runs,
+// and keeps serving them until the owner accepts another release.
 export async function installed(newer) {
   if (!navigator.serviceWorker) throw new Error("This browser cannot keep a release of the app.");
   const workers = navigator.serviceWorker;
   const registration = await workers.register("sw.js", { updateViaCache: "none" });
   if (!workers.controller) await first(registration);
   navigator.storage?.persist?.();
-  // A browser may hold a new worker back for minutes, with its release whole and checked: then that one is asked.
+  // A browser may keep a new, fully verified service worker waiting for minutes; if so, query that one.
   const asked = (message) => answerOf(registration.waiting ?? workers.controller, message);
   const look = async () => {
     const { served, newest } = await asked({});
@@ -25,8 +25,8 @@ const answerOf = (worker, message) => new Promise((resolve) => {
   worker.postMessage(message, [port2]);
 });
 
-// The very first time. A page that was opened while the release was still being fetched is not given to it, and is
-// opened once more.
+// First install. A page that was opened during the download is not controlled by the service worker, so it is
+// reloaded once.
 const first = (registration) => new Promise((resolve, reject) => {
   navigator.serviceWorker.addEventListener("controllerchange", resolve, { once: true });
   const worker = registration.installing;

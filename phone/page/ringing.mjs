@@ -1,4 +1,4 @@
-// Web Push: the first device rings when something waits. Subscriptions end without a word, so each start renews it.
+// Web Push for pending requests. Subscriptions expire silently, so each start renews the subscription.
 export const canRing = () => "PushManager" in window && Notification.permission === "default";
 
 export async function subscribe(phone) {
@@ -8,7 +8,7 @@ export async function subscribe(phone) {
   const made = () => pushManager.subscribe({ userVisibleOnly: true, applicationServerKey: key });
   const subscription = await made().catch(async (error) => {
     if (error.name !== "InvalidStateError") throw error;
-    await (await pushManager.getSubscription())?.unsubscribe(); // the door has a new key
+    await (await pushManager.getSubscription())?.unsubscribe(); // the gateway has a new key
     return made();
   });
   await phone.act("subscribe", { subscription: JSON.stringify(subscription) });

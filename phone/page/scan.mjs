@@ -1,7 +1,7 @@
-// The camera, until it sees a QR code; "" when the owner gives up. No picture leaves the page.
+// Scan until the camera sees a QR code; return "" if the owner cancels. No image leaves the page.
 import { el } from "./dom.mjs";
 
-// For a series, `missing` takes each code and says how far it is, until nothing is missing.
+// For animated codes, `missing` receives each code and returns the progress, or a falsy value once all have arrived.
 export async function scan(missing = () => "") {
   const { decodeQR } = await import("./qr/decode.js");
   const stream = await navigator.mediaDevices?.getUserMedia({ video: { facingMode: "environment", width: 1280 } }).catch(() => {});

@@ -1,9 +1,9 @@
-// One window at a time: two nodes over one journal would contradict each other.
+// Allow only one window, because two nodes that share a journal would contradict each other.
 import { button, notice, show } from "./dom.mjs";
 
 const NAME = "assent/page";
 
-// Holds until this window is the only one; another one is told to stop first, and only then does this one begin.
+// Resolve once this is the only window. Another window must stop before this one starts.
 export async function alone(phone) {
   const others = new BroadcastChannel(NAME);
   let release;
@@ -32,7 +32,7 @@ export async function alone(phone) {
     others.close();
     show({
       name: "elsewhere",
-      title: "Assent goes on in another window",
+      title: "Assent continues in another window",
       body: [notice("good", "You can close this one.")],
       acts: [button("Use it here", () => location.reload())],
     });

@@ -1,4 +1,4 @@
-// How numbers and times are written, and what a node's lines say once they stand on a screen.
+// Formatting of numbers, times and a node's messages for the screen.
 const SPACE = "\u202f";
 
 export const grouped = (number) => String(number).replace(/\B(?=(\d{3})+$)/g, SPACE);
@@ -31,10 +31,10 @@ export const moment = (ms) =>
 
 export const names = (all) => (all.length < 2 ? all.join("") : `${all.slice(0, -1).join(", ")} and ${all.at(-1)}`);
 
-// Who asks: `assent start` names a device's client for the device.
+// The requester's display name. `assent start` names a device's client after the device.
 export const asker = (name) => name.replace(/-client$/, "");
 
-// A reason without the code that stands before it for programs.
+// A reason without its leading machine-readable code.
 export const reason = (line) => plain(line.replace(/^[a-z-]+: /, ""));
 
 export const short = (id) => id.slice(0, 16).match(/.{4}/g).join(" ");

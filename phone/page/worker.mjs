@@ -1,4 +1,4 @@
-// The phone's own thread: Python, the journal and the line. The page only shows and asks (ACTS.md).
+// The worker thread: Python, the journal and the connection. The page only renders and calls it (ACTS.md).
 import { loadPyodide } from "./pyodide/pyodide.mjs";
 import initWally from "./wally/wallycore.js";
 import { Journal } from "./runtime/journal.mjs";
@@ -7,11 +7,11 @@ import { begin } from "./runtime/python.mjs";
 
 const tell = (event, facts) => postMessage({ event, ...facts });
 const file = async (path) => (await fetch(new URL(path, import.meta.url))).arrayBuffer();
-// What Python hands over in a call is let go by itself after it; what it returns is ours to let go.
+// Proxies that Python passes as arguments are freed after the call; we must free those that it returns.
 const plain = (given) => given.toJs({ create_proxies: false });
 const taken = (result) => { const made = plain(result); result.destroy(); return made; };
 
-// Two nodes over one journal would contradict each other. A window that was just closed lets go within a moment.
+// Two nodes that share a journal would contradict each other. A window that just closed releases the lock shortly.
 async function alone() {
   await new Promise((resolve, reject) => {
     navigator.locks.request("assent/journal", { signal: AbortSignal.timeout(15_000) }, () => { resolve(); return new Promise(() => {}); })
@@ -24,11 +24,11 @@ const journal = new Journal(), table = new Table();
 const greet = (challenge) => taken(phone.greet(challenge));
 const line = new Line({
   greet,
-  letter: (message) => phone.receive(message).catch(stop),
+  message: (message) => phone.receive(message).catch(stop),
   up: (up) => tell("line", { up }),
 });
 
-// What Python asks of the world outside (cluster/phone/world.py).
+// The I/O that Python calls (cluster/phone/world.py).
 const world = {
   commit: (records, things) => journal.commit(plain(records), plain(things)),
   ask_table: (where, message) => table.ask(where, plain(message)),
@@ -47,9 +47,9 @@ async function load() {
   turn();
 }
 const loaded = load();
-loaded.catch(() => {}); // each act says it
+loaded.catch(() => {}); // every action reports the error
 
-// Whatever fails here, the next start reads from the disk what stands.
+// If this fails, the next start reads the committed state from disk.
 let stopped = false;
 function stop(error) {
   if (stopped) return;

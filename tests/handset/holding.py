@@ -51,18 +51,18 @@ class Held:
         self.phone = self.browser.phone(home.see(r"\n    (http://\S+)\n")[1])
         self.phone.sees("home invites this phone", STARTS_S)
         self.phone.press("Begin with face or finger")
-        self.phone.sees("24 words", STARTS_S)
+        self.phone.sees("Your seed phrase", STARTS_S)
         self.words = re.findall(
             r"\b[a-z]{3,8}\b", str(self.phone.run("document.querySelector('.seed').innerText"))
         )
         assert len(self.words) == 24
-        self.phone.press("Go on without paper")
+        self.phone.press("Continue without paper")
         self.phone.sees("Waiting for the others")
 
     def compare(self) -> None:
         """Everybody types what only the next screen shows."""
         typed = {name: self.devices.typed[name] for name in ("home", "offline")}
-        self.phone.sees("Agree to “savings”?", STARTS_S)
+        self.phone.sees("Approve “savings”?", STARTS_S)
         common, own = (
             str(self.phone.run(f"document.querySelector('{at}').innerText"))
             for at in (".words", ".words.own")
@@ -71,10 +71,10 @@ class Held:
         words = {"phone": own, **{name: at.see(OWN)[1] for name, at in typed.items()}}
         for at in typed.values():
             at.type(words[at.see(ASKED)[1]])
-        asked = re.search(r"The two words that only (\S+) shows", self.phone.text)
+        asked = re.search(r"Confirmation code shown on (\S+)", self.phone.text)
         assert asked
         self.phone.type(asked[0], words[asked[1]])
-        self.phone.press("Agree with face or finger")
+        self.phone.press("Approve with face or finger")
 
     def gives(self, *words: str):
         """A command at the first device, with its passphrase; beside whatever else runs there."""

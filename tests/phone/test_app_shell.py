@@ -49,7 +49,7 @@ def test_a_new_key_leaves_the_older_one(keys: Phone) -> None:
 @pytest.mark.parametrize(
     ("script", "words"),
     [
-        ("keys.unlock(new Uint8Array(16))", "24 words"),
+        ("keys.unlock(new Uint8Array(16))", "seed phrase"),
         ("localStorage['1 assent.key.00'] = 'ab', keys.unlock([0])", "does not give the key"),
         ("keystore.strong = false, keys.make('a')", "no face or finger"),
         ("keystore.fault = '16', keys.make('a')", "try again"),

@@ -131,7 +131,7 @@ class Life:
 
     def approves_by_its_own_passkey_only(self):
         at = self.asked("pay", FRIEND, "21_000sat")
-        self.phone.reads("home agrees")
+        self.phone.reads("home approves")
         self.look("asked")
         for script, said in (
             (FOREIGN, "does not unlock this phone's key"),
@@ -161,7 +161,7 @@ class Life:
         txid = self.chain.see(r"block \d+: (\w+)\n")[1]
         self.phone.press("Done")
         self.phone.press("History")
-        self.phone.reads(f"in a block, {txid[:4]} {txid[4:8]}")
+        self.phone.reads(f"confirmed, {txid[:4]} {txid[4:8]}")
         ready = json.loads(self.held.devices.run("home", "balance", "--json").stdout)["ready_sats"]
         assert f"{ready}sat" in "".join(self.phone.text.split())
         self.look("money")
@@ -170,7 +170,7 @@ class Life:
         self.look("home-with-money")
 
     def refuses_and_freezes(self):
-        for answer, heading in (("Refuse", "It was refused"), ("Something is wrong", "Refused, and frozen")):
+        for answer, heading in (("Reject", "It was refused"), ("Something is wrong", "Rejected, and frozen")):
             at = self.asked_to_sign(answer)
             self.phone.press(answer)
             self.phone.sees(heading)
@@ -195,7 +195,7 @@ class Life:
         self.held.opens()
 
     def signs_over_a_cut_line(self):
-        """The yes and the nonces go into a line that nobody reads any more."""
+        """The approval and the nonces are sent on a dead connection."""
         at = self.asked("pay", FRIEND, "23_000sat")
         coordinator = process_at(root_of(self.held.devices, "home").beside("coordinator").control_socket)
         os.kill(coordinator, signal.SIGSTOP)
@@ -217,7 +217,7 @@ class Life:
         """With `offline` off, nobody but its owner can vouch for a phone that was brought back."""
         self.phone.reads("its records are the newest")
         self.look("brought-back")
-        self.phone.press("Go on with face")
+        self.phone.press("Continue with face")
         self.pays(amount)
 
     def comes_back_without_its_storage(self):
@@ -246,7 +246,7 @@ class Life:
             self.phone.press("Show the payment")
             self.phone.reads("tea for two")
         self.look("pay-invoice")
-        self.phone.press("That is the right time")  # it has started anew, and `offline` is off
+        self.phone.press("That is the right time")  # it has restarted, and `offline` is off
         self.phone.press("Pay with face")
         self.phone.sees("It is signed")
         self.chain.see(r"block \d+: \w+\n")
@@ -262,8 +262,8 @@ class Life:
     def moves_by_its_words(self):
         self.phone.close()
         self.held.phone = self.held.browser.phone(self.link())
-        self.phone.press("Use the 24 words")
-        self.phone.type("The 24 words", " ".join(self.held.words))
+        self.phone.press("Use the seed phrase")
+        self.phone.type("Seed phrase", " ".join(self.held.words))
         self.look("bring-back-by-words")
         self.phone.press("Bring it back")
         self.goes_on("26_000sat")

@@ -128,8 +128,8 @@ def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_p
         phone.sees("Nothing waits for you")
         _line(worker, phone, up=True)
         phone.press("Under way")
-        phone.press("Carry to the offline device")
-        phone.reads("own nonces go when its share locks")
+        phone.press("Carry to the air-gapped signer")
+        phone.reads("nonces are erased when its share locks")
         _line(worker, phone, up=False)
         collector = Collector()
         for _ in range(30):

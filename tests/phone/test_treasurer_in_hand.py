@@ -18,17 +18,17 @@ def joined(devices, phone):
     phone.type("What this device is called", "anna")
     phone.tick("I am a treasurer")
     phone.press("Begin with face")
-    phone.press("Go on without paper")
+    phone.press("Continue without paper")
     devices.join("office")
     devices.join("ben")
-    phone.sees("Agree to")
+    phone.sees("Approve “")
     words = {name: at.see(OWN)[1] for name, at in devices.typed.items()}
     words["anna"] = phone.run("document.querySelector('.words.own').innerText")
     for at in [*devices.typed.values()] * 2:
         at.type(words[at.see(ASKED)[1]])
-    for asked in re.finditer(r"The two words that only (\S+) shows", phone.text):
+    for asked in re.finditer(r"Confirmation code shown on (\S+)", phone.text):
         phone.type(asked[0], words[asked[1]])
-    phone.press("Agree with face")
+    phone.press("Approve with face")
     devices.addresses()
     phone.reads("This phone holds no share")
 
@@ -56,11 +56,11 @@ def test_a_treasurer_says_yes_and_no(browser, host, tmp_path, looked):
             at, request = asked("first")
             looked(phone, "treasurer-asked")
             phone.press("Approve")
-            phone.sees("You said yes")
+            phone.sees("You approved it")
             devices.begin("ben", "approve", request, "--yes").answer("Passphrase: ", "the passphrase of ben")
             assert at.end() == 0, at.screen
             phone.sees("It is signed")
             phone.press("Done")
             at, _ = asked("second")
-            phone.press("Refuse")
+            phone.press("Reject")
             at.see("refused by .*policy-person-no")

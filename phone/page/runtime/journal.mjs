@@ -1,5 +1,5 @@
-// The phone's disk: records in order and a few things by name. One transaction for each step, and its promise holds only
-// once it is on the disk.
+// The phone's storage: an ordered record log and a few named values. Each step is one transaction, whose promise
+// resolves only once it is durable.
 const opened = () =>
   new Promise((resolve, reject) => {
     const opening = indexedDB.open("assent", 1);
@@ -25,7 +25,7 @@ export class Journal {
     });
   }
 
-  // Everything: the records as [kind, wallet, body], and the things as [name, value].
+  // Load the records as [kind, wallet, body] and the named values as [name, value].
   async all() {
     const [records, names, values] = await this.#transaction("readonly", (records, things) => [records.getAll(), things.getAllKeys(), things.getAll()]);
     return { records, things: names.map((name, at) => [name, values[at]]) };

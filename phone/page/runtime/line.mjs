@@ -1,4 +1,4 @@
-// The way to the cluster's door. Phones lose their line all day: it is dialled again, and what was not said is kept.
+// The connection to the gateway. Phones disconnect often, so it reconnects and keeps unsent messages.
 const REPLACED = 4001;
 const HELD_LETTERS = 64, HELD_MS = 20_000;
 const FIRST_MS = 500, LONGEST_MS = 15_000, ANSWER_MS = 5_000, CALL_MS = 60_000;
@@ -20,7 +20,7 @@ export class Line {
   #pause = FIRST_MS;
   #phone;
 
-  // `phone` greets, takes letters, and hears whether the line is up.
+  // `phone` supplies the greeting, receives messages, and is notified when the connection opens or closes.
   constructor(phone) {
     this.#phone = phone;
     addEventListener("online", () => this.#again(0));
@@ -58,7 +58,7 @@ export class Line {
       this.#pause = Math.min(LONGEST_MS, this.#pause * 2);
     };
     socket.onmessage = ({ data }) => {
-      socket.onmessage = (letter) => this.#phone.letter(new Uint8Array(letter.data));
+      socket.onmessage = (event) => this.#phone.message(new Uint8Array(event.data));
       socket.send(this.#phone.greet(new Uint8Array(data)));
       this.#isUp = true;
       this.#pause = FIRST_MS;
@@ -68,7 +68,7 @@ export class Line {
   }
 }
 
-// One question on a connection of its own; a member first answers the door's challenge by `greet`.
+// Send one request on its own connection. A member first answers the gateway's challenge with `greet`.
 export function call(where, path, message, greet) {
   const socket = socketAt(where, path);
   const late = setTimeout(() => socket.close(), CALL_MS);
@@ -83,7 +83,7 @@ export function call(where, path, message, greet) {
   }).finally(() => { clearTimeout(late); socket.close(); });
 }
 
-// The table at which devices meet: one question, one answer.
+// The connection to the pairing server: one reply for each request.
 export class Table {
   #socket;
 

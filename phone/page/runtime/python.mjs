@@ -1,6 +1,6 @@
-// The interpreter with Assent in its own files, and the two C libraries beside it. Node's tests use it too.
+// Loads the Python interpreter, Assent and the two C libraries. The tests under Node use it too.
 
-// The archive is that of phone/build/pack.py. Files lie in memory here, so each module's goes once it was imported.
+// phone/build/pack.py writes the archive. The file system is in memory, so a module's file is deleted once it is imported.
 const UNPACK = `
 import lzma, marshal, os, sys, zipfile
 from importlib.machinery import SourcelessFileLoader

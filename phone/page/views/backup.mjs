@@ -1,4 +1,4 @@
-// The wallet's backup: public data that, with a seed, brings a share back. It is the same on every device.
+// The wallet's backup: public data, the same on every device, that restores a share together with a seed.
 import { button, el, notice } from "../dom.mjs";
 
 export function save(file, name) {
@@ -21,9 +21,9 @@ export async function keep(app, wallet) {
 export async function backup(app, { wallet }) {
   return {
     title: `The backup of “${wallet}”`,
-    lead: "With the 24 words it brings the share back, even if the first device is gone too.",
+    lead: "With the seed phrase it brings the share back, even if the first device is gone too.",
     back: app.back,
-    body: [notice("wait", "Keep it outside of all devices. It is not secret, but whoever has it sees every payment.")],
+    body: [notice("wait", "Keep it outside of all devices. It is not secret, but anyone who has it sees every payment.")],
     acts: [button("Save a copy", async () => { await keep(app, wallet); })],
   };
 }

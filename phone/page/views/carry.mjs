@@ -1,4 +1,4 @@
-// The trip to the offline device: show it the bundle, take its answer, and hand that in. Only the two ends need a network.
+// A round trip to the air-gapped signer: show the bundle, scan the answer, submit it. Only export and submission need a network.
 import { button, card, choice, el, facts, fault, field, notice, qr } from "../dom.mjs";
 import { scan } from "../scan.mjs";
 import { grouped, moment, names, plain } from "../words.mjs";
@@ -20,7 +20,7 @@ async function fetched(app, request, to = "") {
 }
 
 export const carry = (app, request) => app.state.role === "node" &&
-  button("Carry to the offline device", () => (app.state.trips?.includes(request) ? resume(app, request) : fetched(app, request)), "quiet");
+  button("Carry to the air-gapped signer", () => (app.state.trips?.includes(request) ? resume(app, request) : fetched(app, request)), "quiet");
 
 export async function resume(app, request) {
   await app.go((await app.phone.act("trip", { request })).outcome ? "carried" : "codes", { request });
@@ -30,12 +30,12 @@ const forget = (app, request, label, kind) =>
   button(label, async () => { await app.phone.act("forget", { request }); await app.known(); await app.home(); }, kind);
 
 export const whither = (app, { request, which }) => ({
-  title: "Which device is offline?",
+  title: "Which device is the air-gapped signer?",
   back: app.home,
   acts: which.map((name) => button(name, () => fetched(app, request, name), "no")),
 });
 
-// Draw frame after frame, with the screen kept on, until another view stands there.
+// Animate the frames, with the screen kept on, until another view is shown.
 async function animate(draw, isOld) {
   const awake = navigator.wakeLock?.request("screen").catch(() => {});
   try {
@@ -60,23 +60,23 @@ export async function codes(app, { request }, isOld) {
   const isAlone = one.approved.every((name) => name === app.state.name);
   return {
     title: `Show this to ${one.to}`,
-    lead: ["There, give ", el("code", {}, "assent offline sign --camera --qr")],
+    lead: ["There, run ", el("code", {}, "assent offline sign --camera --qr")],
     back: app.home,
     body: [
-      one.good_until_ms < Date.now() && notice("bad", "This bundle has expired: ask for the payment anew."),
-      isAlone && notice("bad", "Only this phone has approved. Approve at another device too, then make the codes anew."),
+      one.good_until_ms < Date.now() && notice("bad", "This bundle has expired: request the payment again."),
+      isAlone && notice("bad", "Only this phone has approved. Approve at another device too, then make the codes again."),
       stage,
       place,
-      notice("wait", "This phone's own nonces go when its share locks, five minutes after your yes. Then it cannot finish the payment, so another device should approve too, and stay on."),
+      notice("wait", "This phone's nonces are erased when its share locks, five minutes after your approval. Then it cannot finish the payment, so another device should approve too, and stay on."),
       card(facts([
-        ["Match words", el("b", {}, one.match_words)],
+        ["Confirmation code", el("b", {}, one.match_words)],
         ["Good until", moment(one.good_until_ms)],
         ["Approved by", names(one.approved)],
       ]), el("p", { class: "soft" }, "Take along the address as the payee gave it to you, and any number that the asking device shows. The codes stay here without a network.")),
       el("div", { class: "pair even" }, form, size),
       button("Save as a file", () => download(new File([file], `to-${one.to}-${request.slice(0, 8)}.bundle`, { type: "application/octet-stream" })), "quiet"),
-      button("Make the codes anew", () => fetched(app, request, one.to), "quiet"),
-      forget(app, request, "Forget this trip", "quiet"),
+      button("Make the codes again", () => fetched(app, request, one.to), "quiet"),
+      forget(app, request, "Forget this round trip", "quiet"),
     ],
     acts: [button("Take its answer", () => turn(app, "bring", request))],
   };
@@ -84,7 +84,7 @@ export async function codes(app, { request }, isOld) {
 
 export function bring(app, { request }) {
   const take = (bytes, first, all) => app.phone.act("take", { request, data: hex(bytes), first, all });
-  const taken = () => { app.chores.anew(); return turn(app, "carried", request); };
+  const taken = () => { app.chores.reset(); return turn(app, "carried", request); };
   const scanned = async () => {
     let seen = 0;
     const missing = async (text) => {
@@ -102,7 +102,7 @@ export function bring(app, { request }) {
   };
   return {
     title: "Take its answer",
-    lead: ["The offline device shows it as codes with ", el("code", {}, "--qr"), ". This needs no network."],
+    lead: ["The air-gapped signer shows it as codes with ", el("code", {}, "--qr"), ". This needs no network."],
     back: () => turn(app, "codes", request),
     body: [card(
       field("file", "Its file", "The name begins with “from-”.", { type: "file" }),
@@ -115,15 +115,15 @@ export function bring(app, { request }) {
 const SAYS = {
   held: () => ["wait", "The answer is held", "This phone hands it in once it is open and connected."],
   awaited: ({ who }) => ["wait", "The answer is handed in", `It waits for one or more of: ${who}.`],
-  final: () => ["good", "It is signed", "So says the first device. If it is not sent yet, give the command that asked for it again."],
+  final: () => ["good", "It is signed", "The first device reports this. If the payment is not broadcast yet, run the command that requested it again."],
   refused: ({ who }) => ["bad", "It was not signed", `${who} did not sign; its screen said why.`],
-  "nonces-lost": () => ["bad", "It takes another trip", "The devices that approved have lost their nonces: by a lock, a restart or sleep. Approve at one that stays on, then make the codes anew."],
-  ended: () => ["bad", "It has ended", "The request expired or was refused. Look at the history before you pay anew."],
-  unknown: () => ["bad", "The request is gone", "The first device does not know it any more. Look at the history before you pay anew."],
+  "nonces-lost": () => ["bad", "It needs another round trip", "The devices that approved have lost their nonces: by a lock, a restart or sleep. Approve at one that stays on, then make the codes again."],
+  ended: () => ["bad", "It has ended", "The request expired or was refused. Look at the history before you pay again."],
+  unknown: () => ["bad", "The request is gone", "The first device does not know it any more. Look at the history before you pay again."],
 };
-const UNFIT = ["bad", "The answer does not fit", "The first device cannot use it for this request: make the codes anew."];
+const UNFIT = ["bad", "The answer does not fit", "The first device cannot use it for this request: make the codes again."];
 
-// How a trip stands. An answer that is held is handed in on the way.
+// The status of a round trip. A stored answer is submitted in the background.
 export async function stands(app, request) {
   const one = await app.phone.act("trip", { request });
   const waits = ["held", "awaited"].includes(one.outcome);
@@ -142,10 +142,10 @@ export async function carried(app, { request }) {
     body: [
       notice(one.kind, one.lead),
       one.trouble && notice("wait", `It is tried again: ${plain(one.trouble)}`),
-      card(facts([["Match words", one.match_words], ["Good until", !isOver && moment(one.good_until_ms)]])),
+      card(facts([["Confirmation code", one.match_words], ["Good until", !isOver && moment(one.good_until_ms)]])),
     ],
     acts: isOver ? [forget(app, request, "Done")] : [
-      one.waits ? button("Done", app.home) : button("Make the codes anew", () => fetched(app, request, one.to)),
+      one.waits ? button("Done", app.home) : button("Make the codes again", () => fetched(app, request, one.to)),
       button("Back to the codes", () => turn(app, "codes", request), "quiet"),
     ],
   };

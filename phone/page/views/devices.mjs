@@ -1,4 +1,4 @@
-// The other devices, as they say themselves under their own signatures.
+// The status of the other devices, from their own signed messages.
 import { button, card, el, facts, notice } from "../dom.mjs";
 import { length, names } from "../words.mjs";
 

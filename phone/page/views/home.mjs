@@ -1,4 +1,4 @@
-// What waits, then the wallets, then everything else: one look says whether all is well.
+// The home view: pending requests first, then the wallets, then everything else.
 import { button, card, el, icon, notice } from "../dom.mjs";
 import { canRing, subscribe } from "../ringing.mjs";
 import { MONEY, asker, length, names, plain, sats } from "../words.mjs";
@@ -26,7 +26,7 @@ function waiting(app, one) {
 
 async function trip(app, request) {
   const one = await stands(app, request);
-  return row(`Trip to ${one.to}`, one.title ?? one.match_words, () => resume(app, request));
+  return row(`Round trip to ${one.to}`, one.title ?? one.match_words, () => resume(app, request));
 }
 
 async function wallet(app, one) {
@@ -38,7 +38,7 @@ async function wallet(app, one) {
       el("div", { class: "rows" }, row("History", "", to("money"))));
   }
   return card(
-    el("h2", {}, one.name, el("small", {}, `${one.t} of ${one.n} must agree`), one.frozen && el("span", { class: "badge bad" }, icon("snow"), "frozen")),
+    el("h2", {}, one.name, el("small", {}, `${one.t} of ${one.n} must approve`), one.frozen && el("span", { class: "badge bad" }, icon("snow"), "frozen")),
     held,
     !ready && notice("wait", "It is being made: not every device has a copy of its backup yet."),
     ready && el("div", { class: "pair even" }, button("Pay", to("pay")), button("Receive", to("receive"), "no")),
@@ -50,23 +50,23 @@ async function wallet(app, one) {
   );
 }
 
-// What an owner has to know of how this node stands, in words of their own.
+// Warnings about this node's state, worded for its owner.
 function troubles(app, status) {
   const { heads, policies, clocks_say: clocks } = status;
   const said = (label, request) => button(label, async () => { await app.proven(request); await app.again(); }, "no");
   const goOn = [
-    el("p", {}, "If no other phone has this share, it can go on. Its limits then count as used up for a while."),
-    said("Go on with face or finger", { do: "end-quarantine", peer: "" }),
+    el("p", {}, "If no other phone has this share, it can resume signing. Its limits then count as used up for a while."),
+    said("Continue with face or finger", { do: "end-quarantine", peer: "" }),
   ];
   return [
     heads.quarantine && notice("bad", `This device's records are older than what ${heads.quarantine.seen_by} has seen, so it signs nothing.`, goOn),
     !heads.quarantine && !heads.settled && heads.waits_for > 0 && notice("wait", `This device signs once ${names(heads.waits_of)} can say that its records are the newest.`, goOn),
     clocks && notice("bad", plain(clocks)),
-    policies.length === 0 && notice("bad", "No policy is in force here, so this device refuses everything.", button("Give it one", () => app.go("change"), "no")),
+    policies.length === 0 && notice("bad", "No policy is active here, so this device refuses everything.", button("Give it one", () => app.go("change"), "no")),
   ];
 }
 
-// What must be done again after each start, and what the owner has to know if it fails.
+// Tasks that run after every start, and the warnings to show if they fail.
 function upkeep(app) {
   const unkept = app.chores.every(60_000, "keep", () => app.phone.act("keep"));
   const unrung = app.chores.every(3_600_000, "ring", () => subscribe(app.phone));
@@ -81,7 +81,7 @@ export async function home(app) {
   const open = status.policy_changes?.filter((one) => one.can?.length && !pending.some((known) => known.id === one.id)) ?? [];
   const hidden = status.heads?.peers.filter((one) => one.hidden || one.heard_s === null) ?? [];
   const underWay = (await app.ask({ do: "open" })).open.filter((one) => !pending.some((known) => known.id === one.id));
-  const ring = async () => { await Notification.requestPermission(); app.chores.anew(); await app.again(); };
+  const ring = async () => { await Notification.requestPermission(); app.chores.reset(); await app.again(); };
   return {
     title: pending.length ? (pending.length > 1 ? `${pending.length} things wait for you` : "This waits for you") : "Nothing waits for you",
     body: [
@@ -90,7 +90,7 @@ export async function home(app) {
       app.state.trips?.length > 0 && el("div", { class: "rows card" }, await Promise.all(app.state.trips.map((id) => trip(app, id)))),
       status.heads && troubles(app, status),
       upkeep(app),
-      Object.keys(status.unread ?? {}).length > 0 && notice("bad", "A request cannot be read here. Say yes to nothing that this phone does not show."),
+      Object.keys(status.unread ?? {}).length > 0 && notice("bad", "A request cannot be read here. Approve nothing that this phone does not show."),
       status.trouble && notice("wait", status.trouble),
       app.newer && card(el("h2", {}, "A new release of this app"), el("code", { class: "hash" }, app.newer.hash.match(/.{8}/g).join(" ")),
         el("p", { class: "soft" }, "Compare it with what the makers publish. Nothing changes before you take it."),

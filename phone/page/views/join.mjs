@@ -1,4 +1,4 @@
-// From the invitation to a seat at the table, with a passkey and a seed of this phone's own.
+// From the invitation to pairing: creates this phone's passkey and seed.
 import { button, card, el, field } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
 import { scan } from "../scan.mjs";
@@ -9,10 +9,10 @@ import { sit } from "./table.mjs";
 const NAMES = ["phone", "offline", "laptop", "office", "spare"];
 const wanted = () => (/^#j=/.test(location.hash) ? location.hash : "");
 
-// The invitation as it was copied: the whole link, or what stands behind its #.
+// Parse a pasted invitation: the whole link, or only its fragment.
 function linkOf(text) {
   const found = /(?:^|#)([jrd]=\S+)/.exec(text.trim());
-  if (!found) throw new Error("This is no invitation. It ends in j=, an address, and seven groups of four letters.");
+  if (!found) throw new Error("This is no invitation. It ends in j=, an address, and seven groups of four characters.");
   return `#${found[1]}`;
 }
 
@@ -35,13 +35,13 @@ function uninvited(app) {
     title: "Make this phone a signer",
     lead: "It will hold one share of a Bitcoin key. No single device can pay, and this one signs only what you approve.",
     body: [card(form, button("Scan its QR code", async () => { if ((form.querySelector("input").value = await scan())) await take(); }, "quiet"))],
-    acts: [button("Go on", take), button("Bring a lost phone back", () => app.go("recover"), "quiet")],
+    acts: [button("Continue", take), button("Bring a lost phone back", () => app.go("recover"), "quiet")],
   };
 }
 
 function invited(app, link, { network, names: there, wanted: count, host }) {
   const free = NAMES.find((one) => !there.includes(one)) ?? "";
-  const name = field("name", "What this device is called", "Small letters, digits and -; the others see it.", { value: free, maxlength: 31, pattern: "[a-z0-9][a-z0-9\\-]*" });
+  const name = field("name", "What this device is called", "Lower-case letters, digits and -; the others see it.", { value: free, maxlength: 31, pattern: "[a-z0-9][a-z0-9\\-]*" });
   const treasurer = el("input", { type: "checkbox", id: "treasurer" });
   const begin = async () => {
     const input = name.querySelector("input");
@@ -61,7 +61,7 @@ function invited(app, link, { network, names: there, wanted: count, host }) {
     lead: `To a wallet on ${network}, which is ${MONEY[network]}. ${there.length} of ${count} devices are there.`,
     body: [
       card(name),
-      el("label", { class: "choice" }, treasurer, el("span", {}, el("b", {}, "I am a treasurer"), el("small", {}, "This phone says yes or no, and holds no share."))),
+      el("label", { class: "choice" }, treasurer, el("span", {}, el("b", {}, "I am a treasurer"), el("small", {}, "This phone approves or rejects, and holds no share."))),
       el("p", { class: "soft" }, "Your face or finger then makes the key of this phone. It leaves the phone only sealed."),
     ],
     acts: [button("Begin with face or finger", begin)],
@@ -76,9 +76,9 @@ function goOn(app, link) {
     await sit(app, link || (typed ? linkOf(typed) : ""), await unlock(app.state.passkey), name.querySelector("input").value);
   };
   return {
-    title: "Go on joining",
-    lead: "This phone has its key already, and takes its seat again.",
+    title: "Continue pairing",
+    lead: "This phone has its key already, and rejoins the pairing.",
     body: [card(name, form)],
-    acts: [button("Go on with face or finger", again)],
+    acts: [button("Continue with face or finger", again)],
   };
 }

@@ -1,4 +1,4 @@
-// How much of each limit over time is left at this device, and what is granted for longer.
+// This device's remaining budgets and its grants.
 import { address, button, card, el, facts, notice } from "../dom.mjs";
 import { day, grouped, length, moment, plain, sats } from "../words.mjs";
 
@@ -22,7 +22,7 @@ function grant(app, one) {
     button("End this grant", async () => { await app.ask({ do: "end-grant", id: one.id }); await app.again(); }, "no"));
 }
 
-// After each start a node doubts its clock, until enough other devices or its owner confirm it.
+// After each start, a node distrusts its clock until enough other devices or its owner confirm it.
 export async function clock(app, what) {
   const confirm = async () => { await app.proven({ do: "confirm-clock" }); await app.again(); };
   return (await app.ask({ do: "status" })).clock_in_doubt &&

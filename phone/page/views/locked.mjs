@@ -1,13 +1,13 @@
-// The node reads its journal again once its owner has shown a face or finger; its share comes out for a yes only.
+// The lock screen. The node loads its journal after a biometric check; the share is unlocked only for an approval.
 import { button, el, show } from "../dom.mjs";
 import { unlock } from "../passkey.mjs";
 
 const opening = () => show({
-  name: "opening", title: "Opening…", lead: "This phone reads what it remembers, and calls the others.",
+  name: "opening", title: "Opening…", lead: "This phone is loading its records and connecting.",
   body: [el("progress", { "aria-label": "Opening" })],
 });
 
-// `opens` where the worker was just begun; after a lock it has ended, and begins anew.
+// `opens` is set if the worker has just started. After a lock, a new worker must be started.
 export async function locked(app, { opens }) {
   const open = async () => {
     const secret = await unlock(app.state.passkey);

@@ -1,16 +1,16 @@
-// Balance and history. A phone reads no chain: this is the first device's word, and always stands with its age.
+// Balance and history. A phone has no chain backend, so these come from the first device and always show their age.
 import { amount, card, el, notice } from "../dom.mjs";
 import { ago, grouped, moment, plain, sats, short } from "../words.mjs";
 
 const STATES = {
-  confirmed: "in a block",
-  waiting: "waits for a block",
-  signed: "signed, and not sent yet",
-  asked: "waits for the devices to agree",
+  confirmed: "confirmed",
+  waiting: "unconfirmed",
+  signed: "signed, not yet broadcast",
+  asked: "waiting for approval",
   failed: "not paid",
 };
 
-// What was last heard, at once; newer news is asked for meanwhile.
+// Return the cached data at once, and refresh it in the background.
 export async function heard(app, wallet, everyMs) {
   const fault = app.chores.every(everyMs, `holdings ${wallet}`, () => app.phone.act("holdings", { wallet, fresh: true }));
   return { ...(await app.phone.act("holdings", { wallet, fresh: false })), fault };
@@ -23,7 +23,7 @@ export function balance(found) {
   }
   return [
     amount(found.ready_sats),
-    found.waiting_sats > 0 && el("p", {}, `${sats(found.waiting_sats)} more waits for the chain.`),
+    found.waiting_sats > 0 && el("p", {}, `${sats(found.waiting_sats)} more is waiting for confirmations.`),
     el("small", {}, `As the first device said ${ago(found.at_ms)}, at block ${grouped(found.height)}${found.tip_s ? `, made ${ago(found.tip_s * 1000)}` : ""}.`),
     trouble && notice("wait", `Nothing newer is known: ${plain(trouble)}`),
   ];

@@ -1,4 +1,4 @@
-// The first device has another address. Anybody can send a link, so the owner confirms it.
+// Changes the first device's address. Anybody can send a link, so the owner must confirm it.
 import { button, card, facts, field } from "../dom.mjs";
 import { unlock } from "../passkey.mjs";
 
@@ -13,7 +13,7 @@ export async function moved(app) {
   };
   return {
     title: "Where the first device is",
-    lead: "Change this only if you moved it. A wrong address cuts this phone off, and tells a stranger about your wallet.",
+    lead: "Change this only if you moved it. A wrong address cuts this phone off, and reveals your wallet to an unknown server.",
     back: app.home,
     body: [card(facts([["Now", app.state.door]]), form)],
     acts: [button("Use it, with face or finger", take)],

@@ -1,14 +1,14 @@
-// What became of a request: each way in which it can stand has its words.
+// The outcome of a request, with a text for each state.
 import { address, button, card, el, facts, notice } from "../dom.mjs";
 import { asker, btc, length, names, reason, sats, short } from "../words.mjs";
 import { carry } from "./carry.mjs";
 
-// A treasurer's phone holds no share: what counts is who has its owner's word.
+// An approver's phone holds no share, so it shows which nodes have received the reply.
 function spoken({ said, state, kept_by: kept }) {
-  if (state === "final") return ["good", "It is signed", "Enough devices agreed, and the payment is complete."];
+  if (state === "final") return ["good", "It is signed", "Enough devices approved, and the payment is complete."];
   if (state !== "open") return ["wait", "It has ended", "It was refused, or it expired. This phone heard of no signature."];
-  const heard = kept.length ? `${names(kept)} ${kept.length > 1 ? "have" : "has"} your word.` : "No device has your word yet; it is carried on.";
-  return said ? ["good", "You said yes", heard] : ["bad", "You said no", heard];
+  const heard = kept.length ? `${names(kept)} ${kept.length > 1 ? "have" : "has"} your reply.` : "No device has your reply yet; it is still being delivered.";
+  return said ? ["good", "You approved it", heard] : ["bad", "You rejected it", heard];
 }
 
 function words(one) {
@@ -16,38 +16,38 @@ function words(one) {
   const why = (one.reasons ?? []).map(reason).join("; ");
   switch (one.state) {
     case "final":
-      if (one.decision !== "approve") return ["wait", "It is signed by others", "Enough other devices agreed, so it was signed without this one."];
-      return ["good", "It is signed", "Enough devices agreed, and the payment is complete."];
+      if (one.decision !== "approve") return ["wait", "It is signed by others", "Enough other devices approved, so it was signed without this one."];
+      return ["good", "It is signed", "Enough devices approved, and the payment is complete."];
     case "may-be-signed":
       if (one.decision === "ask") return ["wait", "It is not complete yet", "This device has signed. If another one dropped out, it must sign once more."];
       return ["good", "You approved it", "This device has signed. The payment is complete once the others have, too."];
     case "refused":
-      return ["bad", "It was refused", "This device does not sign it. Whoever still wants it must ask anew."];
+      return ["bad", "It was refused", "This device does not sign it. To make this payment, request it again."];
     case "closed":
-      return ["wait", "It has ended", "It expired, or was given up. This phone heard of no signature; look at the history before you pay anew."];
+      return ["wait", "It has ended", "It expired, or was given up. This phone heard of no signature; look at the history before you pay again."];
     default:
   }
   switch (one.decision) {
     case "approve":
-      return ["good", "You approved it", "This device signs as soon as enough others agree."];
+      return ["good", "You approved it", "This device signs as soon as enough others approve."];
     case "wait":
-      return ["wait", "It has to wait", why || "Your policy lets some time pass before this device signs. You can still refuse."];
+      return ["wait", "It has to wait", why || "Your policy lets some time pass before this device signs. You can still reject it."];
     case "refuse":
-      return ["bad", "Your policy refuses it", why || "Your yes does not change that."];
+      return ["bad", "Your policy refuses it", why || "Your approval does not change that."];
     default:
       return ["wait", "It needs more answers", why];
   }
 }
 
-const SAID = { approve: "agrees", ask: "waits for a yes", wait: "lets time pass", refuse: "refuses" };
+const SAID = { approve: "approves", ask: "needs an approval", wait: "waits for a delay", refuse: "refuses" };
 
-// A row with what the other devices said, each under its own signature.
+// A row with the other devices' signed verdicts.
 export async function others(app, id) {
   const said = Object.entries((await app.ask({ do: "others", id })).others);
   return ["The others", said.length ? said.map(([name, decision]) => el("div", {}, `${name} ${SAID[decision]}`)) : "have not answered yet"];
 }
 
-// What was shown of each request: of one that has ended a node keeps little.
+// The last details shown for each request, because a node keeps few once a request has ended.
 export const seen = new Map();
 
 export async function outcome(app, { id }) {
@@ -65,7 +65,7 @@ export async function outcome(app, { id }) {
         ["Amount", one.sent_sats !== undefined && [sats(one.sent_sats), el("span", { class: "soft" }, btc(one.sent_sats))]],
         ["Asked by", asker(one.client)],
         canStop ? await others(app, id) : [],
-        ["Match words", one.match_words],
+        ["Confirmation code", one.match_words],
         ["Time left", canStop && length(one.expires_at_ms - Date.now())],
         ["Request", el("code", {}, short(id))],
       ])),
@@ -75,7 +75,7 @@ export async function outcome(app, { id }) {
       isAsked && button("Answer it", () => app.go("payment", { id }, { replace: true })),
       one.state === "may-be-signed" && one.decision === "ask" && button("Sign again with face or finger", async () => { await app.proven({ do: "lend" }); await app.again(); }),
       button("Done", app.home),
-      canStop && button("Refuse after all", async () => { await app.ask({ do: "answer", id, yes: false }); await app.again(); }, "no"),
+      canStop && button("Reject after all", async () => { await app.ask({ do: "answer", id, yes: false }); await app.again(); }, "no"),
     ],
   };
 }

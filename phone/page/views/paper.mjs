@@ -1,21 +1,21 @@
-// The 24 words, for getting the share back without this phone's passkey. Two are asked for, so that they are right.
+// The seed phrase, which restores the share without the passkey. Two words are asked for, to check the copy.
 import { button, card, el, notice, show } from "../dom.mjs";
 
 const ASKED = [6, 18];
 
-// Ends once they are on paper, or are not wanted.
+// Resolves once the seed phrase is written down or skipped.
 export const paper = (words) => new Promise((done) => words?.length ? written(words, done) : done());
 
 function written(words, done) {
   show({
     name: "paper",
-    title: "24 words, on paper if you want",
-    lead: "They bring this phone's share back even if its passkey is lost. They are shown this once.",
+    title: "Your seed phrase (optional)",
+    lead: "These words restore this phone's share even if its passkey is lost. They are shown only once.",
     body: [
       card(el("ol", { class: "words seed" }, words.map((word) => el("li", {}, word)))),
-      notice("bad", "Write them by hand. A photo of them can be stolen, and whoever has them has this share."),
+      notice("bad", "Write them by hand. A photo of them can be stolen, and anyone who has them has this share."),
     ],
-    acts: [button("I have written them down", () => checked(words, done)), button("Go on without paper", done, "quiet")],
+    acts: [button("I have written them down", () => checked(words, done)), button("Continue without paper", done, "quiet")],
   });
 }
 
@@ -34,6 +34,6 @@ function checked(words, done) {
     name: "paper-check",
     title: "Type two of them from your paper",
     body: [card(fields.map(({ row }) => row))],
-    acts: [button("Go on", compare), button("Show the words again", () => written(words, done), "quiet")],
+    acts: [button("Continue", compare), button("Show the words again", () => written(words, done), "quiet")],
   });
 }

@@ -1,4 +1,4 @@
-// Paying: say whom and how much, look at what this phone read in the first device's draft, and agree to exactly that.
+// Paying: enter the payee and amount, review the first device's draft as this phone parsed it, and approve exactly that.
 import { button, card, choice, el, field, notice } from "../dom.mjs";
 import { unlock } from "../passkey.mjs";
 import { scan } from "../scan.mjs";
@@ -13,7 +13,7 @@ export async function pay(app, { wallet, to = "", amount = "", unit = "sat", wit
   const scanned = async () => { document.getElementById("to").value = (await scan()) || typed("to"); };
   const draft = async () => {
     const form = { wallet, to: typed("to"), amount: typed("amount"), unit: typed("unit"), within: typed("within") };
-    // Many keypads have a comma and no point; after a zero it can mean nothing else.
+    // Many keypads have only a comma. After a leading zero it can only be a decimal separator.
     const much = /\d$/.test(form.amount) ? `${form.amount.replace(/^0,/, "0.")}${form.unit}` : form.amount;
     const found = await app.phone.act("draft", { wallet, to: form.to, amount: much, within: Number(form.within) });
     history.replaceState({ name: "pay", args: form }, "");
@@ -38,7 +38,7 @@ export async function review(app, one) {
   const yes = async () => {
     const { id } = await app.phone.act("pay", { spend: one.spend, secret: await unlock(app.state.passkey) });
     seen.set(id, one);
-    app.chores.anew();
+    app.chores.reset();
     await (id ? app.go("outcome", { id }, { replace: true }) : app.go("money", { wallet: one.wallet }, { replace: true }));
   };
   const doubt = one.invoices.length > 0 && (await clock(app, "An invoice is paid"));

@@ -1,4 +1,4 @@
-// A request to pay: everything that decides, read by this device's own node, and three answers of the same size.
+// A payment request, as parsed by this device's own node, with three buttons of equal size.
 import { address, amount, button, card, el, facts, icon, notice } from "../dom.mjs";
 import { asker, grouped, length, plain, reason, sats, short } from "../words.mjs";
 import { carry } from "./carry.mjs";
@@ -18,7 +18,7 @@ function paid(one) {
   ];
 }
 
-// What a transaction does, as this device read it.
+// The transaction's effects, as parsed by this device.
 export const spend = (one) => [
   one.warnings.length > 0 && notice("bad", one.warnings.map((line) => el("p", {}, plain(line)))),
   card(
@@ -38,7 +38,7 @@ export const spend = (one) => [
   ),
 ];
 
-// Where the policy wants it, the owner takes a number over from the asking device, and so has looked at both.
+// If the policy requires it, the owner types a number from the requesting device, which shows that they saw both screens.
 function numberField(one) {
   const typed = el("input", { id: "number", inputmode: "numeric", autocomplete: "off", maxlength: 7, placeholder: "000 000" });
   return [typed, card(el("label", { for: "number" }, `The number that ${asker(one.client)} shows for this payment`), typed)];
@@ -63,7 +63,7 @@ export async function payment(app, { id }) {
     return answer(true, number)();
   };
   const wrong = async () => {
-    await app.ask({ do: "answer", id, yes: false }).catch(() => {}); // it may just have ended: freeze all the same
+    await app.ask({ do: "answer", id, yes: false }).catch(() => {}); // the request may have just ended; freeze anyway
     await app.ask({ do: "freeze", wallet: one.wallet });
     await app.go("frozen", { wallet: one.wallet }, { replace: true });
   };
@@ -80,13 +80,13 @@ export async function payment(app, { id }) {
         ["Why you are asked", one.reasons.length > 0 && one.reasons.map((why) => el("div", {}, reason(why)))],
         ["Time left", length(one.expires_at_ms - Date.now())],
         await others(app, id),
-        ["Match words", el("b", {}, one.match_words), el("span", { class: "soft" }, "every screen shows the same")],
+        ["Confirmation code", el("b", {}, one.match_words), el("span", { class: "soft" }, "every screen shows the same")],
         ["Request", el("code", {}, short(one.id))],
       ])),
     ],
     acts: [
       button("Approve with face or finger", yes, "yes"),
-      button("Refuse", answer(false), "no"),
+      button("Reject", answer(false), "no"),
       holdsShare && button("Something is wrong", wrong, "wrong"),
     ],
   };

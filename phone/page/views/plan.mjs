@@ -1,20 +1,20 @@
-// All that the owner agrees to at once: the wallet, every device's policy in words, and the words that prove that all
-// screens show the same plan.
+// The plan that the owner approves: the wallet, every device's policy, and the codes which prove that all
+// devices show the same plan.
 import { button, card, el, notice } from "../dom.mjs";
 import { MONEY, names, plain } from "../words.mjs";
 
 const policy = ({ name, lines, foreign }) =>
   card(
     el("h2", {}, name),
-    foreign && notice("bad", "This policy is none of the ready ones. Read all of it."),
+    foreign && notice("bad", "This is not a built-in policy. Read all of it."),
     el("ul", { class: foreign ? "prose foreign" : "prose" }, lines.map((line) => el("li", {}, plain(line)))),
     foreign && el("label", { class: "choice" }, el("input", { type: "checkbox", class: "read" }), el("span", {}, `This is what we agreed on for ${name}`)));
 
 function asked(name, wrong) {
   const id = `words-${name}`;
   const input = el("input", { id, name, autocomplete: "off", autocapitalize: "off", spellcheck: "false", "aria-invalid": wrong === name });
-  return el("div", { class: "field" }, el("label", { for: id }, `The two words that only ${name} shows`), input,
-    wrong === name && el("small", { class: "wrong" }, `${name} should show other words. Look at its own screen once more.`));
+  return el("div", { class: "field" }, el("label", { for: id }, `Confirmation code shown on ${name}`), input,
+    wrong === name && el("small", { class: "wrong" }, `${name} should show a different code. Look at its own screen once more.`));
 }
 
 export function plan(found, yes, no, wrong) {
@@ -30,26 +30,26 @@ export function plan(found, yes, no, wrong) {
     const empty = inputs.find((one) => one.value.trim().split(/[\s,-]+/).length !== 2);
     if (empty) {
       empty.focus();
-      throw new Error(`Type the two words that ${empty.name} shows on its own screen.`);
+      throw new Error(`Type the confirmation code that ${empty.name} shows on its own screen.`);
     }
     return yes(Object.fromEntries(inputs.map((one) => [one.name, one.value.trim().toLowerCase()])));
   };
   return {
     name: "plan",
-    title: `Agree to “${found.wallet}”?`,
-    lead: `${found.threshold} of ${found.names.length} devices must agree to each payment: ${names(found.names)}. It is on ${found.network}: ${MONEY[found.network]}.`,
+    title: `Approve “${found.wallet}”?`,
+    lead: `${found.threshold} of ${found.names.length} devices must approve each payment: ${names(found.names)}. It is on ${found.network}: ${MONEY[found.network]}.`,
     body: [
-      found.tries > 0 && notice("bad", `This phone came to this point ${found.tries} times without any words: somebody may be trying until they fit. Compare them with special care.`),
+      found.tries > 0 && notice("bad", `This phone came to this point ${found.tries} times without an approval: an attacker may be retrying until the codes match. Compare them with special care.`),
       el("h2", {}, "What each device does"),
       policies,
       found.people?.length > 0 && card(el("h2", {}, "Asked too, each on a phone of their own"), el("p", {}, names(found.people.map((one) => `${one.name} (${one.roles.join(", ")})`)))),
       el("h2", {}, "Do all screens show the same?"),
       card(
         el("p", { class: "soft" }, "On every screen"), el("p", { class: "words" }, found.common.join(" ")),
-        el("p", { class: "soft" }, "Only on this one"), el("p", { class: "words own" }, found.own.join(" ")),
-        found.one_owner && notice("wait", "Agree only if you own all of these devices."),
+        el("p", { class: "soft" }, "Only on this one (its confirmation code)"), el("p", { class: "words own" }, found.own.join(" ")),
+        found.one_owner && notice("wait", "Approve only if you own all of these devices."),
         fields),
     ],
-    acts: [button("Agree with face or finger", agree, "yes"), button("This is not what we agreed on", no, "no")],
+    acts: [button("Approve with face or finger", agree, "yes"), button("This is not what we agreed on", no, "no")],
   };
 }

@@ -1,10 +1,10 @@
-// What this device agrees to, in sentences made from what it really goes by; and how its owner changes that.
+// Explains this device's active policy, and lets the owner change it.
 import { button, card, el, facts, notice } from "../dom.mjs";
 import { day, plain } from "../words.mjs";
 
 const WAY = { looser: "looser", tighter: "tighter", same: "the same", both: "looser and tighter", unreadable: "cannot be read here" };
 
-// What loosens comes first, so that nothing tighter can bury it.
+// List loosening changes first, so that tightening ones cannot hide them.
 export function differences(found) {
   const sorted = [...found.changes].sort((one, other) => (other.direction === "looser") - (one.direction === "looser"));
   if (!sorted.length) return [el("p", {}, "Nothing would change.")];
@@ -41,7 +41,7 @@ export async function change(app, { wallet }) {
   const request = () => ({ text: typed.value, base: now?.base ?? "", wallet: now?.wallet ?? "" });
   const look = async () => {
     const found = await app.ask({ do: "weigh-policy", ...request() });
-    const put = button("Put it in force with face or finger", set, "yes");
+    const put = button("Activate it with face or finger", set, "yes");
     shown.replaceChildren(card(differences(found),
       found.changes.length > 0 && el("p", { class: "soft" }, found.waits
         ? "This is looser, so it waits: the other devices hear of it, and can stop it."

@@ -1,4 +1,4 @@
-// What else a node asks its owner: a new wallet, a copy of its backup, a looser policy on another device.
+// A node's other questions: a new wallet, a backup to save, or a looser policy.
 import { button, card, el, notice } from "../dom.mjs";
 import { plain } from "../words.mjs";
 import { keep } from "./backup.mjs";
@@ -31,21 +31,21 @@ export async function proposal(app, { id }) {
       title: `Make the wallet “${one.wallet}”?`,
       back: app.home,
       body: [card(text(one.lines), el("code", {}, one.id.match(/.{8}/g).join(" "))),
-        notice("wait", "Say yes only to a wallet that you and the other owners have agreed on. “assent pending” on their devices shows the same id.")],
-      acts: [button("Agree with face or finger", answer(true), "yes"), button("Refuse", answer(false), "no")],
+        notice("wait", "Approve only a wallet that you and the other owners have agreed on. “assent pending” on their devices shows the same id.")],
+      acts: [button("Approve with face or finger", answer(true), "yes"), button("Reject", answer(false), "no")],
     };
   }
   const may = one.can ?? [];
   return {
     title: one.own ? "Your looser policy waits" : `${one.node} wants a looser policy`,
-    lead: one.own ? "It takes force once nothing is missing any more." : "It would let that device sign more than today.",
+    lead: one.own ? "It takes effect once nothing is missing." : "It would let that device sign more than today.",
     back: app.home,
     body: [
       card(differences(one)),
       one.own && one.missing.length > 0 && card(el("h2", {}, "Still missing"), text(one.missing)),
     ],
     acts: [
-      may.includes("consent") && button("Agree with face or finger", answer(true), "yes"),
+      may.includes("consent") && button("Approve with face or finger", answer(true), "yes"),
       may.includes("cancel") && button(one.own ? "Take it back" : "Stop this change", answer(false), "no"),
     ],
   };

@@ -1,4 +1,4 @@
-// An address to be paid at.
+// A receiving address.
 import { address, button, card, el, qr } from "../dom.mjs";
 import { MONEY } from "../words.mjs";
 
@@ -7,7 +7,7 @@ export function shown(found) {
 }
 
 export async function receive(app, { wallet, index }) {
-  // The first device knows which addresses were paid. The address itself is derived here, and only where coins are looked for.
+  // The first device knows which addresses are used. The address is derived here, and only within the scanned range.
   const at = (place) => app.ask({ do: "receive", wallet, index: place });
   const unused = async () => at((await app.phone.act("holdings", { wallet, fresh: false })).next_receive).catch(() => at());
   const found = await (index === undefined ? unused() : at(index));

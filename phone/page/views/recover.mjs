@@ -1,8 +1,8 @@
-// A lost phone's share on a new phone, or on this one after its storage was cleared.
+// Restores a lost phone's share on a new phone, or on this one after its storage was cleared.
 import { button, card, el, notice } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
 
-const alone = () => notice("wait", "Only one phone may go on with this share. It cannot know what it signed before, so its limits count as used up for a while.");
+const alone = () => notice("wait", "Only one phone may use this share. It cannot know what it signed before, so its limits count as used up for a while.");
 
 export async function recover(app, { byWords }) {
   const link = /^#[rd]=/.test(location.hash) ? location.hash : "";
@@ -21,7 +21,7 @@ export async function recover(app, { byWords }) {
     body: [alone()],
     acts: [
       button("Bring it back with face or finger", async () => bring({ passkey: kept.passkey, secret: await unlock(kept.passkey) })),
-      button("Use the 24 words instead", () => app.go("recover", { byWords: true }), "quiet"),
+      button("Use the seed phrase instead", () => app.go("recover", { byWords: true }), "quiet"),
     ],
   };
 }
@@ -41,11 +41,11 @@ function fromWords(app, kept, bring) {
   };
   return {
     title: "Bring a lost phone back",
-    lead: kept ? `It takes the 24 words of “${kept.name}”.` : "The link of “assent phone link NAME” on the first device is the short way. Without it, this takes the wallet's backup and the 24 words.",
+    lead: kept ? `You need the seed phrase of “${kept.name}”.` : "The link of “assent phone link NAME” on the first device is the short way. Without it, this takes the wallet's backup and the seed phrase.",
     back: app.back,
     body: [
       card(!kept && el("div", { class: "field" }, el("label", { for: "file" }, "The backup of the wallet"), file),
-        el("div", { class: "field" }, el("label", { for: "words" }, "The 24 words"), words)),
+        el("div", { class: "field" }, el("label", { for: "words" }, "Seed phrase"), words)),
       alone(),
     ],
     acts: [button("Bring it back with face or finger", go)],

@@ -1,4 +1,4 @@
-// When something is wrong: stop the wallet here, or on every device; and let it go on again.
+// Freezes a wallet on this device or on all devices, and thaws it.
 import { button, card, el, facts, notice } from "../dom.mjs";
 import { day, length, names } from "../words.mjs";
 
@@ -35,7 +35,7 @@ function wallet(app, one) {
 
 let lentUntil = 0;
 
-// A drill tries the shares without paying, so the share must be out for it.
+// A drill signs without paying, so it needs the share unlocked.
 function drill(app) {
   const lend = async () => {
     const { lent_ms: ms } = await app.proven({ do: "lend" });
@@ -44,7 +44,7 @@ function drill(app) {
   };
   return card(el("h2", {}, "Drill"), el("p", {}, "A drill shows that every share still signs. Nothing is paid."),
     Date.now() < lentUntil
-      ? notice("good", `Ready for ${length(lentUntil - Date.now())}: give “assent drill” on the first device.`)
+      ? notice("good", `Ready for ${length(lentUntil - Date.now())}: run “assent drill” on the first device.`)
       : button("Take part in a drill", lend, "quiet"));
 }
 
@@ -57,7 +57,7 @@ export async function safety(app) {
     body: [
       wallets.map((one) => wallet(app, one)),
       drill(app),
-      card(el("h2", {}, "A new phone"), el("p", {}, `Close the app here. Give “assent phone link ${app.state.name}” on the first device, and open that link on the new phone. Once that has signed, delete the app here.`),
+      card(el("h2", {}, "A new phone"), el("p", {}, `Close the app here. Run “assent phone link ${app.state.name}” on the first device, and open that link on the new phone. Once that has signed, delete the app here.`),
         el("h2", {}, "If this phone is lost"), el("p", {}, "Freeze the wallet from any other device first, then do the same."),
         el("h2", {}, "If it was stolen, and its code is known"), el("p", {}, "Freeze from another device, and move the coins to a new wallet: a device cannot be taken out of this one.")),
     ],
@@ -70,7 +70,7 @@ export async function frozen(app, { wallet: name }) {
   const one = (await app.ask({ do: "wallets" })).wallets.find((known) => known.name === name);
   const missing = one.frozen_everywhere?.not_heard_of ?? [];
   return {
-    title: "Refused, and frozen",
+    title: "Rejected, and frozen",
     lead: `This device signs nothing from “${name}” until you thaw it.`,
     body: [
       !one.frozen_everywhere && notice("bad", "The other devices could still sign. If you do not know who asked, freeze them as well."),

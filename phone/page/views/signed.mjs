@@ -1,4 +1,4 @@
-// What this device signed, the newest first. What others signed without it is not known here.
+// The payments that this device signed, newest first. It does not know those signed without it.
 import { address, card, el } from "../dom.mjs";
 import { asker, moment, sats, short } from "../words.mjs";
 

@@ -1,4 +1,4 @@
-// A plain tab of Safari must not hold a share: what a site stored is deleted there after a week without a visit.
+// A Safari tab must not hold a share, because Safari deletes a site's storage after a week without use.
 import { button, el } from "../dom.mjs";
 
 export function tab() {

@@ -1,11 +1,11 @@
-// At the table: all come, all agree to one plan, and the key is made by all of them.
+// Pairing: wait for all devices, approve the plan, and generate the key.
 import { button, card, el, notice, show } from "../dom.mjs";
 import { unlock } from "../passkey.mjs";
 import { save } from "./backup.mjs";
 import { plan } from "./plan.mjs";
 import { shown } from "./receive.mjs";
 
-// Shows what goes on while an act of the worker does, with its news.
+// Show a progress view, updated by events, while a worker action runs.
 async function during(app, event, view, tell, act) {
   const heard = ({ detail }) => tell(detail);
   show({ acts: [], ...view });
@@ -22,7 +22,7 @@ export async function sit(app, link, secret, name) {
   const tell = ({ names, wanted }) => seats.replaceChildren(
     ...names.map((one) => el("li", { class: "here" }, one)),
     ...Array.from({ length: Math.max(0, wanted - names.length) }, () => el("li", {}, "not here yet")));
-  const waiting = { name: "table", title: "Waiting for the others", lead: "Each device takes a seat of its own. Keep this page open.", body: [card(seats)] };
+  const waiting = { name: "table", title: "Waiting for the others", lead: "Every device must join with the invitation. Keep this page open.", body: [card(seats)] };
   try {
     agree(app, await during(app, "table", waiting, tell, () => app.phone.act("sit", { link, secret, name })));
   } catch (error) {
@@ -53,19 +53,19 @@ function agree(app, found, wrong = "") {
   show(found.agreed ? again(found, yes) : plan(found, yes, no, wrong));
 }
 
-// The yes was given before an interruption, and stands.
+// The owner approved before an interruption, and the approval still holds.
 const again = ({ wallet }, yes) => ({
   name: "agreed",
-  title: `You agreed to “${wallet}” already`,
-  lead: "The key is made once all have agreed.",
-  acts: [button("Go on with face or finger", () => yes({}))],
+  title: `You approved “${wallet}” already`,
+  lead: "The key is made once all have approved.",
+  acts: [button("Continue with face or finger", () => yes({}))],
 });
 
 const ended = (text) => show({
   name: "no-wallet",
   title: "There is no wallet yet",
-  body: [notice("bad", text), el("p", {}, "This phone keeps its key, and can take its seat again.")],
-  acts: [button("Go on", () => location.reload())],
+  body: [notice("bad", text), el("p", {}, "This phone keeps its key, and can rejoin the pairing.")],
+  acts: [button("Continue", () => location.reload())],
 });
 
 async function ready(app, { wallet, backup }) {

@@ -1,6 +1,6 @@
-// Face or finger in the app: the key that seals this phone's seed is 32 random bytes under Keychain or Keystore. The
-// system gives it out only after biometry, each time; no check of ours stands in for that.
-const BIOMETRY_CURRENT_SET = 1; // a thief who knows the phone's code, and adds a finger, destroys the key
+// In the native app, the key that encrypts the seed is 32 random bytes in the Keychain or Keystore. The operating
+// system requires a biometric check for every read; we do not rely on a check of our own.
+const BIOMETRY_CURRENT_SET = 1; // a thief who knows the passcode and enrols a finger destroys the key
 
 const random = (length) => crypto.getRandomValues(new Uint8Array(length));
 const hex = (data) => [...data].map((byte) => byte.toString(16).padStart(2, "0")).join("");
@@ -10,11 +10,11 @@ const entry = (passkey) => `assent.key.${hex(passkey)}`;
 const AGAIN = "Face or finger was not recognised, or it took too long. Nothing was changed; try again.";
 const BLOCKED = "There were too many tries. Unlock the phone with its code, then try again.";
 const NONE = "This phone has no face or finger set up that can protect a key.";
-const GONE = "This phone does not have the key; it is lost when a face or finger is added. Bring the share back with its 24 words.";
+const GONE = "This phone does not have the key; it is lost when a face or finger is added. Bring the share back with its seed phrase.";
 // By the plugin's BiometricAuthError.
 const said = { 1: NONE, 2: BLOCKED, 3: NONE, 4: BLOCKED, 10: AGAIN, 11: AGAIN, 14: NONE, 15: AGAIN, 16: AGAIN, 21: GONE };
 
-// Straight to the native half: the plugin's JavaScript has a fallback for browsers that protects nothing.
+// Call the native plugin directly: its JavaScript wrapper has a browser fallback that protects nothing.
 async function asked(what, options) {
   const plugin = globalThis.Capacitor?.Plugins?.NativeBiometric;
   if (!plugin) throw new Error("These files work only inside the app.");
@@ -31,7 +31,7 @@ export async function unlock(passkey) {
   return unhex(value);
 }
 
-// A new key, beside any older one. It is read back before anything is sealed under it.
+// Create a key without replacing older ones, and read it back before anything is encrypted with it.
 export async function make(name) {
   const { strongBiometryIsAvailable } = await asked("isAvailable", { useFallback: false });
   if (!strongBiometryIsAvailable) throw new Error(NONE);

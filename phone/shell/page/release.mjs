@@ -1,6 +1,6 @@
-// In the app the files come with the signed release, and a newer one comes as an update of the app.
+// The native app's files are part of the signed release, and a newer release is an app update.
 
-// An iPhone's web view may call itself a Safari tab, in which the page refuses to hold a share.
+// An iPhone's web view may identify as a Safari tab, where the page refuses to hold a share.
 Object.defineProperty(navigator, "standalone", { value: true });
 
 export async function installed(_newer) {
