@@ -34,7 +34,7 @@ def test_no_message_or_record_of_any_release_has_changed(file, today):
 def test_every_release_has_its_sample():
     expected = {name.format(release) for name in FILES for release in range(1, RELEASE + 1)}
     never_made = {"devices-1.tar.gz", "release-1-names.json"}
-    present = {file.name for file in STORED.iterdir()} - {"README.md"}
+    present = {file.name for file in STORED.iterdir()} - {"README.md", "error-codes.txt"}
     assert present == expected - never_made, "`make sample` writes that of the current version"
 
 
