@@ -9,7 +9,7 @@ export const paper = (words) => new Promise((done) => words?.length ? written(wo
 function written(words, done) {
   show({
     name: "paper",
-    title: "Your seed phrase (optional)",
+    title: "Your seed phrase",
     lead: "These words restore this phone's share even if its passkey is lost. They are shown only once.",
     body: [
       card(el("ol", { class: "words seed" }, words.map((word) => el("li", {}, word)))),
