@@ -1,4 +1,4 @@
-"""What every scheme's two machines owe: turns, single use, and exactly the guilty named. Told once for each scheme."""
+"""The contract of every scheme's signer and coordinator sessions: step order, single use and exact blame."""
 
 from __future__ import annotations
 
@@ -32,15 +32,15 @@ class Frost:
         self.dealt: Dealt = deal(3, 5, label)
 
     def group(self, ids: Sequence[int]) -> Any:
-        """Who signs together, as the sessions take it."""
+        """Return the signer set in the form that the sessions take."""
         return self.dealt.key.signers(sorted(ids))
 
     def open(self, i: int, rand: bytes, msg: bytes = MSG) -> Any:
-        """A signer's session."""
+        """Open a signer's session."""
         return frost.SignerSession.open(self.dealt.shares[i], tweaks=TWEAKS, msg=msg, rand=rand)
 
     def sign(self, session: Any, ids: Sequence[int], nonces: Mapping[int, bytes], msg: bytes = MSG) -> bytes:
-        """Its partial signature."""
+        """Return a signer's partial signature."""
         del msg
         return bytes(session.sign(self.group(ids), nonces))
 
@@ -49,17 +49,17 @@ class Frost:
         return frost.CoordinatorSession.open(self.group(ids), tweaks=TWEAKS, msg=msg, pubnonces=nonces)
 
     def xonly(self, ids: Sequence[int]) -> bytes:
-        """What the signature verifies under."""
+        """Return the x-only key that the signature verifies under."""
         return bytes(self.group(ids).tweaked(TWEAKS).xonly())
 
     def place(self, ids: Sequence[int], i: int) -> int:
-        """How the coordinator's session calls a signer."""
+        """Return the id by which the coordinator's session refers to a signer."""
         del ids
         return i
 
 
 class Musig2:
-    """As many as are in it."""
+    """The signers of one session."""
 
     module: Any = musig2
     most = 5
@@ -72,15 +72,15 @@ class Musig2:
         ]
 
     def group(self, ids: Sequence[int]) -> musig2.AggregateKey:
-        """Who signs together, as the sessions take it."""
+        """Return the signer set in the form that the sessions take."""
         return musig2.AggregateKey.of([self.shares[i].pubkey for i in sorted(ids)])
 
     def open(self, i: int, rand: bytes, msg: bytes = MSG) -> Any:
-        """A signer's session."""
+        """Open a signer's session."""
         return musig2.SignerSession.open(self.shares[i], rand=rand, msg=msg)
 
     def sign(self, session: Any, ids: Sequence[int], nonces: Mapping[int, bytes], msg: bytes = MSG) -> bytes:
-        """Its partial signature."""
+        """Return a signer's partial signature."""
         ordered = [nonces[i] for i in sorted(nonces)]
         return bytes(session.sign(self.group(ids), ordered, tweaks=TWEAKS, msg=msg))
 
@@ -90,11 +90,11 @@ class Musig2:
         return musig2.CoordinatorSession.open(self.group(ids), tweaks=TWEAKS, msg=msg, pubnonces=ordered)
 
     def xonly(self, ids: Sequence[int]) -> bytes:
-        """What the signature verifies under."""
+        """Return the x-only key that the signature verifies under."""
         return self.group(ids).tweaked(TWEAKS).point.xonly()
 
     def place(self, ids: Sequence[int], i: int) -> int:
-        """How the coordinator's session calls a signer."""
+        """Return the id by which the coordinator's session refers to a signer."""
         return sorted(ids).index(i)
 
 
@@ -104,7 +104,7 @@ IDS = st.sets(st.integers(0, 4), min_size=3)
 
 
 def opened(scheme: Scheme, ids: Sequence[int], seed: object, msg: bytes = MSG) -> dict[int, Any]:
-    """Everybody's session, from seeded randomness."""
+    """Open every signer's session with seeded randomness."""
     rng = random.Random(f"{seed}")
     return {i: scheme.open(i, rng.randbytes(32), msg) for i in sorted(ids)}
 
@@ -143,7 +143,7 @@ def test_a_session_signs_once(scheme: type[Scheme]) -> None:
     sessions[1].wipe()
     sessions[1].wipe()
     for spent in (sessions[0], sessions[1]):
-        for others in (nonces, {}):  # it looks at nothing any more
+        for others in (nonces, {}):  # it ignores all further input
             with pytest.raises(made.module.SessionStateError):
                 made.sign(spent, ids, others)
 

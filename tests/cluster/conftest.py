@@ -1,4 +1,4 @@
-"""What every story is told for: the wallets of its world, FROST's and MuSig2's (a tree where t is less than n)."""
+"""Runs the scenario tests with both FROST and MuSig2 wallets (a quorum tree where t < n)."""
 
 from __future__ import annotations
 
@@ -42,14 +42,14 @@ ABOVE_THE_SCHEME = {
     "test_story_freeze",
     "test_story_policy_actions",
 }
-"""These are about judging, which knows no scheme: told for both only with `ASSENT_STORIES=all`."""
+"""These test policy decisions, which do not depend on the scheme. They run for both only with `ASSENT_STORIES=all`."""
 
 if ALL:
     EVERY_SCHEME |= ABOVE_THE_SCHEME
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """Run the stories once for each scheme."""
+    """Parametrise the scenario tests by scheme."""
     if metafunc.module.__name__.rpartition(".")[2] in EVERY_SCHEME:
         marks = {mark.name for mark in metafunc.definition.iter_markers()}
         frost_only = "frost_only" in marks or ("one_scheme" in marks and not ALL)

@@ -1,7 +1,7 @@
-"""Malformed bytes at every door: whatever comes, a reader answers with its own error, soon, and never with another.
+"""Fuzzing: every parser of external input rejects malformed bytes quickly, and only with its documented errors.
 
-Hypothesis changes good bytes in any way it likes. `ASSENT_FUZZ_S` says for how many seconds each door is tried (3
-unless it does: half a minute for all of them); `ASSENT_FUZZ_SEED` where to begin, another number for another night.
+Hypothesis mutates valid input. `ASSENT_FUZZ_S` sets the seconds spent on each parser (default 3, about half a
+minute in all), and `ASSENT_FUZZ_SEED` sets the random seed.
 """
 
 from __future__ import annotations
@@ -56,10 +56,10 @@ pytestmark = pytest.mark.patient
 SECONDS = float(os.environ.get("ASSENT_FUZZ_S", "3"))
 FIRST = int(os.environ.get("ASSENT_FUZZ_SEED", "1"))
 SLOW_S = 3.0
-"""So much processor time no reader may take over anything that fits through its door."""
+"""The most CPU time that a parser may spend on any input within its size limit."""
 
 ROUND = 100
-"""After so many tries the clock is looked at."""
+"""The number of attempts between checks of the clock."""
 
 NASTY = (
     b"\0",
@@ -78,7 +78,7 @@ NASTY = (
 
 @dataclass(frozen=True)
 class Parser:
-    """Something that reads bytes from outside: good ones, the reader, and what it may raise."""
+    """A fuzz target: valid inputs, the parser, and the errors that it may raise."""
 
     good: tuple[bytes, ...]
     read: Callable[[bytes], object]
@@ -87,7 +87,7 @@ class Parser:
 
 @st.composite
 def malformed(draw: st.DrawFn, good: tuple[bytes, ...]) -> bytes:
-    """Good bytes with a few changes, or a few bytes of nothing at all."""
+    """Generate mutations of valid input, or a few random bytes."""
     if draw(st.integers(0, 19)) == 0:
         return draw(st.binary(max_size=200))
     data = draw(st.sampled_from(good))
@@ -116,12 +116,12 @@ def malformed(draw: st.DrawFn, good: tuple[bytes, ...]) -> bytes:
     return data
 
 
-# What is good.
+# Valid inputs.
 
 
 @cache
 def staged() -> tuple[World, Wallet, list[tuple[str, bytes]]]:
-    """A world in which a wallet was made and a request signed, and its letters with their senders."""
+    """Return a world that has created a wallet and signed a request, and its messages with their senders."""
     world = World()
     said: list[tuple[str, bytes]] = []
     hook = world.hook
@@ -138,13 +138,13 @@ def staged() -> tuple[World, Wallet, list[tuple[str, bytes]]]:
 
 
 def letter_door() -> Parser:
-    """Genuinely signed by their sender: the reader sees what the signature lets through."""
+    """Fuzz validly signed messages, so that the parser sees the mutated content."""
     world, _, said = staged()
     by_kind = {msgspec.msgpack.decode(message)[0][1]: (sender, message) for sender, message in said}
     seats = {seat.identity.public: seat.identity for seat in world.seats.values()}
 
     def open_signed(message: bytes) -> object:
-        named = [public for public in seats if public in message]  # the sender stands before the addressee
+        named = [public for public in seats if public in message]  # the sender precedes the recipient
         identity = seats[min(named, key=message.index)] if named else world.seats["coord"].identity
         return open_message(message, identity.sign(SIGNATURE_DOMAIN + message), identity.public)
 
@@ -158,7 +158,7 @@ def psbt_door() -> Parser:
 
 
 def brought_psbt_door() -> Parser:
-    """A PSBT as a person brings it, with previous transactions, in any form."""
+    """Fuzz a PSBT as a user supplies it, with previous transactions, in any encoding."""
     signer = LoneSigner("brought")
     payments = [Payment(b"\x6a", 199_000)]
     psbt = build_psbt(signer.wallet, coins=signer.coins(2), payments=payments, fee_sats=1_001)
@@ -190,7 +190,7 @@ def descriptor_door() -> Parser:
 
 
 def policy_door() -> Parser:
-    """The shipped profiles that stand alone."""
+    """Fuzz the shipped profiles that extend no other."""
     texts = [path.read_bytes() for path in sorted(CONFIGS.rglob("*.yaml"))]
     good = tuple(text for text in texts if b"\nschema:" in text and b"\nextends:" not in text)
 
@@ -206,13 +206,13 @@ def roster_door() -> Parser:
 
 
 def public_part_door() -> Parser:
-    """A roster's file is none, but much like one."""
+    """Fuzz public parts. A roster file is not one, but is very similar."""
     world, _, _ = staged()
     return Parser((write_roster_file(world.roster),), read_public_part, (RosterError,))
 
 
 def sealed_door() -> Parser:
-    """With the checksum made to fit, since anybody can; the key derivation itself is not what is tried."""
+    """Fuzz sealed files with a corrected checksum, which anybody can compute. Key derivation is not under test."""
     salt, nonce = bytes(sealed.SALT_BYTES), bytes(sealed.NONCE_BYTES)
     made = sealed.seal(b"seed" * 8, b"pass", purpose="seed", salt=salt, nonce=nonce, cost=sealed.MINIMUM_COST)
 
@@ -226,7 +226,7 @@ def sealed_door() -> Parser:
 
 
 def sealed_record_door() -> Parser:
-    """What a node seals for itself, with its vault."""
+    """Fuzz the records that a node seals with its vault."""
     world, wallet, _ = staged()
     vault = world.seats["node0"].vault
     assert vault is not None
@@ -247,7 +247,7 @@ def backup_door() -> Parser:
 
 
 def record_door() -> Parser:
-    """The body of every kind of record that a node has written, under any kind."""
+    """Fuzz the body of every kind of record that a node has written, parsed as any kind."""
     world, _, _ = staged()
     records = {r.kind: r for name in ("node0", "coord") for r in world.seats[name].disk}
     kinds = sorted(records)
@@ -262,7 +262,7 @@ def record_door() -> Parser:
 
 
 def store_reply_door() -> Parser:
-    """A body that a VSS server answers with, read as each of its messages."""
+    """Fuzz a VSS response body, parsed as each of the protocol's messages."""
     page = b"".join(blob(1, item(key, 3)) for key in ("k", "l")) + blob(2, b"next") + number(3, 7)
     good = (blob(2, item("k", 3, b"value")), page, number(1, 4) + blob(2, b"no such key"))
 
@@ -276,7 +276,7 @@ def store_reply_door() -> Parser:
 
 
 def store_object_door() -> Parser:
-    """What a store keeps for a node: its head and its batches, under the right key and as the store gave them."""
+    """Fuzz a node's head and batches in a state store, both correctly encrypted and as the store returned them."""
     _, _, said = staged()
     sealer = Sealer("store", b"s" * 32, b"n" * 32)
     records = [Record("kept", bytes(32), message) for _, message in said[:3]]
@@ -308,7 +308,7 @@ def store_object_door() -> Parser:
 
 @dataclass(frozen=True)
 class RequestStore:
-    """A store that holds what a test put there and takes nothing."""
+    """A read-only store that holds what the test put there."""
 
     kept: dict[str, KeyValue]
     where: str = "a shelf"
@@ -350,7 +350,7 @@ DOORS: dict[str, Callable[[], Parser]] = {
 
 
 def for_a_while(check: Callable[[bytes], None], good: tuple[bytes, ...]) -> int:
-    """Try one door until its time is over; how many tries that were."""
+    """Fuzz one parser until its time is up, and return the number of attempts."""
     end, tries = time.monotonic() + SECONDS, 0
     while time.monotonic() < end:
         tried = given(malformed(good))(check)
@@ -393,7 +393,7 @@ def test_a_reader_answers_malformed_bytes_with_its_own_error(
 
 @pytest.mark.slow
 def test_frames_of_any_number_and_size_leave_the_door_open() -> None:
-    """From a member, so past CURVE; in the end an honest letter still comes through."""
+    """The frames come from a member, so they pass CURVE. An honest message must still arrive afterwards."""
     server, member = bytes([1]) * 32, bytes([2]) * 32
     endpoint = CoordinatorEndpoint("tcp://127.0.0.1:*", server, {public_of(member): "home"})
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()

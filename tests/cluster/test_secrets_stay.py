@@ -1,9 +1,8 @@
-"""No secret stands in the text of anything: not in a repr, not in a traceback that shows all locals.
+"""No secret appears in a repr, or in a traceback that shows local variables.
 
-A key generation and a spend run once under a tracer that notes, at every line of ours that is run, the repr of all
-local variables: what a traceback with locals would print had an exception come there. Meanwhile every secret number
-that is ever made is collected. Afterwards none of them may stand in any of the notes, except in the few doors where
-plain bytes become a secret or a secret becomes bytes.
+A key generation and a spend run under a tracer that records the repr of all locals at every line of our code,
+as a traceback at that line would. Every secret value is collected too. None may appear in the recorded text,
+except in the few functions that convert between plain bytes and secrets.
 """
 
 from __future__ import annotations
@@ -55,27 +54,27 @@ DOORS = {
     "passphrase_bytes",
     "_derive_key",
 }
-"""Where a secret is plain bytes for a few lines; each is short, and calls nothing of ours that could fail with it."""
+"""Functions that briefly hold a secret as plain bytes. Each is short, and calls nothing of ours that could raise."""
 
 AUXILIARY = "aux_rand"
-"""Randomness that is only mixed with a secret, and tells nothing of it (BIP 340)."""
+"""Randomness that is only mixed with a secret, and reveals nothing about it (BIP 340)."""
 
 
 def texts_of(secret: bytes) -> tuple[str, str, str]:
-    """How a secret would look in print."""
+    """Return the forms in which a secret could be printed."""
     return secret.hex(), repr(secret)[2:-1], str(int.from_bytes(secret))
 
 
 @dataclass
 class Notes:
-    """What a traceback would have shown at each line, and every secret of the meantime."""
+    """What a traceback would have shown at each line, and every secret created meanwhile."""
 
     lines: list[tuple[str, str]] = field(default_factory=list)
     secrets: set[bytes] = field(default_factory=set)
     _seen: set[tuple[object, int, str]] = field(default_factory=set)
 
     def trace(self, frame: FrameType, event: str, arg: object) -> TraceFunction | None:
-        """For `sys.settrace`."""
+        """Record the locals of a frame. This is the callback for `sys.settrace`."""
         if not frame.f_code.co_filename.startswith(PACKAGES):
             return None
         place = (frame.f_code, frame.f_lineno, event)
@@ -87,13 +86,13 @@ class Notes:
         return self.trace
 
     def leaks(self) -> dict[str, str]:
-        """Where a secret stands in print, outside of the doors."""
+        """Return the places where a secret is printed, outside the allowed functions."""
         printed = [text for secret in self.secrets for text in texts_of(secret)]
         return {name: line for name, line in self.lines if any(text in line for text in printed)}
 
 
 def safe_repr(value: object) -> str:
-    """As tracebacks do: what is only half made may fail to show itself."""
+    """Return the repr of a value, tolerating half-built objects as tracebacks do."""
     try:
         return repr(value)
     except Exception:
@@ -102,7 +101,7 @@ def safe_repr(value: object) -> str:
 
 @pytest.fixture
 def notes(monkeypatch: pytest.MonkeyPatch) -> Iterator[Notes]:
-    """Collects from now on."""
+    """Start collecting."""
     notes = Notes()
     scalar, many = SecretScalar.__init__, SecretBytes.__init__
 
@@ -146,11 +145,11 @@ def test_no_traceback_of_keygen_and_signing_shows_a_secret(notes: Notes, scheme:
     said = b"".join(public)
     notes.secrets = {
         secret for secret in notes.secrets if secret not in said
-    }  # a psig is none once it is said
+    }  # a psig is not secret once it is sent
     assert len(notes.secrets) > 10
     found = notes.leaks()
     assert found.keys() <= DOORS, {name: found[name][:300] for name in found.keys() - DOORS}
-    assert found.keys() & DOORS  # the search does find what is there
+    assert found.keys() & DOORS  # the search does detect a real leak
 
 
 def test_no_traceback_of_the_keys_shows_a_secret(notes: Notes) -> None:

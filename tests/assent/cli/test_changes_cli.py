@@ -1,4 +1,4 @@
-"""`assent policy set`, `show`, `changes`, `consent`, `cancel` and `diff`, as a person gives them."""
+"""`assent policy set`, `show`, `changes`, `consent`, `cancel` and `diff`, run as a user would."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def init(*more: str) -> int:
 
 
 class OneAtHome(ChangingWorld):
-    """A world whose node of this name has the keys of a real data directory, so that its owner can prove it."""
+    """Return a world in which the named node has the keys of a real data directory, so its owner can authenticate."""
 
     def __init__(self, keys: Keys, name: str) -> None:
         self._keys, self._name = keys, name
@@ -61,7 +61,7 @@ class OneAtHome(ChangingWorld):
 
 @contextmanager
 def running(place: DataDir, name: str = "node0") -> Iterator[ChangingWorld]:
-    """A node that runs in a pretended cluster, and is asked through its real socket."""
+    """Run a node in a simulated cluster, reachable through its real control socket."""
     world = OneAtHome(unseal_seed(place, b"correct horse").keys("regtest"), name)
     handler = NodeHandler(world.node(name), encode(world.roster), world.watch.judges[name])
     lock, done = threading.Lock(), threading.Event()
@@ -108,7 +108,7 @@ def change_id(world: ChangingWorld, name: str = "node0") -> str:
     return world.pending(name).terms.id.hex()
 
 
-# At a node that runs.
+# With a running node.
 
 
 def test_a_tighter_profile_holds_at_once_and_a_looser_one_says_what_it_waits_for(
@@ -241,7 +241,7 @@ def test_an_overlay_is_sent_with_its_base(home: Path, capsys: pytest.CaptureFixt
         assert "changing.yaml" in said(capsys)
 
 
-# At a node that does not run.
+# With a stopped node.
 
 
 def test_at_rest_only_what_tightens_is_taken(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -282,7 +282,7 @@ def test_a_profile_that_no_longer_loads_may_be_replaced(
     assert "no longer loads" in err
 
 
-# Comparing.
+# Comparing policies.
 
 
 def test_diff_compares_two_files_or_one_with_what_is_in_force(
@@ -306,7 +306,7 @@ def test_diff_compares_two_files_or_one_with_what_is_in_force(
         assert given(capsys)["direction"] == "looser"
 
 
-# The pages about it.
+# The manual.
 
 
 HOWTO = Path(__file__).parents[3] / "docs" / "howto"

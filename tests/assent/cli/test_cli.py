@@ -1,4 +1,4 @@
-"""The command in process: what it prints, what it writes, and how it fails."""
+"""The `assent` command, run in process: its output, the files that it writes, and its errors."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 PASS = ("--passphrase-file", "pass")
 CLOSED = str(2**31 - 1)
-"""A descriptor that no process has open, however many tests it has run."""
+"""A file descriptor that is never open, however many tests the process has run."""
 
 
 def init(name: str, role: str = "node", *more: str) -> int:
@@ -40,7 +40,7 @@ def init(name: str, role: str = "node", *more: str) -> int:
 
 
 def error_of(capsys: pytest.CaptureFixture[str]) -> str:
-    """The one line of the failure."""
+    """Return the one-line error message of the last command."""
     err = capsys.readouterr().err
     lines = [line for line in err.splitlines() if line.startswith("assent: ")]
     assert len(lines) == 1, err

@@ -1,4 +1,4 @@
-"""`assent grant` and `assent intent` as a person gives them: at a node that runs, at one that does not, at a client."""
+"""`assent grant` and `assent intent` on a running node, a stopped node and a client."""
 
 from __future__ import annotations
 
@@ -141,7 +141,7 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
     assert run(["grant", "revoke", "xy", *AT_NODE]) == 2
     assert run(["grant", "revoke", str(made["id"]), *AT_NODE]) == 0
     assert kinds(home)[-2:] == ["grant", "grant-revoked"]
-    # What was made here is what the node goes by when it starts.
+    # The node loads these grants when it starts.
     with opened(home.datadir) as party:
         records = [record for record in party.records if record.kind.startswith("grant")]
     home.world.seats["node0"].disk.extend(records[:1])
@@ -204,7 +204,7 @@ def test_an_intent_is_made_shown_and_carried(home: Home, capsys: pytest.CaptureF
     assert "  fee at most 500sat" in capsys.readouterr().out
     assert run([*INTEND, "--coin", COIN, *AT_CLIENT, *PASS]) == 2
     assert "i.txt already exists" in said(capsys)
-    # It goes with the request: what cannot be carried is said before anything is asked.
+    # The intent is sent with the request, so an unusable intent is reported before anything is sent.
     Path("spend.psbt").write_bytes(payment(home.wallet, script=STRANGER))
     assert run(["sign", "spend.psbt", "--intent", "pass", *AT_CLIENT, *PASS]) == 2
     assert "pass is not an intent file" in said(capsys)

@@ -1,4 +1,4 @@
-"""A command that asks again first gets the letters that the coordinator kept for its client meanwhile."""
+"""A repeated command first receives the messages that the coordinator queued while its client was offline."""
 
 from contextlib import nullcontext
 from types import SimpleNamespace
@@ -17,7 +17,7 @@ from cluster.node.owner_commands import Answer
 
 
 def asked_again(*, is_signed):
-    """One node approves and two ask their owners; the client is away from its request until it asks again."""
+    """Repeat a request that one node approved and two passed to their owners while the client was offline."""
 
     def judge(name):
         return ScriptedJudge(
@@ -27,7 +27,7 @@ def asked_again(*, is_signed):
     world, kept = World(judges=judge), []
     wallet = world.make_wallet()
     world.hook = lambda message: kept.append(message) or [] if message.addressee == "client" else [message]
-    world.run(ms=2 * REPEAT_MS)  # it asks who is there, and that answer is kept too
+    world.run(ms=2 * REPEAT_MS)  # the reply to its presence query is queued too
     first = world.request(wallet, payment(wallet))
     world.run(ms=500)
     if is_signed:

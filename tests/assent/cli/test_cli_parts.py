@@ -1,4 +1,4 @@
-"""What travels between people as files: public parts, rosters, backups. Damage is noticed, whatever it is."""
+"""Any damage is detected in the files that people exchange: public parts, rosters and backups."""
 
 from __future__ import annotations
 
@@ -74,7 +74,8 @@ def test_an_altered_public_part_is_refused(data: st.DataObject) -> None:
     at = data.draw(st.integers(0, len(file) - 1))
     new = data.draw(st.integers(0, 255))
     altered = file[:at] + bytes([new]) + file[at + 1 :]
-    with suppress(RosterError):  # what is read all the same differs in a space, or in the case of a hex digit
+    # a file that still parses differs only in whitespace or in the case of a hex digit
+    with suppress(RosterError):
         assert read_public_part(altered) == read_public_part(file)
 
 
@@ -145,7 +146,7 @@ def made() -> tuple[Backup, Wallet]:
 
 
 def early() -> Backup:
-    """As it is printed during the ceremony, before anybody has acknowledged it."""
+    """Return the backup as printed during key generation, before any acknowledgement."""
     return replace(made()[0], acks=())
 
 
@@ -224,7 +225,7 @@ def test_a_later_print_has_the_codes_of_the_first_and_those_of_the_acknowledgeme
     first, later = qr_parts(early()), qr_parts(made()[0])
     assert later[: len(first)] == first
     assert [text.startswith("ASSENT1/ACKS/") for text in later[len(first) :]] == [True]
-    for at in range(len(first)):  # any code may come from either
+    for at in range(len(first)):  # each QR code may come from either copy
         mixed = (*later[:at], first[at], *later[at + 1 :])
         assert read_backup("\n".join(mixed).encode())[0] == made()[0]
     assert read_backup("\n".join(later[: len(first)]).encode())[0] == early()
@@ -240,7 +241,7 @@ def test_acknowledgements_that_are_damaged_or_alone_are_named() -> None:
 
 
 def codes_of_the_first_release(backup: Backup) -> tuple[str, ...]:
-    """It put the acknowledgements among the rest."""
+    """Return the QR codes of release 1, which did not keep the acknowledgements separate."""
     exact = encode(backup)
     pieces = [exact[start : start + 800] for start in range(0, len(exact), 800)]
     checksum = tagged_hash("assent/backup/checksum", exact)[:4].hex().upper()

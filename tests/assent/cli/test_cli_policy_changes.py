@@ -1,4 +1,4 @@
-"""How a change of a policy is shown: what loosens first where others wrote it, and nothing that moves the cursor."""
+"""The display of a policy change: others' changes list what loosens first, and control characters are escaped."""
 
 from __future__ import annotations
 

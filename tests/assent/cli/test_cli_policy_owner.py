@@ -1,4 +1,4 @@
-"""The commands that tell the owner of one policy: from files, at a node that runs, and at one that rests."""
+"""The commands that explain a policy to its owner: from files, on a running node and on a stopped node."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def fault(capsys: pytest.CaptureFixture[str]) -> str:
 
 
 def signed(home: Home, label: str, amount_sats: int = 40_000) -> bytes:
-    """A payment that ends in a signature or not; its request id."""
+    """Request a payment, which may or may not be signed, and return its request id."""
     made = payment(home.wallet, script=STRANGER, label=label, amount_sats=amount_sats)
     view = home.world.request(home.wallet, made)
     home.world.run(lambda: view.final is not None, ms=20_000)
@@ -95,7 +95,7 @@ def signed(home: Home, label: str, amount_sats: int = 40_000) -> bytes:
     return view.subject.request_id
 
 
-# Files alone.
+# From files only.
 
 
 def test_golden_cases_are_told_one_by_one_and_a_failure_is_exit_3(
@@ -246,7 +246,7 @@ def test_bad_input_is_one_line(
     assert why in fault(capsys)
 
 
-# At a node that runs.
+# With a running node.
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""What owners and clients are shown of record chains and heartbeats, and what `assent quarantine` takes."""
+"""How record logs and heartbeats are shown to owners and clients, and the arguments of `assent quarantine`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a client gives back of a request that another signs last."""
+"""The partial signatures that a client returns when an external co-signer signs last."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SECOND = (SignerPart(0, (bytes(66),), (b"\x02" * 32,)),)
 def given_back(
     monkeypatch: pytest.MonkeyPatch, earlier: tuple[SignerPart, ...]
 ) -> tuple[tuple[SignerPart, ...], list[tuple[SignerPart, ...]]]:
-    """The parts that are given back of a request with these on record, once others are heard; and what is recorded."""
+    """Return the partial signatures that are output and those that are stored, given stored and newly received ones."""
     world = World()
     asked = world.request(wallet := world.make_wallet(), payment(wallet))
     view = SigningView(ClientRequest(asked.subject, asked.request, 2**40, parts=earlier))
@@ -45,7 +45,7 @@ def given_back(
 
 
 def test_the_partly_signed_request_that_went_out_is_given_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Another session's would be a second file for the nonces of whoever signs last."""
+    """Parts from another session would make a second PSBT for the same nonces of the last signer."""
     assert given_back(monkeypatch, FIRST) == (FIRST, [])
 
 
@@ -55,7 +55,9 @@ def test_the_first_partly_signed_request_is_kept(monkeypatch: pytest.MonkeyPatch
 
 @pytest.mark.parametrize("out", [True, False])
 def test_a_request_is_known_again_by_the_nonces_of_whoever_signs_last(out: bool) -> None:
-    """With another note too, and for ever once a file went out: a second file would take that one's key."""
+    """This holds with a different note too, and permanently after an export: a second PSBT would leak that
+    signer's key.
+    """
     world = CosignedWorld("musig2")
     psbt = world.committed()
     view = world.gets_file(psbt, "rent")

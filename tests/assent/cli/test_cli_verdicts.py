@@ -1,4 +1,4 @@
-"""Which exit code a request that did not end in a signature has, and whom the line names."""
+"""The exit code and error message of a request that was not signed."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ def test_an_owner_who_must_type_the_number_is_told_which(
     view.nodes = {}
     verdicts = Verdicts(world.roster)
     for answers in ({}, dict(zip(keys, [node(YES), by_number, unproven], strict=True)), {}):
-        view.nodes |= answers  # they come one by one into the same view
+        view.nodes |= answers  # the verdicts arrive one by one in the same view
         report_news(Output(as_json=False).report, verdicts, view)
     said, request_id = capsys.readouterr().err, asked.subject.request_id
     assert said.count(f"assent approve {request_id.hex()[:16]} --number {request_number(request_id)}") == 1

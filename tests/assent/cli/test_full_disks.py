@@ -1,4 +1,4 @@
-"""A disk that takes nothing more: one clear line, exit code 3, and nothing half-made in the way of another try."""
+"""On a full disk a command prints one error line, exits with 3, and leaves nothing that blocks a retry."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ INIT = ["init", "--role", "node", "--name", "home", "--datadir", "home", "--kdf-
 
 
 def said(done: subprocess.CompletedProcess[str]) -> str:
-    """The one line of a failure of the machine."""
+    """Return the one-line message of a command that failed on a system error."""
     lines = done.stderr.splitlines()
     assert done.returncode == 3, done
     assert lines[-1].startswith("assent: "), done
@@ -41,7 +41,7 @@ def test_an_init_that_found_no_room_can_be_given_again(blocks: int, tmp_path: Pa
     (tmp_path / "pass").write_text("correct horse\n")
     (tmp_path / "pass").chmod(0o600)
     words = [*ASSENT, *INIT, "--passphrase-file", "pass"]
-    # No file may be larger, which to the program is as good as a full disk.
+    # A file size limit has the same effect on the program as a full disk.
     limited = ["sh", "-c", f'ulimit -f {blocks}; exec "$@"', "sh", *words]
     said(subprocess.run(limited, capture_output=True, text=True, check=False, cwd=tmp_path))
     assert [file for file in (tmp_path / "home").rglob("*") if file.is_file()] == []

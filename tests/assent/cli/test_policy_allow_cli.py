@@ -1,4 +1,4 @@
-"""`assent policy allow`: one command at each node does what edits, proposals and consents do."""
+"""`assent policy allow` replaces editing, proposing and consenting with one command on each node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A ready profile for another network, with one's own addresses: it loads, and its golden cases pass."""
+"""A built-in policy adapted to another network and the user's addresses loads and passes its own test cases."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The commands about policies take lists of payees from files beside the profile."""
+"""The policy commands read payee lists from files next to the profile."""
 
 from __future__ import annotations
 

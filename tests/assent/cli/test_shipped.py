@@ -1,4 +1,4 @@
-"""`assent pages`: where two files have one name, both can be had."""
+"""`assent pages` can show both of two files that have the same name."""
 
 import json
 

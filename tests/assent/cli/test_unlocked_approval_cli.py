@@ -1,4 +1,4 @@
-"""`assent unlock` and then `assent approve`, typed in one shell: which yes wants the passphrase."""
+"""`assent unlock` followed by `assent approve` in the same shell: which approvals still need the passphrase."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A spend that takes the place of an earlier one, or is locked, says so wherever somebody decides."""
+"""Every approval prompt points out a spend that replaces an earlier one or has a lock time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The owner's requests to a running node: only who can open the seed may say yes, and nothing passes twice."""
+"""The owner's requests to a running node: approving requires the seed, and no request can be replayed."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from cluster.roster.roster import digest, match_words
 
 
 class Table:
-    """One node of a world, its desk and its owner."""
+    """One node of a world, with its handler and its owner."""
 
     def __init__(self, world: World, name: str) -> None:
         self.world, self.name = world, name
@@ -205,7 +205,7 @@ def test_a_coordinator_shows_and_decides_nothing(world: World) -> None:
 
 
 def test_each_handler_asks_for_the_name_of_one_of_several_wallets(world: World) -> None:
-    """Where there is but one, it needs none."""
+    """With only one wallet, no name is needed."""
     identity, exact = world.seats["coord"].identity.public, encode(world.roster)
 
     def told(name: str) -> set[str]:

@@ -1,4 +1,4 @@
-"""What an app shows of a wallet: addresses, what was signed, the policy in words, and whom a request pays."""
+"""The wallet data that an app shows: addresses, signed payments, the policy summary and a request's payees."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an unlocked terminal may do, until when, and what wants the passphrase each time."""
+"""What an unlocked terminal may do and for how long, and which actions always need the passphrase."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_a_lock_a_restart_and_a_sleep_end_it(node):
 
 
 def test_nothing_else_is_signed(node):
-    """No new wallet, no drill, no intent, no owner's proof, and nothing that only begins like a letter."""
+    """It cannot sign a new wallet, a drill, an intent, an owner's proof, or data that only starts like a message."""
     token = unlock(node)
     for kind in set(Kind) - SIGNABLE_KINDS:
         with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):

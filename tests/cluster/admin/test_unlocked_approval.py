@@ -1,4 +1,4 @@
-"""The owner's yes from an unlocked terminal: where a tier takes one, and nowhere else."""
+"""An approval from an unlocked terminal counts only in a tier that allows it."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ SMALL = FRIENDS.replace(
 
 
 class Terminal:
-    """The first node's desk, and its owner at a terminal that is unlocked."""
+    """The first node's handler, and its owner at an unlocked terminal."""
 
     def __init__(self, world: PolicedWorld) -> None:
         self.world, self.owner, self.token = world, TestIdentity("node0"), os.urandom(32)
@@ -49,7 +49,7 @@ class Terminal:
         self.sessions.handle(proof_of(asked, self.owner.sign), world.now, b"")
 
     def send(self, do: str, **more: object) -> object:
-        """Ask with no more than the token."""
+        """Send a request that is authenticated only by the session token."""
         request = {"do": do, "token": self.token.hex(), **more}
         facts, step = self.handler.handle(request, self.world.now, self.world.entropy())
         if step is not None:

@@ -1,4 +1,4 @@
-"""A command takes and gives a bundle: files, pictures, a video for a camera, and a real terminal."""
+"""Commands read and write bundles as files, images, camera video and frames on a real terminal."""
 
 import errno
 import json
@@ -124,7 +124,7 @@ def test_pictures_by_name_and_by_folder(kind, capfd):
 
 
 def film(shown):
-    """As a laptop's camera sees a screen: tilted, blurred and pale."""
+    """Distort the frames as a laptop camera would: tilted, blurred and washed out."""
     video = cv2.VideoWriter("film.avi", cv2.VideoWriter.fourcc(*"MJPG"), 10, (1280, 720), isColor=False)
     for one in shown:
         corners = numpy.float32([[0, 0], [1, 0], [1, 1], [0, 1]]) * len(one)
@@ -148,7 +148,7 @@ def test_a_camera_passes_over_strays_and_follows_a_change_of_form(capfd):
 
 
 class Terminal:
-    """The command at a terminal, which it must leave as it found it."""
+    """The command must restore the terminal's settings."""
 
     def __init__(self, *words, size=(24, 80)):
         self.near, self.far = os.openpty()

@@ -1,4 +1,4 @@
-"""The forms of a bundle, and the collector that reads them all."""
+"""The encodings of a bundle, and the collector that decodes all of them."""
 
 import base64
 import random

@@ -1,4 +1,4 @@
-"""Other people's programs read what we write: zbar, Chromium, and npm's libraries, which we also read."""
+"""Interoperability: zbar, Chromium and npm libraries decode our frames, and we decode those of the libraries."""
 
 import json
 import os

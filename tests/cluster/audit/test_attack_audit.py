@@ -1,4 +1,4 @@
-"""What an evil party writes so that an audit falls over, or lets a breach pass; none of it helps."""
+"""A malicious party cannot write data that crashes an audit or hides a breach from it."""
 
 from __future__ import annotations
 
@@ -86,21 +86,21 @@ def heard(place: Path, kind: Kind) -> list[Frame]:
     ]
     whole = []
     for frame in frames:
-        with contextlib.suppress(BadMessage):  # the weather of a run alters some
+        with contextlib.suppress(BadMessage):  # the simulated network corrupts some messages
             if open_message(frame.letter, frame.signature, COORD.public).header.kind is kind:
                 whole.append(frame)
     return whole
 
 
 def told(place: Path, frame: Frame, signed: SignedMessage) -> None:
-    """One letter more stands in somebody's transcript."""
+    """Append one message to a party's transcript."""
     file = next(place.glob("*.transcript"))
     more = replace(frame, letter=signed.letter, signature=signed.signature)
     file.write_bytes(file.read_bytes() + frame_bytes(more))
 
 
 def test_messages_within_messages_are_not_followed_without_end() -> None:
-    """Each would be read, verified and hashed again inside the one around it: a megabyte took seven seconds."""
+    """Each nested message would be parsed, verified and hashed again at every level, at seven seconds per megabyte."""
     world = PolicedWorld("")
     message_signer = MessageSigner(world.seats["coord"].identity, world.roster.cluster_id, b"evil" * 4)
     hello = Hello(PROTOCOL_VERSION, (), NO_ID, 0, NO_ID, 0, ())
@@ -140,7 +140,7 @@ def test_nobody_brings_a_roster_of_their_own(place: Path, capsys: pytest.Capture
 def test_a_nonce_of_a_drill_under_the_record_of_another(
     place: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The order for which it claims to have signed was given; but that is not what it signed."""
+    """The signing order that it cites is real, but it signed something else."""
     world = PolicedWorld("")
     wallets = Run.of(*parts(place), profile_of_texts).wallets
     frame = heard(place, Kind.DRILL_ORDER)[0]
@@ -186,11 +186,11 @@ def parts(place: Path) -> tuple[list[ChainFile], list[SpokenFile]]:
     return chains, [load_transcript(file) for file in sorted(place.glob("*.transcript"))]
 
 
-# What is a rescue.
+# What counts as a rescue.
 
 
 def budgets(world: PolicedWorld, wallet: Wallet) -> Result:
-    """What N4 comes to over the disks of this world's nodes."""
+    """Return the result of audit rule N4 for the databases of this world's nodes."""
     chains = []
     for name in world.node_names:
         entries = tuple(Entry(i, r.wallet_id, read(r)) for i, r in enumerate(world.seats[name].disk))
@@ -203,7 +203,7 @@ def budgets(world: PolicedWorld, wallet: Wallet) -> Result:
 
 
 def sent(world: PolicedWorld, wallet: Wallet, *labels: str) -> list[SigningView]:
-    """What leaves where a bug lets judges count nothing."""
+    """Return what is spent when a bug makes the judges count nothing against their budgets."""
     with patch.object(PolicyJudge, "book"):
         views = [world.request(wallet, sweep(wallet, RESCUE, label=label)) for label in labels]
         assert world.run(lambda: all(view.final is not None for view in views))
@@ -237,7 +237,7 @@ def test_one_nodes_word_makes_no_rescue_of_what_the_wallet_spent() -> None:
 
 
 def test_a_node_whose_clock_was_ahead_keeps_its_budget_by_the_days_of_everybody() -> None:
-    """It counts time by a first hour that was half a day off: one payment before midnight, and one after it."""
+    """The node's time base is half a day off, so one payment falls before midnight and one after it."""
     world = WrongClocks(
         POLICY.replace("window: 24h, sum: 600_000sat", "window: day, zone: UTC, count: 2"), node0=HOUR_MS * 12
     )

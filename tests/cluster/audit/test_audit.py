@@ -1,4 +1,4 @@
-"""`assent audit`: a good run passes; one whose databases were altered does not, however well they were hashed anew."""
+"""`assent audit` passes an honest run and fails altered databases, even if their hashes were recomputed."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_altered_and_hashed_anew_is_found(what: str, place: Path, capsys: pytest
     code, outcomes, said = audited(files(place), capsys)
     assert code == 8
     assert outcomes[rule] == "violated", said
-    assert outcomes["N5"] == "violated"  # whatever it was, others know another head
+    assert outcomes["N5"] == "violated"  # whichever record changed, the peers know a different log head
     assert f'"party": "{name}"' in said
 
 
@@ -81,7 +81,7 @@ def test_altered_without_a_new_hash_is_found(place: Path, capsys: pytest.Capture
 def test_a_file_whose_records_are_a_query_without_end_is_named_and_not_read(
     place: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Else whoever hands it in fills the memory of whoever audits."""
+    """Otherwise a crafted file could exhaust the auditor's memory."""
     (place / "node1.sqlite3").unlink()
     raw = sqlite3.connect(place / "node1.sqlite3")
     raw.execute(f"PRAGMA application_id = {APPLICATION_ID}")
@@ -115,7 +115,7 @@ def test_an_older_copy_alone_is_found_and_beside_the_newer_only_named(
 
 
 def test_what_peers_wrote_down_shows_a_chain_cut_off(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """Without any transcript: nodes keep each other's heads beside what they sign together."""
+    """No transcript is needed: nodes store each other's log heads with what they sign together."""
 
     def before_the_last_signed(records: list[Record]) -> list[Record]:
         signed = [i for i, record in enumerate(records) if isinstance(read(record), SignedRecord)]
@@ -222,7 +222,7 @@ def test_reading_changes_nothing(good: Path, capsys: pytest.CaptureFixture[str])
     assert {file: file.read_bytes() for file in good.iterdir()} == before
 
 
-# The slow model of budgets, by hand.
+# The reference model of budgets, on worked examples.
 
 
 def spend(number: int, sats: int, *coins: int) -> Spend:

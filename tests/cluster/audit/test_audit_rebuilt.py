@@ -1,4 +1,4 @@
-"""A coordinator whose database was lost and rebuilt is accused of nothing that is lost, and of everything else."""
+"""The audit of a rebuilt coordinator excuses the records that were lost, and nothing else."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ pytestmark = pytest.mark.slow
 COORD = TestIdentity("coord")
 SEED, LOST_IN_TURN = 3, 11
 OPEN_WHEN_LOST = (12, 24)
-"""Seeds with requests that were open when the disk died: they end in the life after it, or expire in none."""
+"""Random seeds with requests open at the disk failure. They end after the restart, or are never recorded as expired."""
 ANEW = "coord: its database was lost, and begins anew"
 
 
 def lived(place: Path, *, found: bool, seed: int = SEED) -> None:
-    """A run in which the coordinator's disk died, and was perhaps found again."""
+    """Return a run in which the coordinator lost its disk, and possibly got it back."""
 
     def lose(losses: Losses) -> None:
         losses.lose_coordinator("coord", found=found, transcript=True)
@@ -121,7 +121,7 @@ def test_who_does_not_say_that_it_was_rebuilt_is_accused(
 
 
 def after(kind: type[BootRecord] | None) -> Edit:
-    """A claim that the chain begins anew: at its start, or after its first start."""
+    """Insert a claim that the record log was rebuilt, at its beginning or after its first start."""
 
     def edit(records: list[Record]) -> list[Record]:
         claim = note(RecoveredRecord(read(records[0]).at_ms, confirmed=False))
@@ -152,13 +152,13 @@ def test_who_throws_everything_away_and_claims_to_be_rebuilt_is_never_cleared(
     code, outcomes, said = audited([*datadirs(tmp_path), *files(tmp_path, ".transcript")], capsys)
     if name == "coord":
         assert (code, outcomes["N5"]) == (3, "not proven"), said
-        assert "one of them says that it spoke later" in said  # its lives went on after what it claims
+        assert "one of them says that it spoke later" in said  # it kept running after the loss that it claims
     else:
         assert (code, outcomes["N2"], outcomes["N5"]) == (8, "violated", "violated")
 
 
 def final_before_the_loss(place: Path, by: str) -> Frame:
-    """The first ending that the coordinator told this machine, in a life that its records do not know."""
+    """Return the first final result that the coordinator sent this machine before it lost its records."""
     boots = {body.boot_id for body in map(read, records_of(place, "coord")) if isinstance(body, BootRecord)}
     for frame in read_transcript((place / f"{by}.transcript").read_bytes()).frames:
         header = header_of(frame.letter)
@@ -168,7 +168,7 @@ def final_before_the_loss(place: Path, by: str) -> Frame:
 
 
 def test_a_lie_needs_no_records(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """A transaction that does not verify was never an end, whatever was lost since."""
+    """An invalid transaction is never a valid result, whatever was lost since."""
     frame, file = final_before_the_loss(place, "node0"), place / "node0.transcript"
     message = open_message(frame.letter, frame.signature, COORD.public)
     assert isinstance(message.body, Final)
@@ -182,7 +182,7 @@ def test_a_lie_needs_no_records(place: Path, capsys: pytest.CaptureFixture[str])
 
 
 def test_an_end_that_no_database_holds_is_named(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """The nodes' databases say what became of what was lost; where they do not, it is not proven."""
+    """The nodes' databases show the outcome of the lost requests. Without them, the outcome is unproven."""
     request_id = header_of(final_before_the_loss(place, "node0").letter).request_id
     shown = unseen(audited(files(place), capsys)[2])
     for name in ("node0", "node1", "node2"):
@@ -191,7 +191,7 @@ def test_an_end_that_no_database_holds_is_named(place: Path, capsys: pytest.Capt
 
 
 def test_a_clients_question_about_wallets_is_no_request() -> None:
-    """It has an id of its own, which stands in no record."""
+    """It has its own id, which appears in no record."""
     message_signer = MessageSigner(COORD, bytes(32), bytes(16))
     held = SignedMessage(b"what a node holds", bytes(64))
 

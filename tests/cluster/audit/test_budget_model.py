@@ -1,4 +1,4 @@
-"""The audit finds conflicts by their coins; comparing each spend with every other finds the same."""
+"""The audit's lookup of conflicts by UTXO agrees with a pairwise comparison of all spends."""
 
 from hypothesis import given
 from hypothesis import strategies as st

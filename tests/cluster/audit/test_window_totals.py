@@ -1,4 +1,4 @@
-"""Running totals spare the audit its walk over all spends, and never change a finding."""
+"""Running totals save the audit a scan of all spends, and never change a finding."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def node_findings(rule, steps):
 
 @st.composite
 def histories(draw):
-    """Spends that conflict, share recipients, and come from a clock that sometimes runs backwards."""
+    """Generate spends that conflict, share recipients, and are dated by a clock that sometimes runs backwards."""
     at_ms, spends = START_MS + 20 * HOUR_MS, []
     coins = st.lists(st.tuples(st.just(b"coin"), st.integers(0, 14)), max_size=2).map(tuple)
     payments = st.lists(st.tuples(st.sampled_from([b"a", b"b", b"c", b"d"]), st.integers(0, 20)), max_size=3)

@@ -1,4 +1,4 @@
-"""In this folder every story compares the coordinators with ones that start from their disks."""
+"""Every test in this directory compares the running coordinators with copies restarted from their records."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The nodes that signed last are asked first; the others as soon as those do not agree, or once the payment is made."""
+"""The most recent signers are asked first. The others are asked when those do not approve, or after the payment."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from cluster.wallets.wallet import Wallet
 
 
 class Asked(World):
-    """A world that notes which nodes a request was proposed to, in which a node can be deaf, or of another mind."""
+    """A world that records which nodes received a proposal, and in which a node can ignore or refuse requests."""
 
     def __init__(self) -> None:
         self.deaf: set[str] = set()
@@ -36,7 +36,7 @@ class Asked(World):
             yield from (replace(one, delay_ms=one.delay_ms + self.delay_ms) for one in honest(envelope))
 
     def heard(self, name: str, kind: Kind) -> int:
-        """How many letters of a kind the coordinator sent to a node."""
+        """Count the messages of one kind that the coordinator sent to a node."""
         coord, node = self.seats["coord"], self.seats[name].identity.public
         return sum(
             open_message(one.letter, one.signature, coord.identity.public).header.kind is kind
@@ -47,7 +47,7 @@ class Asked(World):
 
 @pytest.fixture(name="paid")
 def _paid() -> tuple[Asked, Wallet, str]:
-    """A cluster that has made one payment, its wallet, and the node that was not needed for it."""
+    """Return a cluster that has made one payment, its wallet, and the node that did not sign."""
     world = Asked()
     wallet = world.make_wallet()
     view = world.request(wallet, payment(wallet, label="first"))
@@ -59,7 +59,7 @@ def _paid() -> tuple[Asked, Wallet, str]:
 
 
 def pay(world: Asked, wallet: Wallet, label: str) -> tuple[bytes, int]:
-    """Pay; the request's id, and how long it took."""
+    """Make a payment, and return its request id and duration."""
     began = world.now.monotonic_ms
     view = world.request(wallet, payment(wallet, label=label))
     assert world.run(lambda: view.final is not None)
@@ -113,7 +113,7 @@ def test_it_has_heard_of_the_whole_run_before_it_judges_the_next(paid):
 
 
 def test_a_wait_ends_with_the_payment(paid: tuple[Asked, Wallet, str]) -> None:
-    """Else one is kept for each payment that a node would have delayed, for ever."""
+    """Otherwise an entry would be kept forever for each payment that a node would have delayed."""
     world, wallet, spare = paid
     world.minds[spare] = Decision.WAIT
     request_id, _ = pay(world, wallet, "second")

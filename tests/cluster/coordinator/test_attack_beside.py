@@ -1,6 +1,6 @@
-"""An evil coordinator beside an honest one that carries everything: whatever it says, all goes on.
+"""A malicious coordinator cannot stop the cluster while an honest one relays everything.
 
-The evil one is `coord`, the first of the roster, to which every device speaks first.
+The malicious one is `coord`. It is first in the roster, so every device connects to it first.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ BOTH = ("coord", "other")
 
 
 def made(**more: object) -> tuple[World, Wallet]:
-    """Two coordinators that both know the wallet, and still do nothing wrong."""
+    """Set up two coordinators that both know the wallet and are still honest."""
     world = World(coordinators=BOTH, **more)  # type: ignore[arg-type]
     wallet = world.make_wallet()
     world.run(ms=12_000)
@@ -68,7 +68,7 @@ Lie = Callable[[World, Status], Status]
 
 
 def lying(world: World, lie: Lie) -> None:
-    """From here on the evil one carries nothing to a node, and tells the client of its request this lie."""
+    """Make the malicious coordinator relay nothing to the nodes and send the client this lie about its request."""
 
     def hook(envelope: Envelope) -> list[Envelope]:
         if envelope.sender != "coord":
@@ -86,12 +86,12 @@ def lying(world: World, lie: Lie) -> None:
 
 
 def stands(state: str) -> Lie:
-    """A state for which there is no proof."""
+    """Report a request state without any proof."""
     return lambda _, said: msgspec.structs.replace(said, state=state)
 
 
 def all_misbehaved(_: World, said: Status) -> Status:
-    """Nodes that did nothing are said to have cheated."""
+    """Accuse innocent nodes of misbehaviour."""
     nodes = tuple(msgspec.structs.replace(node, reach="misbehaved") for node in said.nodes)
     return msgspec.structs.replace(said, nodes=nodes)
 
@@ -102,7 +102,7 @@ LIES = {state: stands(state) for state in ("refused", "rejected", "expired", "cl
 
 
 def ends(world: World, view: SigningView) -> bool:
-    """Whether the request is signed before long, and whoever waits for it is told nothing else before."""
+    """Return True if the request is signed soon, and the client sees no other outcome first."""
 
     def over() -> bool:
         return view.final is not None or view.state in {"refused", "rejected", "expired"} or view.hopeless
@@ -129,7 +129,7 @@ def test_no_word_that_nodes_misbehaved_ends_a_request() -> None:
 
 
 def test_an_old_question_to_an_owner_shown_for_ever_keeps_no_request() -> None:
-    """The verdict is genuine, and of before the owner's yes."""
+    """The verdict is genuine, but predates the owner's approval."""
     asked = [True]
 
     def judges(name: str) -> ScriptedJudge:
@@ -149,7 +149,7 @@ def test_an_old_question_to_an_owner_shown_for_ever_keeps_no_request() -> None:
 
 
 def test_a_coordinator_that_nobody_asked_ends_nothing() -> None:
-    """The client speaks to the honest one, and waits for an owner there."""
+    """The client is connected to the honest coordinator, and waits there for an owner."""
     world, wallet = made(judges=asks)
     evil = EvilCoordinator(world)
     view = world.request(wallet, payment(wallet))
@@ -170,7 +170,7 @@ def test_a_coordinator_that_nobody_asked_ends_nothing() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("state", ["refused", "rejected", "expired"])
 def test_no_lie_repeated_ends_a_request_while_owners_think(state: str) -> None:
-    """They think for so long at the honest one that the client asks the evil one again and again."""
+    """The owners take so long that the client repeatedly falls back to the malicious coordinator."""
     world, wallet = made(judges=lambda name: ScriptedJudge(name, asks_owner))
     lying(world, stands(state))
     view = world.request(wallet, payment(wallet))
@@ -181,7 +181,7 @@ def test_no_lie_repeated_ends_a_request_while_owners_think(state: str) -> None:
 
 
 def test_the_end_of_its_time_ends_a_request_whatever_the_other_says() -> None:
-    """Any coordinator may say so then; the evil one says for ever that it is being gathered."""
+    """Any coordinator may report expiry then, but the malicious one keeps reporting the request as in progress."""
     world, wallet = made(judges=lambda name: ScriptedJudge(name, asks_owner))
     lying(world, stands("gathering"))
     view = world.request(wallet, payment(wallet), life_ms=40_000)
@@ -200,7 +200,7 @@ def test_whoever_stops_waiting_for_owners_is_told_so_though_the_other_coordinato
 
 
 def test_where_each_coordinator_rejects_another_request_the_client_asks_them_without_haste() -> None:
-    """Else it turns from one to the other with each letter, says everything anew, and hears no answer."""
+    """Otherwise the client would switch coordinators on every message, resend everything and never get a reply."""
     world, wallet = made(judges=lambda name: ScriptedJudge(name, asks_owner))
     views = [world.request(wallet, payment(wallet, label=label)) for label in ("one", "two", "three", "four")]
     ids = [view.subject.request_id for view in views]
@@ -226,7 +226,7 @@ def test_where_each_coordinator_rejects_another_request_the_client_asks_them_wit
     [("refused", "online"), ("rejected", "online"), ("expired", "online"), ("gathering", "misbehaved")],
 )
 def test_of_a_state_that_is_found_to_be_false_nothing_counts(state: str, reach: str) -> None:
-    """Its last node is a stranger."""
+    """Its last node is not in the roster."""
     world, wallet = made()
     nodes = (
         *(NodeStatus(member.identity, reach, None) for member in wallet.charter.members),
@@ -240,7 +240,7 @@ def test_of_a_state_that_is_found_to_be_false_nothing_counts(state: str, reach: 
 @pytest.mark.slow
 @pytest.mark.parametrize("coordinators", [BOTH, ("coord", "other", "third")])
 def test_without_any_delay_a_client_says_nothing_without_end(coordinators: tuple[str, ...]) -> None:
-    """Every answer comes at once; one coordinator or two reject what the last one carries."""
+    """Replies are immediate. One or two coordinators reject the request that the last one relays."""
     world = World(coordinators=coordinators, judges=lambda name: ScriptedJudge(name, asks_owner))
     wallet = world.make_wallet()
     world.run(ms=12_000)
@@ -263,7 +263,7 @@ def test_without_any_delay_a_client_says_nothing_without_end(coordinators: tuple
 
 
 def test_that_a_far_coordinator_carries_a_request_is_heard_though_the_client_turned_away() -> None:
-    """Each gives up one of two, and the answer of the one that is far comes after the turn."""
+    """Each coordinator drops one of two requests, and the slow one replies after the client has switched."""
     world, wallet = made(judges=lambda name: ScriptedJudge(name, asks_owner))
     one, two = (world.request(wallet, payment(wallet, label=label)) for label in ("one", "two"))
     rejects = {"coord": two.subject.request_id, "other": one.subject.request_id}
@@ -285,7 +285,7 @@ def test_that_a_far_coordinator_carries_a_request_is_heard_though_the_client_tur
 
 
 def test_what_all_coordinators_say_is_believed() -> None:
-    """One without a proof, as it was started anew, and the other not at all."""
+    """One reports it without proof because it was restarted, and the other does not report it."""
     world, wallet = made()
     world.stop("other")
     lying(world, stands("expired"))
@@ -300,7 +300,7 @@ def test_what_nodes_refuse_is_believed_of_the_first_that_shows_it() -> None:
     assert world.client.coordinator == world.seats["coord"].identity.public
 
 
-# What a person says, while everybody's device speaks to the evil one first.
+# Approvers' replies, while every device connects to the malicious coordinator first.
 
 
 def company(**more: object) -> PolicedWorld:
@@ -311,7 +311,7 @@ def company(**more: object) -> PolicedWorld:
 
 
 def deaf(world: World) -> None:
-    """From here on the evil one answers as ever, and carries no word to a node."""
+    """Make the malicious coordinator answer as usual but relay no approver's reply to a node."""
     kept = {Kind.PERSON_RELAY, Kind.FREEZE_RELAY, Kind.POLICY_RELAY}
 
     def hook(envelope: Envelope) -> list[Envelope]:
@@ -326,14 +326,14 @@ def wallet_in(world: World) -> Wallet:
 
 
 def ask_both(world: World, view: SigningView) -> None:
-    """As the client does when it turns."""
+    """Send the request to both coordinators, as the client does on failover."""
     second = world.seats["other"].identity.public
     world.send("client", Outgoing(second, view.request.letter, view.request.signature))
     world.run(ms=2_000)
 
 
 def kept_everywhere(world: World, name: str, request_id: bytes, yes: bool) -> bool:
-    """A person speaks to the evil one first; whether every node has what they say."""
+    """Return True if every node stores an approver's reply that went to the malicious coordinator first."""
     world.restart(name)
     world.says(name, request_id, yes)
     mine = world.person(name).views[request_id]
@@ -353,14 +353,14 @@ def test_a_word_that_the_evil_one_keeps_reaches_the_nodes(yes: bool) -> None:
 
 
 def without(kind: Kind) -> Hook:
-    """A network that loses all letters of a kind."""
+    """Return a network that drops all messages of one kind."""
     return lambda envelope: [] if envelope.kind is kind else [envelope]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lie", ["rejected", "final", "expired"])
 def test_no_lie_about_a_request_makes_a_word_of_it_be_said_no_more(lie: str) -> None:
-    """Nor does whoever said yes believe that it is signed."""
+    """The approver does not believe that the request is signed either."""
     world = company()
     view = world.request(wallet_in(world), payment(wallet_in(world), script=STRANGER))
     ask_both(world, view)
@@ -404,7 +404,7 @@ def test_a_persons_freeze_that_the_evil_one_keeps_holds_everywhere() -> None:
 
 
 def test_what_the_evil_one_hides_the_honest_one_shows() -> None:
-    """It lists nothing, and what it says unasked changes nothing at whoever looks elsewhere."""
+    """It lists nothing, and its unsolicited messages do not affect a device that uses another coordinator."""
     world = company()
     view = world.request(wallet_in(world), payment(wallet_in(world), script=STRANGER))
     ask_both(world, view)
@@ -420,7 +420,7 @@ def test_what_the_evil_one_hides_the_honest_one_shows() -> None:
 
 
 class Line(PersonConnection):
-    """A person's lines to the coordinators of a world."""
+    """An approver's connections to the coordinators of a world."""
 
     def __init__(self, world: World, name: str, datadir: Path) -> None:
         self._world, self._name = world, name
@@ -431,7 +431,7 @@ class Line(PersonConnection):
         self._endpoints = dict.fromkeys(self._entries, Connected())
 
     def far(self, coordinator: bytes, ms: int) -> None:
-        """The line to this one stands only after this time."""
+        """Delay the connection to this coordinator by the given time."""
         self._endpoints[coordinator] = Scripted(self._world, ms)
 
     def send(self, step: Step) -> None:
@@ -442,7 +442,7 @@ class Line(PersonConnection):
 
 
 class Connected(NodeEndpoint):
-    """A line that stands."""
+    """An established connection."""
 
     def __init__(self) -> None:
         pass
@@ -452,7 +452,7 @@ class Connected(NodeEndpoint):
 
 
 class Scripted(Connected):
-    """A line whose handshake takes its time."""
+    """A connection with a slow handshake."""
 
     def __init__(self, world: World, ms: int) -> None:
         self._world, self._stands_at_ms = world, world.now.monotonic_ms + ms
@@ -466,7 +466,7 @@ class Scripted(Connected):
 
 
 def empty(world: World) -> Callable[[Envelope], list[Envelope]]:
-    """The evil one says that nothing is open and nothing was announced."""
+    """Make the malicious coordinator report no open requests and no announcements."""
 
     def hook(envelope: Envelope) -> list[Envelope]:
         if envelope.sender == "coord" and envelope.kind is Kind.OPEN_LIST:
@@ -479,7 +479,7 @@ def empty(world: World) -> Callable[[Envelope], list[Envelope]]:
 
 
 def silent(world: World) -> Callable[[Envelope], list[Envelope]]:
-    """It lists what there is, and shows nothing of it."""
+    """Make the malicious coordinator list requests but withhold their contents."""
     shown = {Kind.PROPOSE, Kind.POLICY_RELAY}
     return lambda e: [] if e.sender == "coord" and e.addressee in world.people and e.kind in shown else [e]
 
@@ -508,7 +508,7 @@ def test_a_command_looks_at_every_coordinator(
 
 @pytest.mark.parametrize(("who", "yes"), [("ann", True), ("guy", False)])
 def test_a_word_on_a_change_that_the_evil_one_keeps_reaches_its_node(who: str, yes: bool) -> None:
-    """It shows the change, and whether its node has the word the honest one says alone."""
+    """It shows the change, but only the honest coordinator reports whether the node has the reply."""
     world = PolicedWorld(WITH_PEOPLE, people={"ann": ("board",), "guy": ("guard",)}, coordinators=BOTH)
     world.make_wallet()
     world.run(ms=12_000)
@@ -525,7 +525,7 @@ def test_a_word_on_a_change_that_the_evil_one_keeps_reaches_its_node(who: str, y
 def test_a_command_looks_at_an_honest_one_that_is_farther_away(
     ms: int, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Its line stands a moment after the evil one has said that nothing is open."""
+    """The honest coordinator connects just after the malicious one has reported nothing open."""
     world = company()
     monkeypatch.setattr(approver, "now", lambda: world.now)
     monkeypatch.setattr(client_line, "now", lambda: world.now)
@@ -549,14 +549,14 @@ def drill(world: World, wallet: Wallet) -> DrillView:
 
 
 def ends_with_nothing(world: World, envelope: Envelope) -> list[Envelope]:
-    """A drill in which no node took part, it says."""
+    """Make the coordinator report a drill in which no node took part."""
     if envelope.kind is not Kind.DRILL_FINAL or envelope.addressee != "client":
         return [envelope]
     return [resigned(world, envelope, rounds=(), answers=(), failed=())]
 
 
 def goes_on_for_ever(world: World, envelope: Envelope) -> list[Envelope]:
-    """It is there, and the drill comes to no end."""
+    """Make the coordinator respond but never finish the drill."""
     return [] if envelope.kind in {Kind.DRILL_PROPOSE, Kind.DRILL_FINAL} else [envelope]
 
 
@@ -574,7 +574,7 @@ def test_no_word_of_a_drill_makes_honest_nodes_look_as_if_they_did_not_sign(
 
 
 def test_a_drill_that_takes_its_time_is_not_ended_by_two_lies() -> None:
-    """A node is away, and the honest one waits for it: meanwhile it is there, and nobody turns from it."""
+    """The honest coordinator waits for an offline node. It keeps responding, so no client fails over."""
     world = PolicedWorld(FRIENDS, coordinators=BOTH)
     wallet = world.make_wallet()
     world.run(ms=12_000)
@@ -594,7 +594,7 @@ def test_a_drill_that_takes_its_time_is_not_ended_by_two_lies() -> None:
 
 
 def test_what_a_drill_has_shown_is_not_hidden_by_a_rejection() -> None:
-    """A node is away, and the other coordinator lost the wallet; and later, one says so of a drill that is over."""
+    """A node is offline and the other coordinator lost the wallet. Later, the same is claimed of a finished drill."""
     world, wallet = made()
     world.stop("node2")
     lose(world, "other")
@@ -618,7 +618,7 @@ def test_a_drill_that_no_coordinator_takes_is_said_to_be_rejected() -> None:
 
 
 def test_whoever_has_the_request_of_a_drill_spoils_it_at_no_other() -> None:
-    """It proposes and orders the same rounds at the same time, and says to nodes that it is over."""
+    """It proposes and orders the same rounds concurrently, and tells the nodes that they are over."""
     world = PolicedWorld(FRIENDS, coordinators=BOTH)
     wallet = world.make_wallet()
     world.run(ms=12_000)
@@ -658,7 +658,7 @@ def asks_owner(_: Subject, said: bool | None) -> Decision:
 
 
 def steal(evil: EvilCoordinator, view: SigningView) -> None:
-    """Use up every node's nonces: each is ordered with another that is not told. Any node gives it the request."""
+    """Use up every node's nonces by pairing each with a node that gets no order. Any node supplies the request."""
     names, wallet_id = evil.world.node_names, view.subject.wallet.wallet_id
     entries = [evil.entry(name, view.request) for name in names]
     for pair, asked in (((0, 1), 0), ((1, 2), 1), ((0, 2), 2)):
@@ -669,7 +669,7 @@ def steal(evil: EvilCoordinator, view: SigningView) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 def test_an_evil_coordinator_uses_up_no_nonces_and_no_sessions_but_its_own(*, restarts: bool) -> None:
-    """It hears of the request when owners say yes, which nodes tell every coordinator."""
+    """It learns of the request from the owners' approvals, which nodes send to every coordinator."""
     world, wallet = made(judges=lambda name: ScriptedJudge(name, asks_owner))
     world.stop("coord")
     view = world.request(wallet, payment(wallet))

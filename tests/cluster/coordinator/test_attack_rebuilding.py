@@ -1,4 +1,4 @@
-"""What nodes give back to a coordinator, made heavy, false or endless: it stays bounded, and the truth wins."""
+"""A rebuilding coordinator uses bounded resources and recovers the true state, whatever the nodes send it."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def tell(
     *,
     session_id: bytes = NO_ID,
 ) -> None:
-    """A node says to the coordinator what it claims to hold of a request."""
+    """Send the coordinator what a node claims to hold of a request."""
     signed = message_signer.send(
         kind,
         world.seats["coord"].identity.public,
@@ -80,7 +80,7 @@ def tell(
 
 
 def test_what_was_half_signed_and_has_expired_is_not_offered_for_ever() -> None:
-    """It is never closed at a node, and a coordinator that lost it takes no expired request."""
+    """Nodes never close such a request, and a coordinator that lost it accepts no expired request."""
     world = World()
     wallet = world.make_wallet()
     heard: list[Kind] = []
@@ -107,7 +107,9 @@ def test_what_was_half_signed_and_has_expired_is_not_offered_for_ever() -> None:
 
 
 def test_a_proposal_under_a_wallets_own_id_does_not_keep_the_wallet_out() -> None:
-    """A stolen client and one evil node, before a coordinator that lost its disk: no member need agree to MuSig2."""
+    """A stolen client and one malicious node attack a coordinator that lost its disk. MuSig2 needs no key
+    generation.
+    """
     world = World()
     wallet = world.make_wallet()
     kept = next(iter(world.coordinator.keygen.makings.values()))
@@ -155,7 +157,7 @@ def test_a_proposal_under_a_wallets_own_id_does_not_keep_the_wallet_out() -> Non
 
 
 def test_ends_that_finish_nothing_are_looked_at_so_often_and_no_more() -> None:
-    """Each is work: in a tree of 250 inputs the messages of another quorum take a fortieth of a second."""
+    """Each is costly: in a tree with 250 inputs, the sighashes for another quorum take 25 ms."""
     world = World(judges=asks)
     wallet = world.make_wallet()
     view = world.request(wallet, payment(wallet))
@@ -175,7 +177,7 @@ def test_ends_that_finish_nothing_are_looked_at_so_often_and_no_more() -> None:
 
 
 def test_no_part_of_a_session_is_waited_for_where_nobody_signs_last() -> None:
-    """Else a node could have every request wait eight seconds for the others' parts of what never was."""
+    """Otherwise a node could delay every request by eight seconds with a session that never existed."""
     world = World(judges=asks)
     wallet = world.make_wallet()
     view = world.request(wallet, payment(wallet))
@@ -243,7 +245,7 @@ def test_what_a_coordinator_asks_for_again_and_again_it_is_given_once_in_a_while
 
 
 def test_nobody_is_to_blame_for_addresses_that_the_new_one_does_not_know_yet() -> None:
-    """The first node that speaks has a request far beyond the gap, and one node's word on addresses is not enough."""
+    """The first node to reply has a request far beyond the gap limit, and one node cannot vouch for used addresses."""
     asking: list[bool] = []
 
     def decide(subject: object, said: bool | None) -> Decision:
@@ -291,7 +293,7 @@ def test_a_coordinator_that_always_starts_is_not_told_everything_each_time() -> 
 
 
 class Forger:
-    """An evil node before a coordinator that lost its disk: it offers a wallet under the id of the true one."""
+    """A malicious node offers a false wallet, under the real wallet's id, to a coordinator that lost its disk."""
 
     def __init__(self) -> None:
         self.world = World()
@@ -305,7 +307,7 @@ class Forger:
         )
 
     def offers(self, charter: Charter, acks: tuple[bytes, ...], *request: SignedMessage) -> bool:
-        """Whether the coordinator takes it."""
+        """Return True if the coordinator accepts the wallet."""
         descriptor = public_wallet(charter, main_key(charter), {}).descriptor().encode()
         held = HeldWallet(encode(charter), descriptor, acks, request)
         lists = HeldList((HeldWalletId(self.wallet.wallet_id, 0, 0),), ())
@@ -319,7 +321,7 @@ class Forger:
         return self.wallet.wallet_id in self.world.coordinator.keygen.wallets
 
     def proposed(self, charter: Charter, by: str) -> SignedMessage:
-        """That somebody wants this wallet."""
+        """Return the proposal of this wallet."""
         message_signer = MessageSigner(
             self.world.seats[by].identity, self.world.roster.cluster_id, b"them" * 4
         )
@@ -330,13 +332,13 @@ class Forger:
 
     @property
     def tree(self) -> Charter:
-        """A charter of the same members that takes no key generation."""
+        """Return a charter with the same members that needs no key generation."""
         spec = next(one for one in SCHEMES if one.startswith("musig2 ")).partition(" ")[2]
         return replace(self.charter, scheme="musig2", spec=spec, favourite=(0, 1))
 
 
 def test_a_wallet_that_one_node_acknowledged_for_all_with_keys_of_its_own_is_none() -> None:
-    """Acknowledgements prove nothing unless the keys under them are the roster's."""
+    """Acknowledgements prove nothing unless they are signed by the roster's keys."""
     forger = Forger()
     keys = [SecretScalar.from_bytes(tagged_hash("test/forged", bytes([i]))) for i in range(3)]
     points = [key.point().to_bytes() for key in keys]
@@ -382,7 +384,7 @@ def test_a_request_that_has_expired_comes_back_by_no_node() -> None:
 def test_of_all_the_sessions_that_a_node_tells_the_newest_few_are_kept(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """It makes as many as it likes, each genuine, and each may be half a hundred thousand bytes."""
+    """It can make any number of them, each validly signed and up to 50,000 bytes long."""
     monkeypatch.setattr(World, "scheme", "musig2")
     core = Outsiderly("core")
     world = World(3, 2, judges=asks)
@@ -417,7 +419,7 @@ def test_of_all_the_sessions_that_a_node_tells_the_newest_few_are_kept(
 def test_a_false_part_of_a_session_is_never_put_together_with_the_others(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Whoever signs last would be given parts that no signature comes of."""
+    """The last signer would receive partial signatures that cannot be aggregated."""
     monkeypatch.setattr(World, "scheme", "musig2")
     core = Outsiderly("core")
     world = World(3, 2)
@@ -461,7 +463,7 @@ def test_what_nodes_give_back_is_asked_for_again_when_it_was_lost_on_the_way(los
 
 
 def test_where_lists_were_lost_the_wallet_is_asked_for_by_its_id_and_the_lists_anew() -> None:
-    """A node of release 1 does not say its list anew, and the wallet must come all the same."""
+    """A node of release 1 does not resend its list, and the wallet must still be recovered."""
     world = World()
     wallet = world.make_wallet()
     for name in world.node_names:

@@ -1,4 +1,4 @@
-"""Whose word is missing: only they are rung."""
+"""Only the parties whose reply is missing get a push notification."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cluster.messages.kinds import Decision
 
 
 def names(world: World) -> set[str]:
-    """Everybody who is waited for now."""
+    """Return the names of the parties whose reply is awaited."""
     machine = world.seats["coord"].machine
     found = awaited(machine, world.now)
     return {world._by_key[who] for people in found.values() for who in people}

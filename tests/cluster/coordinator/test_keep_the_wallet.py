@@ -1,4 +1,4 @@
-"""Every disk burned, the sheets and the print made during the ceremony are left, and the coordinator's words."""
+"""Recovery after every disk is lost, from the seed phrases and the backup printed during key generation."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from cluster.wallets.wallet import Wallet, known_keys
 
 
 def rebuild(world: World, name: str, wallet: Wallet, acks: tuple[bytes, ...]) -> None:
-    """What `assent recover --backup` writes (assent/cli/recovery.py, _records)."""
+    """Write the records that `assent recover --backup` writes."""
     seat, at_ms, wallet_id = world.seats[name], world.now.wall_ms, wallet.wallet_id
     vault = seat.vault
     assert vault is not None
@@ -48,7 +48,7 @@ def rebuild(world: World, name: str, wallet: Wallet, acks: tuple[bytes, ...]) ->
 
 
 def brings(world: World, name: str, *wallets: Wallet) -> None:
-    """A node says that it holds these, and hands them in when it is asked, without any proof."""
+    """Have a node announce these wallets and supply them on request, without proof."""
     message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
     for wallet in wallets:
         lists = HeldList((HeldWalletId(wallet.wallet_id, 0, 0),), ())
@@ -97,7 +97,7 @@ def test_with_the_print_of_the_ceremony_even_all_three_sign_as_before() -> None:
 
 
 def test_where_all_must_sign_the_rebuilt_wallet_shows_its_addresses() -> None:
-    """Whoever keeps it has everybody's acknowledgement at once, and nobody is left to be asked."""
+    """The party that keeps it has every acknowledgement at once, so nobody is left to ask."""
     world = World(3, 3)
     wallet = world.make_wallet()
     for name in world.node_names:
@@ -111,7 +111,7 @@ def test_where_all_must_sign_the_rebuilt_wallet_shows_its_addresses() -> None:
 
 
 def test_one_node_cannot_flood_the_true_wallet_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It hands in one false wallet after the other, between the words of two honest nodes."""
+    """It supplies one false wallet after another, between the replies of two honest nodes."""
     monkeypatch.setattr("cluster.coordinator.held_wallets.MAX_UNPROVEN", 2)
     world = World()
     wallet = world.make_wallet()
@@ -132,7 +132,7 @@ def test_one_node_cannot_flood_the_true_wallet_out(monkeypatch: pytest.MonkeyPat
 
 
 def test_other_recovery_data_handed_in_first_does_not_stand_in_the_way_of_the_true() -> None:
-    """Every member signed both, as in a ceremony that was begun anew; or one signed its own part twice."""
+    """Every member signed both, as in a restarted key generation, or one member signed its own part twice."""
     world = World()
     wallet, other = world.make_wallet(), World(seed=2).make_wallet()
     assert wallet.charter == other.charter

@@ -1,4 +1,4 @@
-"""Another client's nonsense under a request's id must not keep the request from a coordinator that lacks it."""
+"""Another client's invalid request with the same id must not keep a coordinator from learning the real one."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class TwoClients(World):
 
 
 def asking(name: str) -> ScriptedJudge:
-    """A node whose owner is asked, so that the request stays open."""
+    """Return a node that asks its owner, so that the request stays open."""
     return ScriptedJudge(name, decide=lambda subject, said: Decision.APPROVE if said else Decision.ASK)
 
 

@@ -1,4 +1,4 @@
-"""A verdict that its node has no reason to take back by itself is asked for again."""
+"""The coordinator asks again for a verdict that its node would not update unprompted."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whoever signs last committed once: who asks for the same again is given the file that went out, and no other."""
+"""The last signer committed to one set of nonces, so a repeated request returns the PSBT that was already exported."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_the_same_file_with_another_note_gives_the_same_parts(cosigned: Cosigned
 
 
 def test_both_end_with_the_one_transaction(cosigned: CosignedWorld) -> None:
-    """Else one of them would wait for ever, here and at the nodes."""
+    """Otherwise one of them would wait forever, at the coordinator and at the nodes."""
     world, psbt = cosigned.world, cosigned.committed()
     first = cosigned.gets_file(psbt, "rent")
     second = cosigned.gets_file(psbt, "rent for october")
@@ -48,7 +48,7 @@ def test_both_end_with_the_one_transaction(cosigned: CosignedWorld) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("scheme", SCHEMES)
 def test_of_two_coordinators_none_gives_a_file_to_a_client_that_lost_its_records(scheme: str) -> None:
-    """Each may have had the nodes sign a session of its own, and only the lost client knew which went out."""
+    """Each may have run its own signing session, and only the lost client knew which PSBT was exported."""
     cosigned = CosignedWorld(scheme, coordinators=("coord", "spare"))
     world, psbt = cosigned.world, cosigned.committed()
     first = cosigned.gets_file(psbt)
@@ -61,7 +61,7 @@ def test_of_two_coordinators_none_gives_a_file_to_a_client_that_lost_its_records
 
 
 def test_another_client_gets_no_file(cosigned: CosignedWorld) -> None:
-    """The nodes approved what the first one asked; what another may ask, their policies say."""
+    """The nodes approved the first client's request. Their policies decide separately for another client."""
     psbt = cosigned.committed()
     cosigned.gets_file(psbt)
     other = cosigned.asks(psbt, client="other")

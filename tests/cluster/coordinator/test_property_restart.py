@@ -1,4 +1,4 @@
-"""A coordinator that starts from its records knows what the running one knows, whatever has happened."""
+"""After any history, a coordinator restarted from its records has the same state as the running one."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_a_restart_changes_nothing_whatever_happens(steps: list[tuple[Any, ...]]
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_a_restart_changes_nothing_in_a_simulated_run(seed: int) -> None:
-    """With liars, lost disks, several coordinators, and people."""
+    """The histories include malicious parties, lost disks, several coordinators and approvers."""
     with compared():
         run_seed(seed)
 

@@ -1,4 +1,4 @@
-"""A request is proposed once it is on disk, and read while the nodes read it."""
+"""The coordinator proposes a request once it is stored, and parses it while the nodes do."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class TwoClients(World):
 def signed(
     world: World, wallet: Wallet, label: str, *, request_id: bytes = b"", by: str = "client"
 ) -> SignedMessage:
-    """A client's request; under an id that is not its own it makes no sense."""
+    """Return a client's signed request. It is invalid if it is given another request's id."""
     client, coord = (world.seats[name].identity for name in (by, "coord"))
     body = Request(payment(wallet, label=label), "", tagged_hash("n", label.encode()), None, "")
     return MessageSigner(client, world.roster.cluster_id, b"life" * 4).send(
@@ -36,7 +36,7 @@ def signed(
 
 
 def deliver(world: World, request: SignedMessage, *, by: str = "client") -> list[Kind]:
-    """Give it to the coordinator; what that says at once."""
+    """Deliver a message to the coordinator and return its immediate output."""
     seat = world.seats["coord"]
     before = len(seat.said)
     sender = world.seats[by].identity.public
@@ -46,7 +46,7 @@ def deliver(world: World, request: SignedMessage, *, by: str = "client") -> list
 
 
 def told(world: World) -> Status:
-    """What the coordinator said to the client last."""
+    """Return the coordinator's last message to the client."""
     seat, client = world.seats["coord"], world.seats["client"].identity.public
     newest = next(o for o in reversed(seat.said) if o.addressee == client)
     status = open_message(newest.letter, newest.signature, seat.identity.public).body
@@ -68,7 +68,7 @@ def test_a_request_is_proposed_before_the_coordinator_has_read_it() -> None:
     assert world.seats["coord"].wake_at_ms == world.now.monotonic_ms
     tick(world)
     assert len(jobs.whole) == 1 and not jobs.unread
-    world.advance(LOOK_EVERY_MS)  # its client hears soon, and of several things at once
+    world.advance(LOOK_EVERY_MS)  # the client soon gets several updates at once
     tick(world)
     assert told(world).state == "gathering"
 
@@ -106,7 +106,7 @@ def test_a_client_cannot_fill_the_disk_with_nonsense() -> None:
         assert deliver(world, signed(world, wallet, "1", request_id=bytes([2]) * 32)) == [Kind.STATUS]
         assert told(world) == Status("rejected", ("request-id",), ())
         assert len(world.seats["coord"].disk) == size
-    assert Kind.PROPOSE in deliver(world, signed(world, wallet, "2"))  # read first, and good
+    assert Kind.PROPOSE in deliver(world, signed(world, wallet, "2"))  # parsed first, and valid
 
 
 def test_another_clients_request_is_not_put_away_by_one_under_its_id() -> None:

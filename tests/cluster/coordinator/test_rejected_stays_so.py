@@ -1,4 +1,4 @@
-"""What a client was told is not taken must not be signed later: its owner may have paid in another way."""
+"""A request reported as rejected must never be signed later, because the user may have paid another way."""
 
 from __future__ import annotations
 
@@ -26,14 +26,16 @@ def paid(wallet: Wallet, label: str, change: int) -> bytes:
 
 
 def test_what_its_client_was_told_is_not_taken_is_not_signed() -> None:
-    """The spare has not heard which addresses were used through the other, and learns it when it starts."""
+    """The spare coordinator does not know which addresses were used through the other, and learns that when it
+    starts.
+    """
     world = World(coordinators=("coord", "spare"))
     wallet = world.make_wallet()
     world.run(ms=15_000)  # the spare has the wallet too
     first = world.request(wallet, paid(wallet, "first", 900))
     assert world.run(lambda: first.final is not None)
     world.stop("coord")
-    world.run(ms=10_000)  # the client speaks to the spare
+    world.run(ms=10_000)  # the client connects to the spare
     wallet = wallet.with_used(*first.subject.next_indexes)  # as its records say
     view = world.request(wallet, paid(wallet, "second", 1500))
     world.run(lambda: view.state in ENDED, ms=60_000)

@@ -1,4 +1,4 @@
-"""Several coordinators in one roster: any will do, none is needed, and what is asked of two is one request."""
+"""With several coordinators, any one is enough, and a request sent to two of them is still one request."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def started(**more: object) -> tuple[World, Wallet]:
 
 
 def ask_both(world: World, view: SigningView) -> None:
-    """The client's very letter goes to the second coordinator too."""
+    """Send the client's identical message to the second coordinator too."""
     second = world.seats["coord2"].identity.public
     world.send("client", Outgoing(second, view.request.letter, view.request.signature))
 
@@ -45,7 +45,7 @@ def test_the_second_learns_of_a_wallet_that_was_made_with_the_first() -> None:
 
 
 def test_two_coordinators_do_not_greet_each_other_for_ever() -> None:
-    """Their doors let no coordinator in; behind them, an answer to a Hello would be answered again."""
+    """Their transports admit no coordinator. If one got in, they would answer each other's Hello forever."""
     world, _ = started()
     public = world.seats["coord2"].identity.public
     hello = next(
@@ -97,7 +97,9 @@ def test_a_request_that_no_client_asks_for_any_more_is_taken_over() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 def test_one_request_driven_by_two_coordinators_is_one_request(seed: int) -> None:
-    """Both order at once, over any delays: no nonce serves twice (the world watches), and nothing is stuck."""
+    """Both send orders at once, with arbitrary delays. No nonce is reused (the world checks this), and nothing
+    hangs.
+    """
     world, wallet = started(seed=seed)
 
     def hook(envelope: Envelope) -> Iterable[Envelope]:
@@ -118,7 +120,7 @@ def test_one_request_driven_by_two_coordinators_is_one_request(seed: int) -> Non
 
 
 def test_orders_that_cross_do_not_thwart_each_other_for_ever() -> None:
-    """Each coordinator is nearer to another node, so that each has half of the nonces, again and again."""
+    """Each coordinator is closer to a different node, so each repeatedly gets half of the nonces."""
     world, wallet = started(t=3, n=4)
     near = {("coord", "node0"), ("coord2", "node1")}
     sessions: set[bytes] = set()
@@ -128,7 +130,7 @@ def test_orders_that_cross_do_not_thwart_each_other_for_ever() -> None:
             sessions.add(msgspec.msgpack.decode(envelope.letter)[0][5])
             envelope.delay_ms = 5 if (envelope.sender, envelope.addressee) in near else 300
         if (envelope.sender, envelope.addressee) in {("node2", "coord2"), ("node3", "coord")}:
-            return []  # so they order other quorums, and not the very same session
+            return []  # so they pick different quorums, and different sessions
         return [envelope]
 
     world.hook = hook

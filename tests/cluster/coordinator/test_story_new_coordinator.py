@@ -1,4 +1,4 @@
-"""A coordinator that lost its memory, or is new: the nodes give it back, and it believes only what is proven."""
+"""A new or wiped coordinator rebuilds its state from the nodes, and accepts only what is proven."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_an_open_request_goes_on_without_its_client() -> None:
 
 @pytest.mark.parametrize("asked", ["request", "drill"])
 def test_a_client_that_is_quicker_than_the_nodes_is_not_turned_away(asked: str) -> None:
-    """The coordinator lost its memory, and has not heard from the nodes yet; then from one that cannot sign alone."""
+    """The wiped coordinator first has no reply from any node, and then one from a node that cannot sign alone."""
     world = World()
     wallet = world.make_wallet()
     for name in world.node_names:
@@ -78,12 +78,12 @@ def test_a_wallet_that_no_node_has_is_refused_once_all_were_heard(*, knows: bool
 
 
 def rejected(view: SigningView | DrillView) -> bool:
-    """Whether a client heard a final no."""
+    """Return True if a client received a final rejection."""
     return view.state == "rejected" if isinstance(view, SigningView) else bool(view.rejected)
 
 
 def test_a_finished_request_gets_the_stored_answer_under_its_id() -> None:
-    """The client's own letter again, at a coordinator that never heard of it: the same transaction, nothing signed."""
+    """Resending the request to a coordinator that never saw it returns the same transaction and signs nothing."""
     world = World()
     wallet = world.make_wallet()
     view = world.request(wallet, payment(wallet))
@@ -106,7 +106,7 @@ def test_a_finished_request_gets_the_stored_answer_under_its_id() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("lost", range(1, 6))
 def test_what_may_be_signed_is_finished_and_never_as_two(lost: int) -> None:
-    """Lost when some partial signatures have left: the request ends, as one transaction."""
+    """The state is lost after some partial signatures were sent. The request still ends with one transaction."""
     world = World(seed=lost)
     wallet = world.make_wallet()
     left = [lost]
@@ -228,7 +228,7 @@ def test_addresses_that_t_nodes_have_seen_used_count_and_what_one_says_does_not(
 
 
 class Flood:
-    """An evil node before a coordinator with an empty database."""
+    """A malicious node, facing a coordinator with an empty database."""
 
     def __init__(self) -> None:
         self.world = World()
@@ -241,7 +241,7 @@ class Flood:
         self.world.run(ms=12_000)
 
     def says(self, kind: Kind, body: object, **ids: bytes) -> tuple[Outgoing, ...]:
-        """What the coordinator answers to one letter of this node."""
+        """Return the coordinator's replies to one message from this node."""
         world = self.world
         signed = self.message_signer.send(
             kind,
@@ -256,7 +256,7 @@ class Flood:
         return step.send
 
     def request(self, by: str, label: str, cluster_id: bytes = b"") -> tuple[bytes, SignedMessage]:
-        """A request, signed by whom you like, for this cluster or another."""
+        """Return a request signed by any party, for this cluster or another."""
         seat = self.world.seats[by]
         body = Request(payment(self.wallet, label=label), "", tagged_hash("n", label.encode()), None, "")
         request_id = describe(self.wallet, body, seat.identity.public).request_id
@@ -311,7 +311,7 @@ def test_only_what_an_enrolled_client_signed_is_taken_and_within_its_quota() -> 
 
 
 def test_what_a_client_signed_for_another_cluster_is_no_request_here() -> None:
-    """Words that serve in two clusters are one client, and the id of a request does not name the cluster."""
+    """A seed phrase used in two clusters is the same client, and a request id does not cover the cluster."""
     flood = Flood()
     request_id, request = flood.request("client", "elsewhere", b"elsewhere".ljust(32))
     flood.says(Kind.HELD_LIST, HeldList((), (request_id,)))
@@ -321,7 +321,7 @@ def test_what_a_client_signed_for_another_cluster_is_no_request_here() -> None:
 
 
 def test_a_request_that_its_client_brought_meanwhile_does_not_begin_again() -> None:
-    """Else what was gathered for it since would be lost, and be written down twice."""
+    """Otherwise the progress made since would be lost, and stored twice."""
     flood = Flood()
     request_id, request = flood.request("client", "meanwhile")
     flood.says(Kind.HELD_LIST, HeldList((), (request_id,)))
@@ -334,7 +334,7 @@ def test_a_request_that_its_client_brought_meanwhile_does_not_begin_again() -> N
 
 
 def test_no_more_wallets_are_taken_than_a_coordinator_keeps(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A stolen client signs charters without end, and an evil node brings them."""
+    """A stolen client signs any number of charters, and a malicious node supplies them."""
     flood = Flood()
     kept = next(iter(flood.world.coordinator.keygen.makings.values()))
     wallet_id, acks = flood.wallet.wallet_id, tuple(kept.acks[i] for i in range(3))

@@ -1,4 +1,4 @@
-"""What a client reads of its records: its wallets always, of its requests only those that spend the coin in hand."""
+"""A client always loads its wallets, but only those requests that spend the UTXO in question."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Kept:
     ids: dict[str, bytes]
 
     def asked(self, label: str) -> dict[bytes, ClientRequest]:
-        """Its requests that spend the coin of this label."""
+        """Return the client's requests that spend the coin with this label."""
         wallets = ClientWallets.of(self.records).by_id
         return requests_spending(self.records, wallets, txid(label))
 
@@ -80,7 +80,7 @@ def test_how_it_ended_is_told_of_it_alone(kept: Kept) -> None:
 
 
 def test_two_commands_that_waited_for_one_wallet_forget_nothing_of_it(kept: Kept) -> None:
-    """Both write it down, the second after somebody was paid."""
+    """Both store it, the second after a payment was made."""
     made = [one for one in kept.records if one.kind in {"wallet", "wallet-complete"}]
     [known] = ClientWallets.of([*kept.records, *made]).wallets.values()
     assert known.wallet is not None

@@ -1,4 +1,4 @@
-"""A PSBT that only the second library refuses is over; its coin can still be spent by another."""
+"""A request ends if the second library rejects its PSBT, and another request can still spend its coin."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from cluster.requests import subject
 from taproot import PsbtRefused
 
 
-@pytest.mark.parametrize("is_closed", [True, False])  # the command may be killed before it has read twice
+@pytest.mark.parametrize("is_closed", [True, False])  # the command may be killed before the second check
 def test_what_the_second_reading_refused_does_not_lock_its_coin(
     is_closed: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -30,7 +30,7 @@ def test_what_the_second_reading_refused_does_not_lock_its_coin(
         return read(psbt, *args)
 
     monkeypatch.setattr(subject, "signing_tasks", second)
-    view = world.request(wallet, bad)  # as `assent sign` does: asked, written down, and read again
+    view = world.request(wallet, bad)  # as `assent sign` does: send, store, then check again
     assert not view.read_again()
     bodies = [CharterRecord(1, plan.request, exact), WalletRecord(1, exact, wallet.recovery_data)]
     bodies += [RequestRecord(2, view.request)]

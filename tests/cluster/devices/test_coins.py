@@ -1,4 +1,4 @@
-"""The list of coins that a rescue is told: what is read of it, what is refused, and the sweep that comes of it."""
+"""The UTXO list for a rescue: parsing, validation and the resulting sweep."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def wallet() -> Wallet:
 
 
 def scan(*coins: tuple[bytes, str]) -> bytes:
-    """As Bitcoin Core prints it: amounts in bitcoin, as decimal numbers."""
+    """Return a UTXO scan as Bitcoin Core prints it, with decimal amounts in BTC."""
     found = ", ".join(
         f'{{"txid": "{bytes([i]).hex() * 32}", "vout": {i}, "scriptPubKey": "{script.hex()}", "amount": {amount}}}'
         for i, (script, amount) in enumerate(coins)

@@ -1,4 +1,4 @@
-"""Stories of people: each looks at a request on their own device, and their signed yes or no counts at every node."""
+"""Approvers review a request on their own devices, and their signed approval or rejection counts at every node."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def test_a_yes_of_before_a_freeze_no_longer_counts(*, restarted: bool) -> None:
 def test_a_yes_of_before_a_freeze_that_was_held_back_until_after_it_does_not_count(
     *, restarted: bool
 ) -> None:
-    """The request was held back too: else each node would have refused it when it was frozen."""
+    """The request was delayed too. Otherwise each node would have refused it when the wallet was frozen."""
     company = Company()
     world = company.world
     world.hook = lambda e: [] if e.addressee in world.node_names else [e]
@@ -205,7 +205,7 @@ def test_an_expired_request_cannot_be_answered() -> None:
 @pytest.mark.slow
 def test_messages_may_be_lost_and_come_twice() -> None:
     company = Company()
-    company.world.random.seed(2)  # the same weather, whatever was said before
+    company.world.random.seed(2)  # the same network faults, whatever was sent before
     company.world.hook = rough(company.world.random, lose=0.3, repeat=0.2, alter=0.05, late_ms=300)
     company.says("ann")
     company.says("bob")
@@ -213,7 +213,7 @@ def test_messages_may_be_lost_and_come_twice() -> None:
 
 
 def test_a_node_that_was_away_is_told_when_it_is_back() -> None:
-    company = Company(TWO.replace(", within: 24h", ""))  # after a restart no clock tells how old a yes is
+    company = Company(TWO.replace(", within: 24h", ""))  # after a restart, the age of an approval is unknown
     company.world.stop("node1")
     company.world.stop("node2")
     company.says("ann")
@@ -283,7 +283,7 @@ def test_nothing_is_signed_on_what_was_said_before_a_restart_alone_when_it_was_t
 
 
 class Liar:
-    """A coordinator's key in evil hands, before one node that has read the request."""
+    """An attacker with the coordinator's key, facing one node that has parsed the request."""
 
     def __init__(self, policy: str = TWO) -> None:
         self.company = Company(policy, life_ms=3 * DAY_MS)
@@ -305,7 +305,7 @@ class Liar:
         life_ms: int = 3_600_000,
         kind: Kind = Kind.PERSON_SAYS,
     ) -> SignedMessage:
-        """What a person signs, or somebody who has no place in the roster."""
+        """Return a reply signed by an approver, or by a party outside the roster."""
         subject = self.company.view.subject
         seat = self.world.seats.get(person)
         identity = seat.identity if seat is not None else TestIdentity(person)
@@ -321,7 +321,7 @@ class Liar:
         )
 
     def relay(self, word: SignedMessage, request_id: bytes = NO_ID) -> list[Message]:
-        """Carry it to the first node; what that said."""
+        """Relay the reply to the first node and return that node's output."""
         subject = self.company.view.subject
         return self.coordinator.tell(
             "node0",
@@ -336,7 +336,7 @@ class Liar:
         return list(self.world.node("node0").complaints.counts)[-1][1]
 
     def decision(self) -> Decision:
-        """What the first node thinks."""
+        """Return the first node's decision."""
         return self.company.codes()[0][0]
 
 

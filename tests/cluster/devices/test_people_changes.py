@@ -1,4 +1,4 @@
-"""People and changes of policies: what a person's device reads, what it says, and what a liar can make of either."""
+"""Approvers and policy changes: what their devices receive and send, and how either can be attacked."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def seen(world: ChangingWorld, name: str = "ann") -> PolicyChangeViews:
 
 
 def look(world: ChangingWorld, name: str = "ann", wanted: Iterable[bytes] | None = None) -> PolicyChangeViews:
-    """A person asks, and hears whatever there is to hear."""
+    """Have an approver fetch the pending changes."""
     world.perform(name, world.person(name).refresh_changes(wanted, world.now, world.entropy()))
     assert world.run(lambda: seen(world, name).is_loaded, ms=10_000)
     return seen(world, name)
@@ -52,14 +52,14 @@ def view_of(world: ChangingWorld, pending: Pending, name: str = "ann") -> Change
 
 
 def says(world: ChangingWorld, pending: Pending, yes: bool, name: str = "ann", ms: int = 5_000) -> ChangeView:
-    """A person answers, and what follows from it follows."""
+    """Send an approver's reply and run the world until it takes effect."""
     world.answer_change(name, pending.terms.id, yes)
     view = seen(world, name).views[pending.terms.id]
     world.run(lambda: view.heard, ms=ms)
     return view
 
 
-# What a person does.
+# An approver's actions.
 
 
 def test_a_person_reads_a_change_agrees_and_it_takes_force() -> None:
@@ -125,7 +125,7 @@ def test_what_was_said_is_a_record_and_a_no_is_for_good() -> None:
     with pytest.raises(ValueError, match="cancelled"):
         world.answer_change("ann", pending.terms.id, True)
     assert seen(world).rights(view) == []
-    says(world, pending, False)  # the same once more, for a coordinator that did not carry it
+    says(world, pending, False)  # repeated, in case a coordinator did not relay it
     assert len(world.kept("ann", ChangeAnswered)) == 2
 
 
@@ -197,7 +197,7 @@ def test_messages_may_be_lost() -> None:
 
 
 class Evil:
-    """Ann's device before a liar; a true change is pending at node0."""
+    """Ann's device, facing a malicious coordinator while a real change is pending at node0."""
 
     def __init__(self, policy: str = WITH_PEOPLE) -> None:
         self.world = ChangingWorld(policy)
@@ -334,7 +334,7 @@ def test_an_old_announcement_is_not_shown_after_the_change_ended() -> None:
 
 
 def test_a_consent_to_a_change_that_ended_unheard_of_changes_nothing() -> None:
-    """Within its quarter of an hour an announcement may be shown after the end; the node itself knows better."""
+    """An announcement is valid for 15 minutes, so it may be shown after the change ended. The node is not misled."""
     evil = Evil()
     world = evil.world
     world.decide("node0", evil.pending.terms.id, False)
@@ -418,11 +418,11 @@ def test_of_each_node_only_so_many_are_looked_at_and_only_so_many_at_once() -> N
     assert 0 < len(said) - before <= 4
 
 
-# People and nodes before the coordinator.
+# Malicious approvers and nodes, facing the coordinator.
 
 
 def asked(world: ChangingWorld, want: str, request_id: bytes = NO_ID) -> list[Body]:
-    """What the coordinator answers a person at once."""
+    """Return the coordinator's immediate reply to an approver."""
     ann, coord = world.identity("ann"), world.identity("coord").public
     message = world.letter(ann, Kind.STATUS_QUERY, StatusQuery(want))
     if request_id != NO_ID:

@@ -1,4 +1,4 @@
-"""A person's device before a hostile coordinator, and a coordinator before hostile people."""
+"""An approver's device facing a malicious coordinator, and a coordinator facing malicious approvers."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class Stage:
         return self.world.person("ann")
 
     def tell(self, kind: Kind, body: Body, *, wallet_id: bytes = NO_ID, request_id: bytes = NO_ID) -> None:
-        """Say one letter to ann under the coordinator's key."""
+        """Send ann one message signed with the coordinator's key."""
         world = self.world
         signed = self.evil.send(
             kind,
@@ -74,11 +74,11 @@ class Stage:
         )
 
     def look(self) -> None:
-        """Ann asks anew; nobody has answered yet."""
+        """Start a new query from ann, and leave it unanswered."""
         self.world.perform("ann", self.ann.look(None, self.world.now, self.world.entropy()))
 
     def listing(self) -> None:
-        """Ann is told of the wallet and the request."""
+        """Send ann the listing of the wallet and the request."""
         entry = OpenRequest(self.request_id, self.wallet.wallet_id, "open")
         self.tell(Kind.OPEN_LIST, OpenList((self.wallet.wallet_id,), (entry,)))
 
@@ -96,7 +96,7 @@ def stage() -> Stage:
 
 @pytest.fixture
 def fresh(stage: Stage) -> Stage:
-    """Ann's device without anything on it, in front of a liar."""
+    """Give Ann an empty device that faces a malicious coordinator."""
     stage.world.seats["ann"].disk.clear()
     stage.world.hook = lambda envelope: []
     stage.world.restart("ann")
@@ -263,11 +263,11 @@ def test_only_so_much_is_asked_for_at_once(fresh: Stage) -> None:
     assert len(said) - before <= 8
 
 
-# People before the coordinator.
+# Malicious approvers, facing the coordinator.
 
 
 class Crowd:
-    """A world whose people write what they like."""
+    """A world whose approvers can send arbitrary messages."""
 
     def __init__(self) -> None:
         self.world = PolicedWorld(TWO, people=PEOPLE)
@@ -277,7 +277,7 @@ class Crowd:
         self.said = 0
 
     def send(self, person: str = "ann", *, yes: bool = True, **changes: Any) -> Status | None:
-        """One word of a person, at once; what the coordinator answered them."""
+        """Deliver one message from an approver and return the coordinator's reply."""
         world, subject = self.world, self.view.subject
         seat = world.seats[person]
         self.said += 1

@@ -1,4 +1,4 @@
-"""A rescue must move the coins of a wallet that has been in use for long: a shop that saw 1,500 payments."""
+"""A rescue must sweep a heavily used wallet, such as a shop's after 1,500 payments."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from taproot import OutPoint, WalletPath
 
 @pytest.fixture(scope="module")
 def told() -> Wallet:
-    """The wallet as `assent rescue` has it: out of `backup_file`, so without the indexes that its party knows."""
+    """Return the wallet as `assent rescue` loads it from `backup_file`, without the party's used address indexes."""
     world = World()
     wallet = world.make_wallet().with_used(1_501, 0)
     made = backup_of(encode(world.roster), wallet, encode(wallet.charter), ())
@@ -44,4 +44,4 @@ def test_the_sweep_of_a_near_and_a_far_coin_can_be_asked_for(told: Wallet) -> No
     psbt = sweep(told, coins, RESCUE, 1_000)
     describe(
         told, Request(psbt, "rescue", NO_ID), bytes(32)
-    )  # assent/cli/rescue.py, _described; rescue_coordinator.py, ask
+    )  # as `assent rescue` and the rescue coordinator do

@@ -1,4 +1,4 @@
-"""After any history a device that starts again equals the one that ran, in everything that outlives a restart."""
+"""After any history, a restarted device has the same persistent state as the running one."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ PEOPLE = DEVICES[1:]
 
 @dataclass
 class History:
-    """Three nodes, a client that pays, and two people who look at it and at changes of policies."""
+    """Three nodes, a paying client, and two approvers who review payments and policy changes."""
 
     world: ChangingWorld
 
@@ -39,7 +39,7 @@ class History:
         self.world.run(ms=(20, 100, 3_000)[which % 3])
 
     def give_up(self, which: int) -> None:
-        """As its command does when time is over."""
+        """Abandon the request, as the command does on a timeout."""
         client = self.world.client
         left = [one for one, view in client.signing.items() if view.final is None]
         if left:
@@ -59,14 +59,14 @@ class History:
         self.world.perform("client", self.world.client.drill(wallet, copy, *self.moment())[1])
 
     def freeze(self, which: int) -> None:
-        """Now and then a payment has to wait, so that people find it open."""
+        """Freeze the wallet occasionally, so that approvers find open requests."""
         wallet_id = self.wallets[0].wallet_id
         for name in self.world.node_names:
             with contextlib.suppress(NothingToAnswer):  # it is not frozen
                 self.world.answer(name, Freeze(wallet_id) if which % 2 else Thaw(wallet_id))
 
     def says(self, which: int) -> None:
-        """A person looks at what is open, and says yes or no to one of it."""
+        """Have an approver list the open requests and approve or reject one."""
         name = PEOPLE[which % 2]
         person = self.world.person(name)
         self.world.perform(name, person.look(None, *self.moment()))
@@ -77,7 +77,7 @@ class History:
                 self.world.perform(name, person.says(chosen, which % 3 > 0, *self.moment()))
 
     def change(self, which: int) -> None:
-        """An owner wants a looser policy, and a person says what they think of it."""
+        """Have an owner propose a looser policy and an approver reply to it."""
         name = PEOPLE[which % 2]
         if not self.world.node("node0").policies.own.pending:
             self.world.loosen(policy=WITH_PEOPLE)
@@ -89,7 +89,7 @@ class History:
                 self.world.perform(name, person.answer_change(change_id, which % 3 > 0, *self.moment()))
 
     def kill(self, which: int) -> None:
-        """A device dies in its next step, before or after the commit, and starts again."""
+        """Kill a device in its next step, before or after the commit, and restart it."""
         name = DEVICES[which % 3]
         self.world.crash = Crash(
             name, self.world.seats[name].steps, ("before", "committed", "sent")[which // 3 % 3]

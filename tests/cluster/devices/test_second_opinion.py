@@ -1,4 +1,4 @@
-"""A client asks as soon as one library has read the PSBT; what the other contradicts is never given out."""
+"""A client sends a request once one library has parsed the PSBT, but outputs nothing that the second one disputes."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from taproot import PsbtRefused
 
 
 class SecondReader:
-    """Counts its readings, and finds every PSBT wrong once it `contradicts`."""
+    """A second parser that counts its calls, and rejects every PSBT once `contradicts` is set."""
 
     def __init__(self) -> None:
         self.read = subject.signing_tasks
@@ -63,7 +63,7 @@ def test_the_request_leaves_before_the_second_reading(second: SecondReader) -> N
 
 
 def test_what_the_second_reading_contradicts_is_over(second: SecondReader) -> None:
-    """Though the nodes, which read it otherwise, have signed it."""
+    """This holds even though the nodes, which parsed it differently, have signed it."""
     finals = []
 
     def look(envelope: Envelope) -> list[Envelope]:

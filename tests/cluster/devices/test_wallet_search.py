@@ -1,4 +1,4 @@
-"""A client gets the wallets of its cluster from coordinators, of which some lie, some hide, and some are old."""
+"""A client fetches its cluster's wallets from coordinators that may lie, withhold wallets or run an old release."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ MINUTE_MS = 60_000
 
 
 class Clients(World):
-    """The second client has never heard of any wallet."""
+    """A world whose second client knows no wallet."""
 
     clients = ("client", "other")
 
     alone = False
 
     def charter(self, index: int = 0, name: str = "vault") -> Charter:
-        """Of the first node alone, where it is evil."""
+        """Return a charter, with the first node as its only member if that node is malicious."""
         charter = super().charter(index, name)
         return replace(charter, t=1, members=charter.members[:1]) if self.alone else charter
 
@@ -58,7 +58,7 @@ class Clients(World):
         return [one for one in search.found(book.by_id) if lacks(book, *one)]
 
     def takes(self, read: list[tuple[Backup, Wallet]], search: WalletSearch) -> None:
-        """As the command does: written down, and read at the next start."""
+        """Store the wallet and reload it at the next start, as the command does."""
         book = self.other.book
         records = import_records(read, book, self.now.wall_ms, lambda one: search.used(one.charter) or (0, 0))
         self.seats["other"].disk.extend(records)
@@ -90,7 +90,7 @@ def test_any_client_takes_the_wallet_and_pays_from_it() -> None:
 
 
 def test_used_addresses_are_known_by_the_word_of_the_nodes() -> None:
-    """Also of those used since the nodes last spoke of it unasked, and not by the coordinator's word."""
+    """This includes addresses used since the nodes last reported them, and does not rely on the coordinator."""
     world = Clients()
     wallet = world.make_wallet()
     world.run(ms=5 * MINUTE_MS)
@@ -113,7 +113,7 @@ def test_used_addresses_are_known_by_the_word_of_the_nodes() -> None:
 
 @pytest.mark.slow
 def test_an_old_word_of_nodes_counts_for_nothing() -> None:
-    """The coordinator shows what they said before forty addresses were used."""
+    """The coordinator replays the nodes' reports from before forty addresses were used."""
     world = Clients()
     wallet = world.make_wallet()
     search = world.looks()
@@ -191,13 +191,13 @@ def test_what_the_members_have_not_signed_is_no_wallet(
     assert search._shown.keys() == set(search.coordinators)
     del search._shown[next(one for one in search.coordinators if one != coord)]
     assert not search.found({})
-    # And it does not stand in the way of what another shows.
+    # It does not block the wallet from another coordinator either.
     [(_, found)] = world.looks().found({})
     assert (found, found.may_receive) == (wallet, True)
 
 
 def test_enough_acknowledgements_let_it_spend_and_all_show_an_address() -> None:
-    """As a coordinator has it that was rebuilt, while a member is away; later the rest is added."""
+    """A coordinator that was rebuilt while a member is offline has only some of them. The rest are added later."""
     world = Clients()
     wallet = world.make_wallet()
 
@@ -221,7 +221,7 @@ def test_enough_acknowledgements_let_it_spend_and_all_show_an_address() -> None:
 
 
 def test_of_two_wallets_of_one_name_the_person_chooses(monkeypatch: pytest.MonkeyPatch) -> None:
-    """One evil node makes a wallet alone, and gives it the name of another: nothing else is false in it."""
+    """A malicious node creates a valid wallet on its own and gives it the name of another wallet."""
     world = Clients()
     wallet = world.make_wallet()
     world.alone = True
@@ -236,7 +236,7 @@ def test_of_two_wallets_of_one_name_the_person_chooses(monkeypatch: pytest.Monke
     chosen = find_by_name(full, book, new)
     assert [one for _, one in chosen] == [wallet]
     world.takes(chosen, search)
-    # The one that is here keeps its name, whatever comes after it.
+    # The stored wallet keeps its name, whatever arrives later.
     left = world.shows(world.looks())
     assert unambiguous(world.other.book, left) == find_by_name("vault", world.other.book, left) == []
     world.takes(find_by_name(full_name(false.charter), world.other.book, left), search)
@@ -248,7 +248,7 @@ def test_of_two_wallets_of_one_name_the_person_chooses(monkeypatch: pytest.Monke
 
 
 def test_a_name_stays_with_the_wallet_that_had_it_first(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A client proposed a wallet, took another one of its name, and then the first is finished after all."""
+    """A client proposes a wallet and imports another with the same name. Then the first is completed after all."""
     world = Clients()
     wallet = world.make_wallet()
     proposed, *finished = (one for one in world.seats["client"].disk if one.wallet_id == wallet.wallet_id)
@@ -282,7 +282,7 @@ def test_another_wallet_under_the_id_of_one_that_is_here_is_refused() -> None:
 
 
 def test_wallets_that_leaves_name_come_with_those_that_name_them() -> None:
-    """And whatever is here stays as it was: its acknowledgements, and the addresses that were handed out."""
+    """Stored wallets keep their acknowledgements and the addresses that were handed out."""
     world = Clients()
     spare = world.make_wallet(0, "spare")
     search = world.looks()
@@ -302,7 +302,7 @@ def test_wallets_that_leaves_name_come_with_those_that_name_them() -> None:
 def test_a_coordinator_of_the_first_release_does_not_know_the_question(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """It takes it for one about a request, as it takes an empty question to a node for none."""
+    """It treats the query as one about a request, and ignores an empty query to a node."""
 
     def query(coordinator: Coordinator, message: Message, turn: Turn) -> None:
         if not coordinator.keygen.query(message, turn):

@@ -1,4 +1,4 @@
-"""Evidence: what proves guilt proves it alone, and no file convicts an honest party, whoever wrote it."""
+"""Evidence of misbehaviour can be verified on its own, and no file can convict an honest party."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ replace = msgspec.structs.replace
 
 
 class Trial:
-    """A wallet, one request in which somebody misbehaves, and every letter that was said."""
+    """A wallet, one request in which a party misbehaves, and every message that was sent."""
 
     def __init__(self, deeds: dict[str, object], *, t: int = 2, n: int = 3) -> None:
         self.world = World(t, n)
@@ -52,7 +52,7 @@ class Trial:
         return kept
 
     def letters(self, *kinds: Kind) -> list[SignedMessage]:
-        """All letters of these kinds that were said of the request."""
+        """Return the request's messages of these kinds."""
         found = [SignedMessage(one.letter, one.signature) for one in self.said]
         return [one for one in dict.fromkeys(found) if open_inner(one, *Kind).header.kind in kinds]
 
@@ -63,12 +63,12 @@ class Trial:
         return backup_of(encode(self.world.roster), self.wallet, making.exact, acks)
 
     def handler(self, name: str) -> EvidenceHandler:
-        """What a machine's owner is shown."""
+        """Return the handler that shows evidence to a machine's owner."""
         held = WalletWithBackup(self.wallet, self.backup)
         return EvidenceHandler(lambda: self.world.seats[name].disk, self.world.roster, lambda wallet_id: held)
 
     def exported(self, name: str = "coord") -> list[Evidence]:
-        """Everything that a machine holds letters of."""
+        """Export all the evidence that a machine holds."""
         listed = self.handler(name).handle({}).evidence
         assert isinstance(listed, list)
         files = [self.handler(name).handle({"id": one.id}).file for one in listed]
@@ -148,7 +148,7 @@ def test_an_end_that_finishes_nothing_convicts_the_coordinator() -> None:
 
 @pytest.mark.slow
 def test_records_that_fork_convict_and_those_that_grow_do_not() -> None:
-    """A node restored from an older copy of its disk says two things of one height; whoever has both can show it."""
+    """A node restored from an old disk signs two log heads for one height, and the two together are proof."""
     world = World()
     wallet = world.make_wallet()
     world.run(ms=12_000)
@@ -194,7 +194,7 @@ def honest() -> Trial:
 
 @pytest.fixture(scope="module")
 def other() -> Trial:
-    """The same parties, another wallet's worth of letters: another request, another session."""
+    """Return the messages of another request and session between the same parties."""
     return Trial({"node2": lies})
 
 
@@ -239,7 +239,7 @@ def test_no_mixture_of_honest_messages_convicts_anybody(honest: Trial, data: st.
 
 @pytest.mark.slow
 def test_messages_of_two_requests_do_not_mix(honest: Trial) -> None:
-    """Everything that two honest sessions said, under one request: nobody is convicted."""
+    """Mixing the messages of two honest sessions under one request convicts nobody."""
     world = honest.world
     view = world.request(honest.wallet, payment(honest.wallet, label="second"))
     assert world.run(lambda: view.final is not None)

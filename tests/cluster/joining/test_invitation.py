@@ -1,4 +1,4 @@
-"""An invitation is read as people copy it, and a wrong one costs nothing but a line."""
+"""Invitations are parsed as people copy them, and an invalid one only causes an error message."""
 
 import pytest
 from worlds.pairings import fresh_invitation, raises_code

@@ -1,4 +1,4 @@
-"""How devices meet: what every screen shows, who is let in, and what an interruption costs."""
+"""Pairing: what each screen shows, which devices are admitted, and the effect of an interruption."""
 
 import pytest
 from worlds.pairings import DAY, fresh_invitation, meet, party, raises_code, seat, table, three, treasurer

@@ -1,4 +1,4 @@
-"""What a liar tries while devices meet: each attempt shows in the words, or ends before anything is written."""
+"""Every attack on a pairing changes the confirmation codes, or fails before anything is written."""
 
 import os
 
@@ -32,12 +32,12 @@ def invitation():
 
 
 def heard(plan: bytes = b"", openings=(), yes=(), wanted=3) -> bytes:
-    """What a lying table says."""
+    """Deliver a message from a malicious pairing server."""
     return encode(ServerReply(1, "", "", "regtest", wanted, NAMES, plan, openings, yes))
 
 
 def changed(plan: bytes, **fields) -> bytes:
-    """A plan with other fields; those of roster and charter by their names."""
+    """Return the plan with some fields replaced. Roster and charter fields are given by name."""
     whole = decode(plan, Plan)
     for name, kind in (("charter", Charter), ("roster", Roster)):
         if name in fields:
@@ -47,7 +47,7 @@ def changed(plan: bytes, **fields) -> bytes:
 
 
 def planned(invitation, **more):
-    """Three seats, and the plan that an honest table has for them; nobody has seen it yet."""
+    """Return three participants and an honest server's plan for them, which none has received yet."""
     seats = three(invitation)
     at = table(invitation, seats[0], **more)
     for one in seats:
@@ -55,11 +55,11 @@ def planned(invitation, **more):
     return seats, at
 
 
-# Who stands between the devices.
+# A man in the middle.
 
 
 def test_a_man_in_the_middle_with_a_leaked_invitation_is_seen(invitation):
-    """He has a table of his own for the phone, and a phone of his own for the others."""
+    """The attacker runs one pairing server for the phone, and poses as the phone to the others."""
     home, offline, phone = three(invitation)
     his_phone, his_home, his_offline = (seat(invitation, name) for name in ("phone", "home", "offline"))
     meet(table(invitation, home), home, offline, his_phone)
@@ -74,7 +74,7 @@ def test_a_man_in_the_middle_with_a_leaked_invitation_is_seen(invitation):
 
 @pytest.mark.parametrize("what", ["threshold", "policy", "key", "set-up"])
 def test_one_device_with_another_plan_shows_other_words(invitation, what):
-    """The first device itself lies: the same devices and commitments, and another plan for one of them."""
+    """The first device is malicious: it keeps the devices and commitments, but sends one device a different plan."""
     seats, at = planned(invitation)
     honest = at.plan
     policies = decode(honest, Plan).policies
@@ -107,7 +107,7 @@ def test_one_device_with_another_plan_shows_other_words(invitation, what):
 
 
 def test_the_last_to_open_cannot_choose_the_words(invitation):
-    """He who has seen all other openings is bound by what he committed to."""
+    """An attacker who has seen all other openings is still bound by its own commitment."""
     seats, at = planned(invitation)
     for one in seats:
         one.receive(heard(at.plan))
@@ -157,7 +157,7 @@ def test_a_yes_to_one_plan_is_none_to_another(invitation):
 
 
 def test_one_evil_device_deceives_nobody_who_looks_at_another(invitation):
-    """home is evil and invents the offline laptop; where owners differ, the phone's asks for the real one's words."""
+    """home is malicious and invents the offline laptop. If owners differ, the phone asks for the real laptop's code."""
     home, offline, phone = three(invitation)
     invented = seat(invitation, "offline")
     meet(table(invitation, home, set_up="couple"), home, invented, phone)
@@ -172,11 +172,11 @@ def test_one_evil_device_deceives_nobody_who_looks_at_another(invitation):
     assert asked["offline"] != offline.own, "the real laptop does not"
 
 
-# Plans that no screen could show.
+# Invalid plans.
 
 
 def refused(invitation, says: str, wanted: int = 3, **fields) -> None:
-    """A seat that is given this plan says why not, and its opening stays."""
+    """Check that a participant rejects this plan with a reason and does not reveal its opening."""
     seats, at = planned(invitation)
     with raises_code(Misbehaviour, "invalid-plan", match=says):
         seats[2].receive(heard(changed(at.plan, **fields), wanted=wanted))
@@ -204,7 +204,9 @@ def test_nor_one_without_one_of_the_devices(invitation):
 
 
 def test_a_plan_for_one_device_is_not_taken(invitation):
-    """The finder of an invitation answers as the table, and gives the phone a wallet in which nobody can be asked."""
+    """An attacker with the invitation poses as the server, and offers the phone a wallet in which nobody can be
+    asked.
+    """
     phone = seat(invitation, "phone")
     parts, made = [phone.me.part], [phone.commitment, bytes(32)]
     alone = encode(table(invitation, phone, threshold=1).make(parts, made))
@@ -229,7 +231,7 @@ def test_nor_parties_that_no_screen_names(invitation):
 
 
 def test_nor_a_role_that_no_screen_names(invitation):
-    """A policy goes by roles, and a person's own device takes away their say."""
+    """Policies refer to roles, so a device posing as an approver's would take over that approver's vote."""
     seats, at = planned(invitation)
     roster = decode(decode(at.plan, Plan).roster, Roster)
     nodes = tuple(msgspec.structs.replace(node, role="phone") for node in roster.nodes)
@@ -274,11 +276,11 @@ def test_a_policy_that_this_program_would_not_make_is_not_ready(invitation):
         assert not built_in_name("company", node, text, roster, READY), "and nobody there could say its yes"
 
 
-# Words that a liar would put on a screen.
+# Text that an attacker could put on a screen.
 
 
 def test_no_word_of_the_table_is_shown(invitation):
-    """He sits between home and phone, and knows which words home expects: the phone must not say them for him."""
+    """An attacker between home and phone knows the code that home expects, and must not get the phone to display it."""
     home, phone, his = seat(invitation, "home"), seat(invitation, "phone"), seat(invitation, "phone")
     meet(table(invitation, home, nodes=2), home, his)
     wanted = " ".join(home.asked[0][1])
@@ -298,7 +300,7 @@ def test_names_cannot_move_the_cursor(invitation):
 
 
 def test_no_name_stands_for_the_words_that_another_screen_expects(invitation):
-    """It would be asked about behind the real ones: `The two words that only dry-rose shows`."""
+    """Its name would appear in a prompt after the real devices, where it could spell out a confirmation code."""
     for name in ("dry-rose", "dry-rosebud", "1-dry-rose"):
         with pytest.raises(Refused) as caught:
             read_server_reply(encode(ServerReply(1, "words-differ", name, "regtest", 3, ())))
@@ -332,11 +334,11 @@ def test_another_version_is_named(invitation):
         read_server_reply(encode(ServerReply(2, "", "", "regtest", 3, ())))
 
 
-# A device that lies to the table.
+# A device that lies to the pairing server.
 
 
 def test_nobody_takes_a_seat_with_anothers_keys_or_name(invitation):
-    """Else one letter could end the table for all, when it makes the plan."""
+    """Otherwise one message could crash the server for everyone when it builds the plan."""
     home, offline, phone = three(invitation)
     at = table(invitation, home)
     meet(at, home, offline, rounds=1)
@@ -369,7 +371,9 @@ def test_nobody_speaks_for_another(invitation):
 
 
 def test_nobody_takes_the_role_of_another(invitation):
-    """A till may spend once the owners of home and phone agree: the phone must not be able to say home's yes."""
+    """A till may spend once the owners of home and phone agree, so the phone must not be able to forge home's
+    approval.
+    """
     home, till, _ = three(invitation)
     phone = seat(invitation, "phone", party("node", "phone", roles=("home",)))
     at = table(invitation, home, set_up="shop")
@@ -381,7 +385,7 @@ def test_nobody_takes_the_role_of_another(invitation):
         till.receive(heard(plan))
 
 
-# What the first device asked for: one plan for all shows in no words.
+# The first device checks the plan against its request: codes do not reveal a false plan that all devices share.
 
 
 def begun_at(at, threshold=2) -> PairingSetup:
@@ -395,11 +399,12 @@ def begun_at(at, threshold=2) -> PairingSetup:
 
 
 def test_no_table_puts_its_own_client_in_the_place_of_the_first_devices(invitation):
-    """It would ask for payments for ever; all screens would show the same words."""
+    """It could request payments forever, and all screens would show the same codes."""
     seats = three(invitation)
     seats[0].begun = begun_at(table(invitation, seats[0]))
     with raises_code(Misbehaviour, "plan-other-parties", match="home-c"):
-        meet(table(invitation, seats[0]), *seats)  # whose coordinator and client are others of the same names
+        # whose coordinator and client have the same names but other keys
+        meet(table(invitation, seats[0]), *seats)
     assert seats[0].opening not in seats[0].send()
 
 
@@ -412,7 +417,7 @@ def test_no_table_changes_what_the_first_device_asked_for(invitation):
 
 
 def test_no_table_gives_a_till_the_policy_of_an_owner(invitation):
-    """All screens would show it, and the same words."""
+    """All screens would show it, with the same codes."""
     seats, at = planned(invitation, set_up="shop")
     seats[0].begun = PairingSetup(RequestedWallet("shop", "savings", 2), 3, 0, at.wanted.beside, READY)
     roster = decode(decode(at.plan, Plan).roster, Roster)

@@ -1,4 +1,4 @@
-"""One agreed wallet whose key could not be made: the next try is nobody's choice, and every node takes part in it."""
+"""When key generation fails for an agreed wallet, the next attempt is deterministic and every node joins it."""
 
 from __future__ import annotations
 

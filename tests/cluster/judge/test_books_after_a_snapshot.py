@@ -1,4 +1,4 @@
-"""What a snapshot puts away counts all the same: where time was made up for, and after a recovery."""
+"""Spends archived by a snapshot still count after a clock correction and after a recovery."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ def signed(label: bytes, at_ms: int) -> SignedRecord:
 
 
 def test_what_was_put_away_while_in_doubt_is_found_by_a_longer_window() -> None:
-    """Signed in doubt on day 10, put away on day 13 by a policy that looks back a day; then ten days are made up."""
+    """Signed with an untrusted clock on day 10 and archived on day 13 under a one-day window. Then the clock
+    catches up ten days.
+    """
     records: list[Record] = []
     books = Books(MemoryLog(records))
     for kept in (signed(b"a", 10 * DAY_MS), signed(b"b", 13 * DAY_MS)):
@@ -47,7 +49,7 @@ def deaf(envelope: Envelope) -> list[Envelope]:
 
 @pytest.mark.parametrize("days_behind", [0, 400])
 def test_a_recovered_node_keeps_its_budgets_closed_after_a_snapshot(days_behind: int) -> None:
-    """`assent recover --from-store` on a machine whose clock lies behind, before anybody confirmed the time."""
+    """`assent recover --from-store` runs on a machine whose clock is behind and not yet confirmed."""
     world = PolicedWorld(FRIENDS)
     world.make_wallet()
     world.advance(3 * DAY_MS)
@@ -63,7 +65,7 @@ def test_a_recovered_node_keeps_its_budgets_closed_after_a_snapshot(days_behind:
 
 
 def test_a_recovery_ends_when_a_clock_that_jumped_is_set_right() -> None:
-    """The owner ended a quarantine while the clock was a year ahead: nobody asks peers once it is in no doubt."""
+    """The owner ended a quarantine while the clock was a year ahead. Peers are not asked once the clock is trusted."""
     world = PolicedWorld(FRIENDS)
     world.make_wallet()
     world.run(ms=25_000)

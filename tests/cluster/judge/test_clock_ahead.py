@@ -1,4 +1,4 @@
-"""A machine whose clock was ahead when its node first started, and is right ever since: nothing waits for that day."""
+"""A clock that was ahead at a node's first start, and then corrected, delays nothing until that future date."""
 
 from __future__ import annotations
 
@@ -34,14 +34,14 @@ HOURS = POLICY.replace("name: daily", "name: hours\nzone: UTC").replace("own]", 
 def made(
     policy: str = POLICY, *, t: int = 2, n: int = 3, ahead_ms: int = YEAR_MS
 ) -> tuple[WrongClocks, Wallet]:
-    """node0 starts ahead, and the time server is reached 20 seconds later."""
+    """Start node0 with its clock ahead, and correct the clock 20 seconds later."""
     world = WrongClocks(policy, t, n, node0=ahead_ms)
     world.run(ms=20_000)
     world.wrong_ms.clear()
     wallet = world.make_wallet()
     world.run(ms=60_000)
     for name in world.node_names[t:]:
-        world.stop(name)  # so that it takes node0
+        world.stop(name)  # so that node0 is needed
     return world, wallet
 
 
@@ -70,7 +70,7 @@ def test_it_locks_nobody_out_of_a_daily_budget(ahead_ms: int) -> None:
 
 
 def test_a_node_that_is_alone_has_its_owner() -> None:
-    """Until the owner confirms the hour its budgets go by the time that passes, and after that by the time off too."""
+    """Budgets count only running time until the owner confirms the clock, and downtime as well after that."""
     world, wallet = made(POLICY.replace("100_000", "50_000"), t=1, n=1)
     assert judge(world).clock_in_doubt
     assert pays(world, wallet, "monday")

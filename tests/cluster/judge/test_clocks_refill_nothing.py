@@ -1,5 +1,6 @@
-"""No sequence of clock settings, restarts and confirmations refills a budget before its time, or keeps it from ever
-filling again: the judge of one node against the time that really passed.
+"""No sequence of clock changes, restarts and confirmations refills a budget early or blocks it forever.
+
+One node's judge is compared with the time that really passed.
 """
 
 from __future__ import annotations
@@ -45,23 +46,23 @@ class Node:
 
     @property
     def now(self) -> Now:
-        """What its clocks show."""
+        """Return the readings of the node's clocks."""
         return Now(BEGIN_MS + self.real_ms + self.wrong_ms, 1 + self.real_ms - self.booted_ms)
 
     def remembers(self, entry: Body) -> None:
-        """As a node does: a record, and what it changes."""
+        """Store a record and apply it, as a node does."""
         self.entries.append(entry)
         if isinstance(entry, SignedRecord):
             self.judge.book(entry, NO_WALLET)
         self.judge.apply(entry, NO_WALLET)
 
     def looks(self) -> None:
-        """The end of every step."""
+        """Run the clock check that ends every step."""
         while (entry := self.judge.clock_entry(self.now)) is not None:
             self.remembers(entry)
 
     def starts(self) -> None:
-        """From its records."""
+        """Restart the judge from its records."""
         self.judge = PolicyJudge(NOBODY, bytes(32), profile_of_texts, MemoryLog())
         old, self.entries, self.booted_ms = self.entries, [], self.real_ms
         for entry in old:
@@ -70,27 +71,27 @@ class Node:
         self.remembers(BootRecord(self.now.wall_ms, bytes(16)))
         self.looks()
 
-    # What may happen.
+    # Possible events.
 
     def runs(self, ms: int) -> None:
-        """Time passes."""
+        """Let time pass while the node runs."""
         self.real_ms += ms
         self.looks()
 
     def is_off(self, ms: int) -> None:
-        """The machine is off for so long."""
+        """Let time pass while the machine is off."""
         self.real_ms += ms
         self.starts()
 
     def confirms(self, *, by_peers: bool) -> None:
-        """Somebody says that the wall clock is right."""
+        """Confirm the wall clock."""
         self.lies_ms.append(self.wrong_ms)
         self.looks()
         self.judge.confirm_clock(self.now, by_peers=by_peers)
         self.looks()
 
     def signs(self) -> bool:
-        """Whether there is room in the window, and then there is none."""
+        """Sign if the budget allows it, which uses the budget up, and return True if so."""
         reading = self.judge.reading(self.now)
         if self.judge.book_of(NO_WALLET).usage(WINDOW.start_ms(reading.now_ms)).count:
             return False
@@ -125,7 +126,9 @@ DEEDS = st.lists(
 
 
 def tried(first_ms: int, deeds: list[tuple[str, int]]) -> Node:
-    """All of these in turn; peers and the owner confirm only what is right, but for an owner who swears."""
+    """Apply the events in order. Only correct times are confirmed, unless the event is an owner's false
+    confirmation.
+    """
     node = Node(first_ms)
     for deed, ms in deeds:
         match deed:
@@ -154,7 +157,7 @@ def tried(first_ms: int, deeds: list[tuple[str, int]]) -> Node:
 def test_nothing_is_refilled_before_its_time_and_everything_after_it(
     first_ms: int, deeds: list[tuple[str, int]]
 ) -> None:
-    """Whoever sets the clock and holds the switch gains nothing, and locks nobody out."""
+    """An attacker who controls the clock and the power gains nothing, and locks nobody out."""
     node = tried(first_ms, deeds)
     between = [later - earlier for earlier, later in zip(node.signed_ms, node.signed_ms[1:], strict=False)]
     assert all(ms >= DAY_MS - SPREAD_MS for ms in between), node.signed_ms
@@ -174,7 +177,7 @@ OATHS = st.lists(st.tuples(st.sampled_from(["swears", "swears", "runs", "is off"
 def test_a_false_hour_that_an_owner_confirms_refills_once_however_often(
     first_ms: int, deeds: list[tuple[str, int]]
 ) -> None:
-    """An owner may swear that a day has passed, and refills a day's budget by that; swearing it again adds nothing."""
+    """An owner can refill one day's budget by falsely confirming that a day has passed. Repeating it adds nothing."""
     node = tried(first_ms, deeds)
     lies_ms = max(node.lies_ms, default=0) - min(node.lies_ms, default=0)
     assert len(node.signed_ms) <= 1 + (node.real_ms + lies_ms + SPREAD_MS) // DAY_MS

@@ -1,4 +1,4 @@
-"""Grants in a cluster: what owners granted is enough for a signature, and nobody gets a satoshi more out of it."""
+"""Grants in a cluster: a grant is enough for a signature, and cannot be exceeded by a single satoshi."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def test_it_runs_out_on_its_date() -> None:
 
 
 def test_its_end_is_immediate() -> None:
-    """Even between a node's yes and the order to sign."""
+    """This holds even between a node's approval and the order to sign."""
     q = Quorums(GRANTS)
     ids = {node: q.grant(node, 50_000, must_sign="role0") for node in NODES}
     subject, request = q.request(q.psbt(1_000, 1))
@@ -113,7 +113,7 @@ def test_a_restart_refills_nothing_and_forgets_no_end() -> None:
     assert q.pays(PAIRS[0], q.psbt(30_000, 1))
     for node in NODES:
         q.world.restart(node)
-        assert q.codes(node, q.psbt(1_000, 2)) == ("policy-grant-expired",)  # its clock is in doubt
+        assert q.codes(node, q.psbt(1_000, 2)) == ("policy-grant-expired",)  # its clock is untrusted
         q.world.answer(node, ClockConfirmed())
     assert q.codes("node0", q.psbt(20_001, 3)) == ("policy-grant-sum",)
     assert q.pays(PAIRS[0], q.psbt(20_000, 4))
@@ -173,7 +173,9 @@ class TestLeaks:
     TOTAL = 60_000
 
     def drained(self, must_sign: str, evil: frozenset[str], seed: int) -> int:
-        """What an attacker gets who asks every quorum for every amount; an evil node signs anything."""
+        """Return the total that an attacker gets by asking every quorum for every amount. A malicious node
+        signs anything.
+        """
         q = Quorums(GRANTS, seed=seed)
         for node in set(NODES) - evil:
             q.grant(node, self.TOTAL, must_sign=must_sign)
@@ -262,7 +264,7 @@ class TestOwner:
         sign, now_ms = q.world.seats["node0"].identity.sign, q.world.now.wall_ms
         grants = Grants(q.world.seats["node0"].identity.public)
         for number in range(MAX_LIVE + 1):
-            until_ms = now_ms - 1 if number == 0 else now_ms + DAY_MS  # one of them is over
+            until_ms = now_ms - 1 if number == 0 else now_ms + DAY_MS  # one of them has expired
             nonce = number.to_bytes(32, "big")
             body = GrantBody(q.wallet.wallet_id, STRANGER, 1, until_ms, 1, "", now_ms, nonce)
             last = sign_grant(body, sign)
@@ -322,7 +324,7 @@ class TestRecords:
 
 
 class TestHandler:
-    """What the owner's commands ask of a running node."""
+    """The requests that the owner's commands send to a running node."""
 
     def handler(self, q: Quorums) -> NodeHandler:
         return NodeHandler(q.world.node("node0"), encode(q.world.roster), q.world.watch.judges["node0"])

@@ -1,5 +1,4 @@
-"""Intents in a cluster: where a profile demands them, an evil coordinator and client get nothing signed but what a
-device signed, once."""
+"""If a profile requires intents, a malicious coordinator and client get only what a device signed, and only once."""
 
 from __future__ import annotations
 
@@ -135,7 +134,7 @@ def test_a_restart_forgets_no_spent_one() -> None:
 
 
 def test_two_quorums_cannot_both_spend_it() -> None:
-    """The third node knows nothing of the first spend: what saves the wallet is that both need the same coin."""
+    """The third node does not know the first spend. The wallet is safe because both spends need the same coin."""
     q = Quorums(REQUIRED)
     intent = q.intent(30_000, 1)
     assert q.pays(PAIRS[0], q.psbt(30_000, 1), intent)
@@ -158,7 +157,7 @@ def test_a_profile_that_demands_none_still_books_it() -> None:
 
 
 class TestMessages:
-    """What is no intent for this wallet never reaches the policy."""
+    """An intent that is invalid for this wallet never reaches the policy."""
 
     def refused(self, q: Quorums, intent: SignedMessage) -> str:
         """The code with which a client, and a node that is sent it anyway, refuses such a request."""
@@ -241,7 +240,7 @@ class TestMessages:
 
 
 def test_signed_twice_it_is_the_same_intent() -> None:
-    """Its id is that of its bytes: another signature under the same bytes is no fresh intent."""
+    """The id covers only the intent's content, so another signature over it does not make a new intent."""
     q = Quorums(REQUIRED)
     intent = q.intent(30_000, 1)
     made = read_intent(intent, q.world.roster.cluster_id)

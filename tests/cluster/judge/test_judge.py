@@ -1,4 +1,4 @@
-"""The judge of a real node: what it restores, how it keeps time and books, and where it fails closed."""
+"""The judge of a real node: restoring state, keeping time and budgets, and failing closed."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def adopt(judge: PolicyJudge, text: str, wallet_id: bytes = NO_WALLET) -> Policy
 
 
 def signed(judge: PolicyJudge, about: Subject, now: Now) -> SignedRecord:
-    """Sign it: book it, and what the records say of it."""
+    """Book the payment as signed, and apply the resulting records."""
     kept = SignedRecord(
         now.wall_ms,
         about.request_id,
@@ -127,7 +127,7 @@ APPROVED = (Decision.APPROVE, ("policy-tier",))
 OVER = (Decision.REFUSE, ("policy-velocity-sum",))
 
 
-# Whose policy.
+# Which policy applies.
 
 
 def test_without_a_policy_everything_is_refused(world: PolicedWorld) -> None:
@@ -195,7 +195,7 @@ def test_a_wallet_that_is_not_finished_is_refused(world: PolicedWorld) -> None:
     assert says(judge_of(world, in_force()), unfinished) == (Decision.REFUSE, ("policy-wallet-known",))
 
 
-# Books.
+# Budgets.
 
 
 def test_each_wallet_has_its_own_book(world: PolicedWorld) -> None:
@@ -235,7 +235,7 @@ def test_time_passes_and_a_jump_does_not(world: PolicedWorld) -> None:
 
 @pytest.mark.parametrize("newest", ["boot", "clock", "signed", "recovered", "recovered-unconfirmed"])
 def test_after_a_restart_time_goes_on_from_the_newest_record(world: PolicedWorld, newest: str) -> None:
-    """Never from the wall clock, which whoever restarted the node may have set."""
+    """The wall clock is never used, because an attacker who restarted the node may have set it."""
     at = START.wall_ms + HOUR_MS
     judge = judge_of(world, BootRecord(START.wall_ms, bytes(16)))
     match newest:
@@ -258,7 +258,7 @@ def test_after_a_restart_time_goes_on_from_the_newest_record(world: PolicedWorld
 
 
 def replace_budget(kept: SignedRecord, budget_ms: int) -> SignedRecord:
-    """The same, counted at another time."""
+    """Return a copy of the budget entry with another time."""
     fields = {name: getattr(kept, name) for name in kept.__struct_fields__}
     return SignedRecord(**{**fields, "budget_ms": budget_ms})
 
@@ -290,7 +290,7 @@ def test_the_owners_confirmation_is_written_down_at_once(world: PolicedWorld) ->
 def test_what_an_earlier_program_remembered_by_a_wrong_first_hour_comes_back(
     world: PolicedWorld, by_peers: bool
 ) -> None:
-    """It took that hour for granted, and its policy's time stood still once the clock was right."""
+    """Trusting that first time would stop the policy clock once the wall clock was corrected."""
     wrong_ms = START.wall_ms + 365 * DAY_MS
     about = subject(world, "a")
     booked = replace_budget(signed(judge_of(world), about, START), wrong_ms)
@@ -333,7 +333,7 @@ def test_a_recovered_node_counts_every_budget_as_used_up(world: PolicedWorld) ->
 def test_budgets_come_back_where_the_clock_was_wrong_at_the_recovery(
     ahead_ms: int, world: PolicedWorld
 ) -> None:
-    """Peers and owner set it right minutes later."""
+    """The peers and the owner correct it minutes later."""
     wrong_ms = START.wall_ms + ahead_ms
     recovered = RecoveredRecord(wrong_ms, confirmed=False)
     judge = judge_of(world, recovered, BootRecord(wrong_ms, bytes(16)), in_force())
@@ -427,7 +427,7 @@ def test_a_policy_record_that_no_longer_loads_is_one_line_at_the_start(
     party.append_records(kept_policy(POLICY.replace("schema: 1", "schema: 7"), 1))
     with pytest.raises(StateError) as wrong:
         serve_node(party, seed.keys("regtest"), lambda ready: None)
-    store.close()  # as on the way out of a command, while the reading that was cut short still hangs there
+    store.close()  # as when a command exits while an interrupted read is still open
     said = str(wrong.value)
     assert str(datadir.database) in said
     assert "the active policy (version 1) no longer loads" in said

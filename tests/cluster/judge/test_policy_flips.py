@@ -1,6 +1,7 @@
-"""No word of the language does nothing: in the judge of a real node, each one changes the verdict on a real PSBT.
+"""Every keyword of the policy language changes a real node's verdict on a real PSBT.
 
-A new setting, condition or field without a flip here fails. What no node has a source for yet refuses, and says so.
+A new setting, condition or field fails this test until it has a case here. One for which nodes have no data
+source must refuse and say why.
 """
 
 from __future__ import annotations
@@ -66,7 +67,7 @@ class Judging:
         self.open()
 
     def open(self) -> None:
-        """Begin anew, with another world."""
+        """Start again with a new world."""
         people = {"ann": ("treasurer",), "bob": ("treasurer",)}
         self.world = PolicedWorld("", people=people, client_of="ann")
         self.wallet = self.world.make_wallet()
@@ -76,13 +77,15 @@ class Judging:
         self.world.advance(2 * HOUR_MS)
 
     def adopt(self, text: str) -> None:
-        """This profile is in force at the node, from whichever was before."""
+        """Make this profile the node's active policy."""
         now_ms = self.world.now.wall_ms
         profiles = self.world.node("node0").policies.profiles
         profiles.adopt(Texts(text), NO_WALLET, at_ms=now_ms, policy_ms=now_ms)
 
     def psbt(self) -> bytes:
-        """Of two coins on the first address, 20,000 sat to the friend and 15,000 to somebody else; the fee is 500."""
+        """Return a PSBT that spends two coins of the first address: 20,000 sat to the friend, 15,000 to another
+        payee and 500 in fees.
+        """
         self.count += 1
         path = WalletPath(0, 0)
         previous = [funding_tx(2 * self.count + i, 100_000, self.wallet.public.script(path)) for i in (0, 1)]
@@ -97,7 +100,7 @@ class Judging:
         )
 
     def ask(self, text: str) -> Asked:
-        """What the node says of a new spend under a profile."""
+        """Return the node's verdict on a new spend under a profile."""
         self.adopt(text)
         world, client = self.world, self.world.seats["client"].identity
         body = Request(self.psbt(), "", self.count.to_bytes(32, "big"))
@@ -113,14 +116,14 @@ class Judging:
         return Asked(subject, self.again())
 
     def again(self) -> Verdict:
-        """What the node says of the same request now."""
+        """Return the node's current verdict on the same request."""
         said = self.coordinator.propose("node0", self.letter)
         verdict = next(message.body for message in said if message.header.kind is Kind.VERDICT)
         assert isinstance(verdict, Verdict)
         return verdict
 
     def reasons(self, asked: Asked) -> str:
-        """What the node tells its owner."""
+        """Return the reasons that the node shows its owner."""
         ticket = self.world.node("node0").ticket(asked.subject.request_id)
         assert ticket is not None
         return " ".join(ticket.judgement.reasons)
@@ -186,7 +189,7 @@ NO_LEAF = {"by_leaf": "[inheritance]"}
 """Never true of a wallet without leaves; `test_story_leaves.py` spends by one."""
 
 UNTOLD = {"approved_by": "{treasurer: 1}"}
-"""What nobody has said yet, so that with it the tier does not fit; `test_people.py` shows the yes that makes it fit."""
+"""Nobody has approved yet, so the tier does not match. `test_people.py` covers the approval that makes it match."""
 
 NO_SOURCE = {
     "balance_share_up_to": "100%",
@@ -329,7 +332,8 @@ PART_FLIPS: dict[str, tuple[str, str, Decision]] = {
     "velocity.count": (window("count: 2"), window("count: 1"), R),
     "velocity.fees_sats": (window("fees: 1_000sat"), window("fees: 999sat"), R),
     "velocity.recipients": (window("recipients: 4"), window("recipients: 3"), R),
-    # To one recipient only what it receives counts, so what is too much for the wallet is not for one.
+    # A per-recipient limit counts only what the recipient receives, so an amount can pass it and exceed the
+    # wallet's.
     "velocity.per": (window("sum: 60_000sat, per: recipient"), window("sum: 60_000sat"), R),
     "deny.clauses": (deny("when: {sent_above: 35_000sat}"), deny("when: {sent_above: 34_999sat}"), R),
     "deny.unless": (
@@ -358,8 +362,9 @@ ELSEWHERE = {
     "velocity.window", "velocity.line", "deny.name", "deny.line", "deny.freeze", "deny.notify",
     "ask.within_ms", "ask.match", "wait.expires_ms", "wait.cancel",
 }  # fmt: skip
-"""Names and lines; those below; and what `test_attack_policy.py` (windows), `test_story_policy_actions.py` (notices)
-and `test_people.py` (a person's no) tell in whole stories."""
+"""Exempt: names and line numbers, the cases below, and what is covered by `test_attack_policy.py` (windows),
+`test_story_policy_actions.py` (notices) and `test_people.py` (an approver's rejection).
+"""
 
 
 def test_every_part_is_flipped() -> None:

@@ -1,4 +1,4 @@
-"""What an owner who confirms a false hour wins by it: the time that they swear to, and nothing else."""
+"""An owner who confirms a false time gains that much time and nothing else."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_no_hour_that_an_owner_sets_back_makes_a_midnight_each_minute() -> None:
 
 
 def test_a_grant_of_before_a_recovery_stays_void_when_the_hour_is_corrected() -> None:
-    """Its owner confirms an hour 30 days ahead, and peers the right one."""
+    """The owner confirms a time 30 days ahead, and the peers confirm the correct time."""
     world = PolicedWorld(POLICY)
     world.make_wallet()
     world.run(ms=25_000)

@@ -1,4 +1,4 @@
-"""A draft in the shadow: it says what it would have said, once, and never has a say."""
+"""A shadow policy records each verdict that it would have given once, and never affects the outcome."""
 
 from __future__ import annotations
 
@@ -81,7 +81,8 @@ def test_each_changed_outcome_is_noted_once_however_often_it_is_judged() -> None
     assert [Decision(one.said) for one in said(world, "node0")] == [Decision.ASK]
     world.run(ms=120_000)
     assert len(said(world, "node0")) == 1
-    # With the owner's yes the policy approves and the draft still refuses: another outcome, noted once more.
+    # After the owner approves, the policy approves and the draft still refuses. This new outcome is recorded
+    # too.
     world.perform("node0", world.node("node0").answer(Answer(request_id, True), world.now, world.entropy()))
     world.run(ms=120_000)
     assert [Decision(one.said) for one in said(world, "node0")] == [Decision.ASK, Decision.APPROVE]
@@ -146,7 +147,7 @@ def test_what_cannot_be_in_the_shadow_is_refused_and_not_remembered(
 
 
 def test_a_draft_that_fails_is_a_note_and_nothing_more() -> None:
-    """A record that an older program wrote may not load any more; the policy in force does not care."""
+    """A record from an older release may no longer load. That does not affect the active policy."""
     world, wallet = made()
     draft(world, "node0", STRICTER)
     judge = world.watch.judges["node0"].inner

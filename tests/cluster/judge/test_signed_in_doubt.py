@@ -1,4 +1,4 @@
-"""What was signed before anybody had confirmed the hour: the time that the machine was off lies before it."""
+"""A spend that was signed before the clock was confirmed is dated after the machine's downtime."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ tiers:
 
 
 def deaf(envelope: Envelope) -> list[Envelope]:
-    """A coordinator that carries no clock."""
+    """Return a coordinator that relays no clock messages."""
     return [] if envelope.kind in CLOCKS else [envelope]
 
 
@@ -43,7 +43,7 @@ def pays(world: PolicedWorld, wallet: Wallet, label: str) -> bool:
 
 
 def back_after(days: int) -> tuple[PolicedWorld, Wallet]:
-    """Two nodes of three come back after so many days, and nobody vouches for their clocks."""
+    """Restart two of three nodes after the given number of days, with unconfirmed clocks."""
     world = PolicedWorld(POLICY)
     wallet = world.make_wallet()
     world.run(ms=60_000)

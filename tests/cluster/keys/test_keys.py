@@ -98,7 +98,7 @@ def test_keys_are_pinned() -> None:
 
 
 def test_the_devices_other_parties_are_pinned_too() -> None:
-    """One sheet brings all three back, in every later release; and no two networks or roles share a key."""
+    """One seed phrase restores all three in every later release, and no two networks or roles share a key."""
     parties = [seed().beside(role) for role in ("coordinator", "client")]
     assert tuple(one.keys("regtest").identity().public.hex() for one in parties) == BESIDE
     assert not set(every_key(parties[0])) & {*every_key(parties[1]), *every_key(seed())}

@@ -27,7 +27,7 @@ def sealed_seed(cost: KdfCost = MINIMUM_COST) -> bytes:
 
 
 def with_checksum(body: bytes) -> bytes:
-    """What a deliberate forger writes: the checksum is no secret."""
+    """Recompute the checksum, as a forger could: it is not secret."""
     return body + sealed._checksum(body)
 
 
@@ -53,7 +53,7 @@ def test_every_flipped_byte_is_found(blob: bytes, monkeypatch: pytest.MonkeyPatc
         damaged[place] ^= 1
         with pytest.raises(StateError):
             unseal(bytes(damaged), b"correct horse", purpose="seed")
-    # With the checksum put right, as a forger would, the bounds and the tag still find each one.
+    # Even with a valid checksum, the bounds checks and the authentication tag detect each change.
     monkeypatch.setattr(
         sealed, "_derive_key", lambda passphrase, salt, cost: sealed._checksum(salt + repr(cost).encode()) * 4
     )

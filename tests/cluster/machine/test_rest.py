@@ -1,4 +1,4 @@
-"""Desks are woken when they are due or disturbed, and at no other letter."""
+"""Handlers run when a timer expires or an event affects them, and not on other messages."""
 
 from types import SimpleNamespace
 

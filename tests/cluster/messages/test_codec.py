@@ -1,4 +1,4 @@
-"""The codec: one encoding, one signature, caps, and a code for each thing that can be wrong."""
+"""The message codec: canonical encoding, signatures, size limits and error codes."""
 
 from __future__ import annotations
 
@@ -185,7 +185,7 @@ def test_an_ear_hears_each_message_once_and_only_its_own() -> None:
 
 
 def test_the_largest_honest_messages_are_below_their_caps() -> None:
-    """Sealing raises above a cap, and a machine must never raise: so what honest machines say must always fit."""
+    """Sealing raises above the size limit, and a machine must never raise, so every honest message must fit."""
     me = message_signer()
 
     def send(kind: Kind, body: object) -> SignedMessage:
@@ -211,7 +211,7 @@ def test_the_largest_honest_messages_are_below_their_caps() -> None:
             2**53,
         ),
     )
-    # A request of which the order would be larger is refused by the coordinator.
+    # The coordinator refuses a request whose signing order would be larger.
     for inputs, signers in ((250, 40), (MAX_INPUTS, 8)):
         nonces = send(Kind.NONCES, Nonces((bytes(66),) * inputs, 2**53))
         send(Kind.ORDER, Order((OrderEntry(verdict, nonces),) * signers))
@@ -231,7 +231,7 @@ def test_the_largest_honest_messages_are_below_their_caps() -> None:
 
 
 def test_refusals_of_the_bitcoin_side_are_codes() -> None:
-    """A code that is none would make a record that cannot be read again: the node would never start."""
+    """An invalid code would make an unreadable record, and the node would never start again."""
     for code in REFUSALS:
         assert decode(encode(Gone(code)), Gone).code == code
 

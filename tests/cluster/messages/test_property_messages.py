@@ -1,4 +1,4 @@
-"""Properties: no bytes from anywhere make a machine raise, sign, or work without end."""
+"""Properties: no input makes a machine raise, sign, or do unbounded work."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ from cluster.wallets.wallet import Wallet
 SLOW_S = 2.0
 RARE = {Kind.GONE, Kind.BUSY, Kind.WITHDRAW, Kind.INTENT, Kind.KEYGEN_FAULT, Kind.KEYGEN_INVESTIGATION}
 BY_HAND = {Kind.BUNDLE, Kind.BUNDLE_ANSWER, Kind.POOL}
-"""These never travel by themselves: tests/cluster/offline/test_bad_bundles.py alters them."""
+"""These are only sent inside bundles. tests/cluster/offline/test_bad_bundles.py mutates them."""
 INNER = (
     Kind.REQUEST,
     Kind.KEYGEN_REQUEST,
@@ -85,7 +85,7 @@ WAYS += [("ann", "coord"), ("coord", "ann")]
 
 
 class Stage:
-    """A world stopped in the middle of everything, with every letter that was ever sent in it."""
+    """A world paused with every protocol in progress, and every message that was sent in it."""
 
     def __init__(self) -> None:
         self.world = PolicedWorld(POLICY, people={"ann": ("treasurer",)})
@@ -107,13 +107,13 @@ class Stage:
         self.drill_and_freeze(wallet)
         self.charter = encode(self.world.propose(self.world.charter(1, "other")).charter)
         self.world.run(ms=4_000)
-        self.world.hook = lambda envelope: []  # from here on, only the tests speak
+        self.world.hook = lambda envelope: []  # from here on, only the tests send messages
         self.message_signer = MessageSigner(
             self.world.seats["coord"].identity, self.world.roster.cluster_id, b"evil" * 4
         )
 
     def sign_with_an_outsider(self) -> None:
-        """Two rounds with a participant that is no node, which signs last."""
+        """Run two rounds with an external co-signer, which signs last."""
         world, heir = self.world, Outsiderly("heir")
         hook, world.hook = world.hook, self.keep
         t, world.t = world.t, 4
@@ -133,7 +133,7 @@ class Stage:
         self.joint = wallet
 
     def lose_the_coordinator(self) -> None:
-        """Its disk is gone: nodes give everything back, and the client asks again for what had ended."""
+        """Wipe the coordinator, so that the nodes rebuild it and the client repeats finished requests."""
         world = self.world
         lose(world)
         world.run(ms=12_000)
@@ -142,7 +142,7 @@ class Stage:
         world.run(ms=3_000)
 
     def change_policies(self) -> None:
-        """Everything that nodes say of policies and clocks: a change, a consent, its end, a restart."""
+        """Produce every policy and clock message: a change, a consent, its end and a restart."""
         world = self.world
         proposed = world.propose_policy("node0", POLICY.replace("50_000sat", "60_000sat"))
         assert any(record.kind == "change-proposed" for record in proposed.store)
@@ -156,7 +156,7 @@ class Stage:
         world.run(ms=1_000)
 
     def start_trial(self, wallet: Wallet) -> None:
-        """What nodes would say of a payment, and which swaps they keep."""
+        """Ask the nodes for a trial verdict and for their stored swaps."""
         world = self.world
         body = Request(payment(wallet, label="tried"), "", NO_ID, None, "")
         read = read_once(wallet, body, world.seats["client"].identity.public)
@@ -168,14 +168,14 @@ class Stage:
         assert world.run(lambda: not search.waiting)
 
     def export(self) -> None:
-        """A bundle, as if the last node were offline."""
+        """Export a bundle, as if the last node were air-gapped."""
         world = self.world
         ask = BundleAsk((world.seats["node2"].identity.public,))
         world.perform("client", world.client.carry(ask, world.now, world.entropy()))
         assert world.run(lambda: world.client.courier.is_done)
 
     def drill_and_freeze(self, wallet: Wallet) -> None:
-        """A drill of one wallet, and a freeze of the other at every node."""
+        """Run a drill on one wallet, and freeze the other at every node."""
         world = self.world
         drill, step = world.client.drill(wallet, copy_digest(wallet), world.now, world.entropy())
         world.perform("client", step)
@@ -193,12 +193,12 @@ class Stage:
         return [] if first else self.keep(envelope)
 
     def draw(self, data: st.DataObject, kinds: Any) -> Envelope:
-        """One of the later letters of one of these kinds."""
+        """Draw one of the later messages of these kinds."""
         kind = data.draw(st.sampled_from(sorted(kinds)))
         return data.draw(st.sampled_from(self.sent[kind][-6:]))
 
     def hand(self, sender: str, addressee: str, message: bytes) -> None:
-        """Hand a letter to a machine, truly signed by its sender; nothing may be raised or newly signed."""
+        """Deliver a validly signed message, and check that the machine neither raises nor signs anything new."""
         world = self.world
         seat = world.seats[sender]
         signature = seat.identity.sign(SIGNATURE_DOMAIN + message)
@@ -212,7 +212,7 @@ class Stage:
         assert len(signed_by(world, addressee)) == before
 
     def pass_on(self, node: str, kind: Kind, inner: SignedMessage) -> None:
-        """Wrap a letter as an evil coordinator would, and hand it to a node."""
+        """Wrap a message as a malicious coordinator would, and deliver it to a node."""
         verdict = self.sent[Kind.VERDICT][-1]
         genuine = SignedMessage(verdict.letter, verdict.signature)
         wrapped: dict[Kind, tuple[Kind, Body]] = {
@@ -249,12 +249,12 @@ class Stage:
 
 @pytest.fixture(scope="module")
 def stage(scheme: str) -> Stage:
-    del scheme  # its worlds go by it
+    del scheme  # the fixture sets the worlds' scheme
     return Stage()
 
 
 def changed(data: st.DataObject, body: Any) -> Any:
-    """A body with something in it changed, still MessagePack."""
+    """Return a mutated body that is still valid MessagePack."""
     return msgspec.msgpack.decode(data.draw(mutated(msgspec.msgpack.encode(body)).filter(decodes)))
 
 
@@ -296,7 +296,7 @@ def test_random_bytes(stage: Stage, data: st.DataObject) -> None:
 @pytest.mark.slow
 @given(data=st.data())
 def test_mutated_messages(stage: Stage, data: st.DataObject) -> None:
-    """Any real letter with anything changed, signed by its own sender with its own key."""
+    """A real message is mutated, and signed again with its sender's key."""
     envelope = stage.draw(data, stage.sent)
     stage.hand(envelope.sender, envelope.addressee, data.draw(mutated(envelope.letter)))
 
@@ -304,7 +304,7 @@ def test_mutated_messages(stage: Stage, data: st.DataObject) -> None:
 @pytest.mark.slow
 @given(data=st.data())
 def test_mutated_bodies_under_a_good_header(stage: Stage, data: st.DataObject) -> None:
-    """Fresh, next in sequence, about something that exists: so the machines themselves are reached."""
+    """The messages are fresh, in sequence and about an existing subject, so they reach the state machines."""
     envelope = stage.draw(data, stage.sent)
     header, body = msgspec.msgpack.decode(envelope.letter)
     header[8] = data.draw(st.binary(min_size=16, max_size=16))
@@ -322,7 +322,7 @@ def test_mutated_bodies_under_a_good_header(stage: Stage, data: st.DataObject) -
 @pytest.mark.slow
 @given(data=st.data())
 def test_mutated_messages_inside_messages(stage: Stage, data: st.DataObject) -> None:
-    """What an evil client or member signs, and an evil coordinator passes on."""
+    """A malicious client or member signs the message, and a malicious coordinator relays it."""
     envelope = stage.draw(data, INNER)
     kind = envelope.kind
     header, body = msgspec.msgpack.decode(envelope.letter)
@@ -342,7 +342,7 @@ def test_mutated_messages_inside_messages(stage: Stage, data: st.DataObject) -> 
 
 
 def test_afterwards_everything_still_works(stage: Stage) -> None:
-    """Whatever was thrown at them, the machines restart from their disks and finish what was open."""
+    """After any input, the machines restart from their disks and finish the open requests."""
     world = stage.world
     world.hook = lambda envelope: [envelope]
     world.advance(1_000)

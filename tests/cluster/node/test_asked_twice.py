@@ -1,4 +1,4 @@
-"""A request that was given again, because a command was broken off: its owner is asked once, and answers once."""
+"""If an interrupted command repeats its request, the node's owner is asked only once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Somebody deals a wrong share: the node that got it names them, however slow its line, and whatever is said twice."""
+"""A node that receives a bad share identifies the dealer, despite a slow link and repeated messages."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Line = Callable[[Envelope], Iterable[Envelope]]
 
 
 def ended(monkeypatch: pytest.MonkeyPatch, line: Line) -> KeygenFault:
-    """node2 deals a wrong share to node0, whose letters go over this line; how the coordinator says that it ended."""
+    """Have node2 deal a bad share to node0, which uses this link. Return the outcome that the coordinator reports."""
     world = World(2, 3)
     evil, right = world.seats["node2"].vault, Vault.keygen_start
 
@@ -60,7 +60,7 @@ def test_a_repeated_message_ends_no_investigation(monkeypatch: pytest.MonkeyPatc
 
 @pytest.mark.parametrize("lost", [1, 2])
 def test_what_was_found_is_said_again_when_it_was_lost(monkeypatch: pytest.MonkeyPatch, lost: int) -> None:
-    """The first fault asks for an investigation, the second says what came of it; so many of them get lost."""
+    """The first fault report requests an investigation and the second gives its result. Some of them are dropped."""
     faults: list[Envelope] = []
 
     def losing(envelope: Envelope) -> list[Envelope]:

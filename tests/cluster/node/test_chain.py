@@ -1,4 +1,4 @@
-"""What a node makes of its own source of the chain: rules, payments of others, and words it cannot believe."""
+"""How a node uses its own chain backend: policy rules, payments made by others, and implausible reports."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ tiers:
 
 
 class Place:
-    """A world in which one node, or each, has a source of the chain."""
+    """A world in which one node, or every node, has a chain backend."""
 
     def __init__(self) -> None:
         self.world = PolicedWorld(POLICY)
@@ -56,7 +56,7 @@ class Place:
         self.height = 1_000
 
     def news(self, *psbts: bytes, confirmations: int = 6, spends: tuple[Spent, ...] = ()) -> ChainReport:
-        """The coins of these are in the chain, and hold all that the wallet has."""
+        """Report the coins of these spends as confirmed, and as the wallet's whole balance."""
         at = CoinFacts(self.height - confirmations + 1, self.world.now.wall_ms - 2 * HOUR_MS)
         coins = {
             one.outpoint: one.amount_sats
@@ -166,7 +166,9 @@ def test_a_payment_that_a_node_never_heard_of_counts_and_alarms(place: Place) ->
 
 
 def test_whom_others_paid_was_not_paid_by_this_node(place: Place) -> None:
-    """Else whoever spends beside the nodes, or makes a source say so, makes a payee known to them."""
+    """Otherwise an attacker who spends without the nodes, or controls the backend, could make a payee count as
+    known.
+    """
     theirs = spent(place, place.pay("theirs"))
     place.tell(place.news(spends=(replace(theirs, payments=((STRANGER, 20_000),)),)))
     judge = place.judge("node0")
@@ -179,7 +181,7 @@ def test_whom_others_paid_was_not_paid_by_this_node(place: Place) -> None:
 
 
 def heard_by_the_third(place: Place, *, starting: bool) -> tuple[str, bytes]:
-    """A payment that two nodes made, and the third heard of when it was over."""
+    """Make a payment with two nodes. The third learns of it afterwards."""
     world = place.world
     first, second = place.pay("first"), place.pay("second")
     place.tell(place.news(first, second))
@@ -196,7 +198,7 @@ def heard_by_the_third(place: Place, *, starting: bool) -> tuple[str, bytes]:
 
 @pytest.mark.parametrize("starting", [False, True])
 def test_a_payment_that_two_made_is_known_to_the_third(place: Place, starting: bool) -> None:
-    """Also when it is mined days later, and when that one had just started, and waited for its source."""
+    """This holds if it is mined days later, and if that node had just started and was waiting for its backend."""
     world = place.world
     spare, paid = heard_by_the_third(place, starting=starting)
     world.advance(72 * HOUR_MS)
@@ -208,7 +210,7 @@ def test_a_payment_that_two_made_is_known_to_the_third(place: Place, starting: b
 
 
 def test_what_comes_while_nothing_is_believed_is_still_to_be_counted(place: Place) -> None:
-    """Of a source that catches up, say, after both were off; also when the node restarts between."""
+    """The backend is catching up, for example after downtime. The node may restart in between."""
     world, theirs = place.world, spent(place, place.pay("theirs"))
     place.tell(place.news())
     behind = replace(place.news(spends=(theirs,)), height=1_002, tip_ms=world.now.wall_ms - 3 * HOUR_MS)
@@ -225,7 +227,7 @@ def test_what_comes_while_nothing_is_believed_is_still_to_be_counted(place: Plac
 
 
 def test_what_others_spent_counts_from_when_the_hour_is_known(place: Place) -> None:
-    """A node that was off for days hears of it before its clock is confirmed: it is no older for that."""
+    """A node that was off for days sees the payment before its clock is confirmed, which must not backdate it."""
     world, theirs = place.world, spent(place, place.pay("theirs", 90_000))
     world.run(ms=60_000)
     world.stop("node0")
@@ -289,12 +291,12 @@ def test_an_audit_finds_the_same(place: Place, tmp_path: Path, capsys: pytest.Ca
         store = Store.create(tmp_path / f"{name}.sqlite3")
         store.append([note(RosterRecord(0, encode(place.world.roster))), *place.world.seats[name].disk])
         store.close()
-    # The roster's record, which no world writes, moves all heads: only the budgets can be looked at.
+    # Worlds do not write the roster record, which changes every log head, so only the budgets can be checked.
     _, rules, said = audited(datadirs(tmp_path), capsys)
     assert rules["N4"] == "holds", said
 
     def higher(records: list[Record]) -> list[Record]:
-        """As if it had signed by other facts than it wrote down."""
+        """Alter the record, as if the node had signed on other facts than it stored."""
         return [one if one.kind != "chain-facts" else altered(one) for one in records]
 
     def altered(record: Record) -> Record:
@@ -315,7 +317,7 @@ def test_an_audit_finds_the_same(place: Place, tmp_path: Path, capsys: pytest.Ca
 
 
 def test_a_new_block_is_said_only_where_it_changes_something(place: Place) -> None:
-    """The node waits for the others with its approval when a block comes, and then when the money is gone."""
+    """The node has approved and waits for the others when a block arrives, and later when the coins are spent."""
     world, psbt = place.world, place.pay("a")
     good = place.news(psbt)
     place.tell(good)

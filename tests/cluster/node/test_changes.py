@@ -1,4 +1,4 @@
-"""Changes of a node's policy: tightening holds at once; loosening waits for everybody it needs, and for time."""
+"""Policy changes: tightening applies at once, and loosening waits for the required consents and the cooldown."""
 
 from __future__ import annotations
 
@@ -197,7 +197,7 @@ def test_nothing_is_proposed_by_a_clock_in_doubt_but_anything_is_tightened() -> 
     assert world.limit() == "40_000sat"
 
 
-# Whose consent.
+# Required consents.
 
 
 def test_a_looser_profile_needs_the_consents_that_the_one_in_force_names() -> None:
@@ -260,7 +260,7 @@ def test_a_consent_is_for_one_change_of_one_node_about_one_wallet() -> None:
         for one in world.node(name).policies.own.pending.values():
             assert one.agreed == {world.identity(name).public}
     assert world.complaints("node2") == ["change-node"]
-    # The right change, said to be about another wallet.
+    # The right change, but attributed to another wallet.
     other = world.node("node0").policies.own.pending[wallet.wallet_id]
     world.relay("node0", world.consent(world.identity("node1"), other.terms.id))
     assert world.complaints("node0") == ["change-wallet"]
@@ -446,7 +446,7 @@ def test_time_that_peers_vouch_for_counts_though_the_machine_was_off() -> None:
     assert world.run(lambda: world.limit() == "60_000sat", ms=60_000)
 
 
-# What another program, or a command at rest, wrote.
+# Records written by another release, or by a command while the node was stopped.
 
 
 def test_a_profile_that_was_set_at_rest_overtakes_what_was_pending() -> None:

@@ -1,4 +1,4 @@
-"""Changes of policy in bad company: a coordinator that lies, nodes that lie, machines that die at every step."""
+"""Policy changes with a malicious coordinator, malicious nodes, and crashes at every step."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def announced(world: ChangingWorld, name: str = "node1") -> PolicyChange:
 
 
 def carry(world: ChangingWorld, to: str, kind: Kind, message: SignedMessage) -> None:
-    """The coordinator says that it carries this."""
+    """Relay this message as the coordinator."""
     coord = world.identity("coord")
     relay = world.letter(coord, Kind.POLICY_RELAY, PolicyRelay(int(kind), message), to=to)
     world.hand_over(to, coord, relay)
@@ -237,11 +237,11 @@ def test_a_yes_may_become_a_no_and_never_the_other_way() -> None:
     assert world.node("node0").policies.own.pending == {}
 
 
-# Machines that die.
+# Crashes.
 
 
 def life(world: ChangingWorld) -> None:
-    """A change that needs a consent, from proposal to force."""
+    """Run a change that needs a consent, from proposal to activation."""
     if not world.node("node0").policies.own.pending and world.version() == 1:
         world.propose_policy("node0", looser(WITH_NODES))
     world.run(ms=2_000)
@@ -292,7 +292,7 @@ def test_nothing_is_in_force_before_its_record_wherever_it_dies(kind: str, momen
     assert [one.code for one in kept] == ["in-force"]
 
 
-# What a policy in force means for requests.
+# The effect of the active policy on requests.
 
 
 def ask(world: ChangingWorld, wallet: Wallet, label: str, sats: int) -> bytes:
@@ -363,7 +363,7 @@ def test_no_change_refills_a_budget() -> None:
 
 
 def spent(world: ChangingWorld, name: str, wallet: Wallet) -> int:
-    """How many bookings a node holds."""
+    """Count the spends that a node has booked."""
     book = world.watch.judges[name].inner
     found = book.book_of(wallet.wallet_id)  # type: ignore[attr-defined]
     assert isinstance(found, Book)

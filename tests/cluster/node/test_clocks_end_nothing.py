@@ -1,4 +1,4 @@
-"""Whoever has a node's clock, its switch and its owner's commands ends no freeze and no cooldown before its time."""
+"""An attacker with a node's clock, power switch and owner commands cannot end a freeze or a cooldown early."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ CLOCKS = {Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.CLOCK_RELAY}
 
 
 class Thief:
-    """Has node0 of a 2-of-3; the other two are honest, and their clocks are right."""
+    """An attacker who controls node0 of a 2-of-3. The other two nodes are honest and have correct clocks."""
 
     def __init__(self) -> None:
         self.world = WrongClocks(OWNER_ALONE)
@@ -29,43 +29,43 @@ class Thief:
         self.frozen_ms: int | None = None
         self.asked_ms: int | None = None
 
-    # What may happen.
+    # Possible events.
 
     def sets(self, ms: int) -> None:
-        """The wall clock is wrong by so much from here on."""
+        """Offset the wall clock by the given time."""
         self.world.wrong_ms["node0"] = ms
 
     def confirms(self, _: int) -> None:
-        """Its owner swears to whatever it shows."""
+        """Have the owner confirm whatever the clock shows."""
         self.world.answer("node0", ClockConfirmed())
 
     def is_off(self, ms: int) -> None:
-        """The machine is switched off for so long."""
+        """Let time pass while the machine is off."""
         self.world.stop("node0")
         self.world.advance(abs(ms))
         self.world.restart("node0")
 
     def waits(self, ms: int) -> None:
-        """It runs for so long."""
+        """Let time pass while the node runs."""
         self.world.advance(abs(ms))
 
     def silences(self, ms: int) -> None:
-        """The coordinator, which is the thief's too, drops what nodes say of their clocks, or carries it again (0)."""
+        """Make the attacker's coordinator drop clock messages, or relay them again if the argument is 0."""
         self.world.hook = lambda envelope: [] if ms and envelope.kind in CLOCKS else [envelope]
 
     def receives(self, _: int) -> None:
-        """Another node freezes the wallet, once; it is heard only by a clock that is right."""
+        """Have another node freeze the wallet, once. The freeze is accepted only while the clock is correct."""
         if self.frozen_ms is None:
             self.world.answer("node1", Freeze(self.wallet.wallet_id, everywhere_ms=FREEZE_MS))
             self.frozen_ms = self.world.now.monotonic_ms
 
     def loosens(self, _: int) -> None:
-        """The owner proposes a looser policy, where the clock allows it."""
+        """Have the owner propose a looser policy, if the clock allows it."""
         if self.asked_ms is None and not self.world.watch.judges["node0"].clock_in_doubt:
             self.world.propose_policy("node0", looser(OWNER_ALONE))
             self.asked_ms = self.world.now.monotonic_ms
 
-    # What must hold.
+    # Invariants.
 
     def look(self) -> None:
         """Compare with the time that really passed."""
@@ -88,7 +88,7 @@ TIMES = st.sampled_from([0, 0, 0, 1, -1, 2, -2, 60, -60, 23 * 60, -23 * 60, 71 *
 
 
 def tried(*deeds: tuple[Callable[[Thief, int], None], int]) -> Thief:
-    """All of these, one after the other, with time enough between them for peers to speak."""
+    """Apply the events in order, with enough time between them for peers to respond."""
     thief = Thief()
     for deed, ms in deeds:
         deed(thief, ms)
@@ -99,13 +99,13 @@ def tried(*deeds: tuple[Callable[[Thief, int], None], int]) -> Thief:
 
 
 def test_an_hour_that_is_set_back_and_right_again_ends_nothing() -> None:
-    """The owner swears that it is four days earlier, and then honest peers say what it is."""
+    """The owner confirms a time four days in the past, and then honest peers report the correct time."""
     back = ((Thief.sets, -4 * DAY_MS), (Thief.confirms, 0), (Thief.sets, 0), (Thief.waits, 0))
     tried((Thief.receives, 0), (Thief.loosens, 0), *back, *back)
 
 
 def test_what_began_by_the_hour_of_the_owner_alone_does_not_end_when_peers_speak() -> None:
-    """The machine was off for ten days, and its owner swears to the hour at which it was switched off."""
+    """After ten days of downtime, the owner confirms the time at which the machine was switched off."""
     tried(
         (Thief.silences, 1),
         (Thief.is_off, 10 * DAY_MS),
@@ -121,7 +121,7 @@ def test_what_began_by_the_hour_of_the_owner_alone_does_not_end_when_peers_speak
 
 @pytest.mark.slow
 def test_many_words_of_the_owner_between_those_of_peers_end_nothing() -> None:
-    """Peers let a clock differ by two minutes: the owner's word between theirs must not make more of them."""
+    """Peers tolerate two minutes of skew. Owner confirmations between theirs must not accumulate more."""
     one = ((Thief.sets, DAY_MS), (Thief.confirms, 0), (Thief.sets, -50_000), (Thief.sets, 50_000))
     thief = tried((Thief.receives, 0), (Thief.loosens, 0), *one * 10)
     holds = thief.world.node("node0")._judge.holds

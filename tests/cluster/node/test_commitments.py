@@ -1,4 +1,4 @@
-"""Whoever signs last committed once. Two files of them would take its key, so a node signs one request with them."""
+"""A node signs only one request with a last signer's nonces, because two PSBTs with them would leak its key."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def cosigned_by_two() -> CosignedWorld:
 
 
 def refuses(evil: EvilCoordinator, node: str, request: SignedMessage) -> bool:
-    """Whether a node refuses for the nonces' sake, and gives none of its own."""
+    """Return True if a node refuses because the nonces were used, and sends none of its own."""
     [answer] = evil.propose(node, request)
     assert isinstance(answer.body, Verdict)
     return (answer.body.decision, answer.body.codes) == (Decision.REFUSE, (NONCES_USED,))
@@ -50,7 +50,7 @@ def test_the_same_file_with_another_note_is_refused_whatever_the_coordinator_say
 
 
 def test_an_outsiders_nonces_serve_no_other_spend(cosigned: CosignedWorld) -> None:
-    """Somebody raises the fee in a PSBT that has the nonces already: the outsider would sign two messages."""
+    """The fee is raised in a PSBT that already has the nonces, so the external co-signer would sign two messages."""
     view = cosigned.gets_file(cosigned.committed())
     [nonce] = view.parts[2].pubnonces
     other = cosigned.committed(fee_sats=900)
@@ -60,7 +60,7 @@ def test_an_outsiders_nonces_serve_no_other_spend(cosigned: CosignedWorld) -> No
 
 
 def test_two_requests_that_wait_for_an_owner_are_not_both_signed(cosigned: CosignedWorld) -> None:
-    """Both were proposed before a node had signed either: what counts is the moment of signing."""
+    """Both were proposed before a node had signed either, so the check must happen at signing."""
     world, psbt = cosigned.world, cosigned.committed()
     world.stop("coord")
     views = [cosigned.asks(psbt), cosigned.asks(psbt, client="other")]
@@ -75,14 +75,14 @@ def test_two_requests_that_wait_for_an_owner_are_not_both_signed(cosigned: Cosig
 
 
 class WithoutIndex(MemoryLog):
-    """The file beside the database is lost, and finds nothing."""
+    """The index file next to the database is lost, so lookups in it find nothing."""
 
     def find(self, mark: bytes) -> Iterator[Record]:
         return iter(())
 
 
 def test_they_are_refused_for_ever(cosigned: CosignedWorld, monkeypatch: pytest.MonkeyPatch) -> None:
-    """After a restart, and after a snapshot from which the request is gone; no index is needed for it."""
+    """This holds after a restart, and after a snapshot that dropped the request. It needs no index."""
     world, psbt = cosigned.world, cosigned.committed()
     view = cosigned.gets_file(psbt)
     cosigned.hands_in(view)
@@ -102,7 +102,7 @@ def test_they_are_refused_for_ever(cosigned: CosignedWorld, monkeypatch: pytest.
 
 
 def test_new_nonces_for_the_same_spend_are_signed(cosigned: CosignedWorld) -> None:
-    """The way out, for whoever is refused."""
+    """This is how a refused client recovers."""
     cosigned.gets_file(cosigned.committed())
     again = Outsiderly("core", life=1)
     view = cosigned.gets_file(cosigned.committed(core=again))
@@ -111,7 +111,7 @@ def test_new_nonces_for_the_same_spend_are_signed(cosigned: CosignedWorld) -> No
 
 
 def test_a_session_that_failed_does_not_use_them_up(cosigned: CosignedWorld) -> None:
-    """One node signed and the other was cut off: the same request goes on, and nobody has to commit anew."""
+    """One node signed and the other was cut off. The same request resumes without new commitments."""
     world = cosigned.world
 
     def cut_off(envelope: Envelope) -> list[Envelope]:
@@ -129,7 +129,7 @@ def test_a_session_that_failed_does_not_use_them_up(cosigned: CosignedWorld) -> 
 
 
 def test_two_coordinators_that_order_at_once_do_not_use_them_up(cosigned_by_two: CosignedWorld) -> None:
-    """Each is nearer to another node. Were a node to sign for the first alone, neither session would ever end."""
+    """Each is closer to a different node. If a node signed only for the first, neither session would finish."""
     world = cosigned_by_two.world
     near = {("coord", "node0"), ("spare", "node1")}
 

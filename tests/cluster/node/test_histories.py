@@ -1,6 +1,6 @@
-"""Whatever happened to a node, its records can be read again, and say what it knew.
+"""After any history, a node's records load and reproduce its state.
 
-`ASSENT_HISTORIES=500` tries so many random histories.
+`ASSENT_HISTORIES=500` sets the number of random histories.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def asks(subject: Subject, said: bool | None) -> Decision:
 
 
 def reopened() -> tuple[World, bytes]:
-    """The owner says no to a spend, the client asks again, and the owner changes their mind about that one."""
+    """Have the owner reject a spend, and then approve it when the client asks again."""
     world = World(judges=lambda name: ScriptedJudge(name, asks))
     wallet = world.make_wallet()
     psbt = payment(wallet, label="asked")
@@ -62,7 +62,7 @@ def test_a_no_that_was_taken_back_twice_lets_a_node_start() -> None:
 
 
 def test_a_late_end_of_a_closed_request_lets_a_node_start() -> None:
-    """No, yes, expired here; another request; then word that the others had signed the first."""
+    """A request is rejected, approved and expires. After another request, the node learns that the first was signed."""
     world = World(judges=lambda name: ScriptedJudge(name, asks))
     wallet = world.make_wallet()
     first = world.request(wallet, payment(wallet, label="asked"), life_ms=2 * HOUR_MS)
@@ -150,7 +150,7 @@ MINUTE_MS = 60_000
 
 
 class History:
-    """A world in which anything may happen to the requests for two spends, and finals come late to the first node."""
+    """A world with random events on the requests for two spends, in which final results reach the first node late."""
 
     def __init__(self, seed: int) -> None:
         self.random = Random(seed)

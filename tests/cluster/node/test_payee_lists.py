@@ -1,4 +1,4 @@
-"""A policy whose payees stand in a file: judged, changed and remembered with its list, and heard of without."""
+"""A policy with a payee file is evaluated, changed and stored with its list, but announced without it."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def propose(world: ChangingWorld, name: str, new: Texts) -> None:
 
 
 def paying(world: ChangingWorld, label: str) -> Decision:
-    """What the first node says of a payment to STRANGER."""
+    """Return the first node's verdict on a payment to STRANGER."""
     view = world.request(world.wallet, payment(world.wallet, script=STRANGER, label=label))
     assert world.run(lambda: world.node("node0").ticket(view.subject.request_id))
     ticket = world.node("node0").ticket(view.subject.request_id)
@@ -112,7 +112,7 @@ def test_without_its_list_a_policy_is_not_put_in_force(world: ChangingWorld) -> 
     with pytest.raises(NothingToAnswer, match="are missing; put them next to the profile"):
         propose(world, "node0", alone)
     known = Texts(texts(STRANGER, *OTHERS).text.replace("24h", "25h"))
-    propose(world, "node0", known)  # the list in force is here
+    propose(world, "node0", known)  # the active list is available here
     assert world.node("node0").policies.profiles.version_for(NO_WALLET) == 2
 
 

@@ -1,4 +1,4 @@
-"""What a node keeps of people's words does not depend on the order in which a coordinator hands them over."""
+"""The approvers' replies that a node keeps do not depend on the order in which a coordinator relays them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Word = tuple[int, int, int, bool]
 
 
 def message(word: Word) -> Message:
-    """The word of a person about a spend, as they sign it."""
+    """Return an approver's signed reply about a spend."""
     person, spend, said_at_ms, yes = word
     message_signer = MessageSigner((ANN, BOB)[person], b"\x03" * 32, b"boot" * 4)
     body = ApproverReply(SPENDS[spend], yes, said_at_ms)
@@ -28,7 +28,7 @@ def message(word: Word) -> Message:
 
 
 def kept(words: list[Word]) -> PeopleReplies:
-    """A node's memory after it was handed these, in this order."""
+    """Return a node's state after it received these replies in order."""
     memory = PeopleReplies()
     for word in words:
         said = message(word)

@@ -1,4 +1,4 @@
-"""What was put away by a snapshot still counts: budgets, grants, a no, and the owner's short ids."""
+"""Records archived by a snapshot still count for budgets, grants, rejections and the owner's short ids."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_a_request_that_was_put_away_is_found_by_its_whole_id() -> None:
     assert found == [1, 1, 1, 1]
 
 
-# A no to a request that the node never judged (it was in quarantine, or not proven yet).
+# A rejection of a request that the node never judged, because it was in quarantine or not yet proven.
 
 
 class Unvouched(PolicedWorld):
@@ -163,7 +163,7 @@ def test_a_yes_to_a_request_never_judged_goes_with_its_spend(who: str, is_asked_
     assert (request_id in world.node("node0").signing.tickets.ended) is is_asked_again
 
 
-# What is judged in the very step of a snapshot sees a book without the newest bookings, and keeps it.
+# A request judged in the same step as a snapshot must see the newest bookings.
 
 VELOCITY = f"""\
 schema: 1
@@ -200,7 +200,7 @@ def test_a_policy_that_takes_force_in_the_step_of_a_snapshot_sees_all_that_was_s
     world.run(ms=5_000)
     assert q.codes("node0", q.psbt(5_000, 2)) != ()  # it waits for its owner
     digest = world.node("node0")._judge.digest_for(q.wallet.wallet_id)
-    # Its time has come, and the machine is idle: `Driver._poll` does idle work before the tick that is due.
+    # The change is due and the machine is idle: `Driver._poll` does idle work before the due tick.
     world.advance(HOUR_MS)
     if snapshot:
         world.snapshot("node0", kept_ms=HOUR_MS)
@@ -243,7 +243,7 @@ def test_a_grant_is_not_refilled_by_asking_again_for_what_it_paid(snapshot: bool
     if snapshot:
         q.world.snapshot("node0")
     q.world.restart("node0")
-    # The clock is in doubt, so no grant counts, and the owner is asked for the payment again and says yes.
+    # The clock is untrusted, so no grant applies. The owner is asked again and approves.
     subject, request = q.request(paid)
     q.propose("node0", request)
     q.world.answer("node0", Answer(subject.request_id, True))
@@ -256,9 +256,10 @@ def test_a_grant_is_not_refilled_by_asking_again_for_what_it_paid(snapshot: bool
 
 
 def on_disk(path: Path, *, days: int) -> tuple[bytes, int]:
-    """A node's database with three old spends before its snapshot; the wallet's id, and where the second is.
+    """Write a node's database with three old spends before its snapshot. Return the wallet id and the second's
+    position.
 
-    The first always stands, as it says which addresses are used, and the last as the newest.
+    The first spend is always kept because it marks addresses as used, and the last because it is the newest.
     """
     world = PolicedWorld(VELOCITY % ("80_000sat", "7d"), 2, 2)
     wallet = world.make_wallet()
@@ -279,7 +280,7 @@ def on_disk(path: Path, *, days: int) -> tuple[bytes, int]:
 
 
 def books_of(archive: Archive) -> Books:
-    """As a start reads them."""
+    """Load the bookings as a node does at start-up."""
     books = Books(archive)
     for record, _ in archive.standing():
         entry = read(record)
@@ -291,7 +292,7 @@ def books_of(archive: Archive) -> Books:
 
 
 def paid(path: Path, wallet_id: bytes) -> tuple[int, bool]:
-    """How many spends count since ever, and whether the payee is known from before."""
+    """Return the all-time number of spends, and whether the payee is known."""
     with Store.open(path) as store, contextlib.closing(Archive(store)) as archive:
         books = books_of(archive)
         known = books.of(wallet_id, 2**62).paid_before(STRANGER, bytes(32))
@@ -336,7 +337,7 @@ def test_an_index_with_a_damaged_page_is_made_again(tmp_path: Path, page: int) -
 
 @pytest.mark.parametrize("days", [1, 30])
 def test_a_flipped_bit_in_an_old_booking_changes_no_budget(tmp_path: Path, days: int) -> None:
-    """What counts is verified at the start; what a longer window sees, as it is read."""
+    """Records that count are verified at start-up. Those in a longer window are verified when read."""
     path = tmp_path / "node.db"
     wallet_id, second = on_disk(path, days=days)
     with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as database:
@@ -353,11 +354,11 @@ def test_a_flipped_bit_in_an_old_booking_changes_no_budget(tmp_path: Path, days:
         paid(path, wallet_id)
 
 
-# The first snapshot of a large chain.
+# The first snapshot of a large record log.
 
 
 def test_a_snapshot_holds_no_whole_chain_in_memory() -> None:
-    """The first one after an upgrade reads everything: a chain of 5 GB would need more than 5 GB of memory."""
+    """The first snapshot after an upgrade reads every record, and must not hold a 5 GB log in memory."""
 
     def placed(count: int) -> Iterator[tuple[Record, Head]]:
         for height in range(count):

@@ -1,4 +1,4 @@
-"""An owner shows a copy of a new wallet: the node confirms it only if it is of exactly this wallet."""
+"""A node confirms an owner's backup of a new wallet only if it matches that wallet exactly."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Stories of what a policy can lead to: waits, freezes, notices, numbers, and demands on the quorum."""
+"""Policy actions in a cluster: delays, freezes, notices, number checks and quorum requirements."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def all_say(view: SigningView, world: PolicedWorld, decision: Decision) -> bool:
 
 
 def silent_clocks(world: PolicedWorld) -> None:
-    """From here on no node hears of another's clock, so that only the owner can confirm the time."""
+    """Drop all clock messages between nodes, so that only the owner can confirm the time."""
     kinds = {Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.CLOCK_RELAY}
     world.hook = lambda envelope: [] if envelope.kind in kinds else [envelope]
 
@@ -88,7 +88,8 @@ def test_a_wait_goes_on_after_a_restart_and_no_clock_shortens_it() -> None:
         world.restart(name)
     world.now = Now(world.now.wall_ms + 3 * UNIT_MS, world.now.monotonic_ms)
     assert not world.run(lambda: view.final is not None, ms=UNIT_MS // 2), "a wall clock set forwards"
-    # The policy's time is written down once an hour, so a restart may cost that much of a wait, and never gains any.
+    # The policy clock is stored once an hour, so a restart can lengthen a delay by that much but never shorten
+    # it.
     assert world.run(lambda: view.final is not None, ms=2 * UNIT_MS)
 
 

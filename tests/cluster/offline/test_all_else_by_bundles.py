@@ -1,4 +1,4 @@
-"""Keys, policies, drills and rescues of a device without network."""
+"""Key generation, policies, drills and rescues with an air-gapped signer."""
 
 from contextlib import suppress
 
@@ -24,7 +24,7 @@ LARGE = SMALL.replace("10_000sat", "50_000sat")
 @pytest.mark.parametrize("scheme", ["frost", "musig2"])
 @pytest.mark.parametrize("writes", range(6))
 def test_a_key_by_files_interrupted_at_every_step(scheme, writes):
-    """Each visit loses power once, each file is given twice, and all machines restart while it is carried."""
+    """In each round trip the power fails once, each file is imported twice, and all machines restart in transit."""
     world = SafeWorld(scheme=scheme)
     view, keeper = world.propose(world.charter()), world.keepers["node2"]
     for _ in range(3):
@@ -74,7 +74,7 @@ def test_a_tighter_policy_holds_at_once():
 def test_the_other_nodes_count_the_cooldown_of_a_looser_one(lacks):
     world = SafeWorld(safe=SMALL).with_wallet()
     answer = world.visit(world.export(), policy=PolicyProposed(LARGE))
-    world.later(3 * DAY_MS)  # what nobody has heard of does not wait
+    world.later(3 * DAY_MS)  # a change that nobody has been told of is not pending
     world.hand_in(answer)
     world.run(ms=100)
     [change] = world.node("node0").policies.heard.heard
@@ -156,7 +156,7 @@ def test_lint_refuses_rules_that_need_a_clock(tmp_path, capsys, old, new, errors
 
 
 def announces(world, policy, ahead_ms=0):
-    """At a visit whose bundle is dated so far ahead."""
+    """Announce a change in a round trip whose bundle is dated this far ahead."""
     bundle = forged(world, unwrap(world.export()).bundle, made_at_ms=world.now.wall_ms + ahead_ms, letters=())
     answer = world.visit(wrap(BundleEnvelope(bundle)), policy=PolicyProposed(policy), older=True)
     world.hand_in(answer)

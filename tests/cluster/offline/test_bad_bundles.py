@@ -1,4 +1,4 @@
-"""Altered, old, mixed and swapped bundles: each is refused with a sentence, before the owner is asked."""
+"""Altered, old, mixed and swapped bundles are rejected with an error before the owner is asked."""
 
 from contextlib import suppress
 from itertools import permutations
@@ -30,7 +30,7 @@ def spoiled(signed, random):
 
 
 def altered(world, good, random):
-    """On the way, with a new checksum; and inside, by the coordinator or by a node."""
+    """Alter a bundle in transit, with a new checksum, and inside, as the coordinator or a node could."""
     bundle = body(good)
     propose, (first, second) = bundle.letters[-1], bundle.reserved
     entry = body(first).entry
@@ -81,7 +81,7 @@ def swapped(world, good):
     yield from (forged(world, good, {key: b"\x07" * 32}) for key in ("cluster_id", "wallet_id", "request_id"))
     yield from body(good).reserved
     yield forged(world, good, reserved=tuple(forged(world, one, by="coord") for one in body(good).reserved))
-    for name in ("node0", "client"):  # these may bring a rescue, and nothing else
+    for name in ("node0", "client"):  # these may carry only a rescue
         yield forged(world, good, by=name, letters=(forged(world, body(good).letters[-1], by=name),))
 
 
@@ -181,7 +181,7 @@ def test_a_rescuer_names_no_other_request_than_it_brings(world):
 
 
 def test_nonces_that_name_some_session_stall_no_ordinary_order(world):
-    """A coordinator of release 1 passes them on; an honest node that kept silent would be blamed for it."""
+    """A coordinator of release 1 relays them, and an honest node would be blamed if it did not reply."""
     view = world.asks()
     bundle = unwrap(world.export(view)).bundle
     answer = body(unwrap(world.visit(wrap(BundleEnvelope(bundle)))).answer)

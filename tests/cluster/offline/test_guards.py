@@ -1,4 +1,4 @@
-"""Guards of a visit, each where no other stands before it."""
+"""The air-gapped signer's checks, each tested where no earlier check hides it."""
 
 import pytest
 from msgspec.structs import replace

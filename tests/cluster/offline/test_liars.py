@@ -1,4 +1,4 @@
-"""One evil node or client, and an honest coordinator: no trip is in vain, and nothing fills up."""
+"""With an honest coordinator, one malicious node or client cannot waste a round trip or exhaust a resource."""
 
 import dataclasses
 
@@ -17,7 +17,7 @@ from cluster.wallets.scheme import Signer
 
 
 def lies(world, name, lie, kind=Kind.RESERVED):
-    """In the place of each letter of this kind, the node sends those that `lie` makes of it."""
+    """Make the node replace each message of this kind with those that `lie` returns for it."""
 
     def hook(one):
         if one.sender != name or one.kind is not kind:
@@ -39,7 +39,7 @@ def with_nonces(world, said, **changed):
 
 
 def as_if_offline(world, view, bundle, *, is_valid=True, **changed):
-    """node1 answers a bundle as an offline node would, for its quorum with node0."""
+    """Have node1 answer a bundle as an air-gapped signer would, for its quorum with node0."""
     subject, found, seat = view.subject, entries(world, bundle), world.seats["node1"]
     others, tasks = [Signer(0, body(found["node0"].nonces).pubnonces)], subject.tasks(frozenset({0, 1}))
     pubnonces, psigs = seat.vault.sign_last(world.wallet, "", 1, others, tasks, world.entropy())

@@ -1,4 +1,4 @@
-"""A payment takes exactly one visit to the safe, however late its answer comes and whoever is there then."""
+"""A payment takes one round trip to the air-gapped signer, however late the reply and whichever nodes are online."""
 
 import pytest
 from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, needing

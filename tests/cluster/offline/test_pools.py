@@ -1,4 +1,4 @@
-"""Two offline devices in one quorum: each nonce of a pool serves once, whatever happens to the disk."""
+"""With two air-gapped signers in a quorum, each pooled nonce is used once, whatever happens to the disk."""
 
 from contextlib import nullcontext
 
@@ -82,7 +82,7 @@ def test_a_number_serves_one_session_and_that_one_again():
 @pytest.mark.slow
 @pytest.mark.parametrize("restored", ["pool", "records", "pool records"])
 def test_a_restored_backup_burns_the_pool(restored):
-    """No other node knows of the first visit: its answer is never imported."""
+    """No other node knows of the first round trip, because its reply is never imported."""
     world = pooled()
     keeper, disk = world.keepers["node3"], world.seats["node3"].disk
     first, second = with_the_same_numbers(world)
@@ -93,7 +93,7 @@ def test_a_restored_backup_burns_the_pool(restored):
     if "pool" in restored:
         keeper.pools = pools
     if restored == "pool":
-        keeper.paper = paper  # the records alone must find it out
+        keeper.paper = paper  # the records alone must detect the reuse
     with pytest.raises(NonceError, match="create a new pool"):
         world.visit(second, "node3")
     assert not any(keeper.pools.values())

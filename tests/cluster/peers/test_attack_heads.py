@@ -1,4 +1,4 @@
-"""False alarms and starvation by letters about heads: what peers, a coordinator or an old letter must not achieve."""
+"""Peers, coordinators and replayed messages cannot use log heads to cause false alarms or starvation."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def is_beat(message: Message) -> bool:
 
 
 def test_what_a_node_said_in_another_cluster_puts_it_into_no_quarantine() -> None:
-    """Words that serve in two clusters are one identity, and a peer of both has letters of both."""
+    """A seed phrase used in two clusters is one identity, and a peer in both has messages from both."""
     liar = Answers()
     message_signer = MessageSigner(liar.world.seats["node0"].identity, b"elsewhere".ljust(32), b"life" * 4)
     further = msgspec.structs.replace(heartbeat(liar.evil, "node0"), chain_height=10_000)
@@ -83,7 +83,7 @@ def test_a_heartbeat_of_another_cluster_is_none_here() -> None:
 
 
 def padded(evil: EvilCoordinator, height: int) -> SignedMessage:
-    """A heartbeat of node1's own hand, filled up with wallets and echoes of nobody, which claims ever more deeds."""
+    """Return a heartbeat signed by node1, padded with invented wallets and echoes, that claims ever more activity."""
     world, true = evil.world, heartbeat(evil, "node1")
     body = msgspec.structs.replace(
         true,
@@ -124,7 +124,7 @@ def test_a_node_that_fills_up_its_heartbeats_fills_no_disk() -> None:
 
 @pytest.mark.parametrize("life", ["same", "earlier"])
 def test_a_heartbeat_that_was_kept_back_speaks_for_nobody(life: str) -> None:
-    """Else the peer's newest would not be echoed, it would be fresh at no one, and be hidden without hiding it."""
+    """Otherwise the peer's newest heartbeat would not be echoed, and the peer would look stale to everyone."""
     world, _ = made()
     world.run(ms=20_000)
     evil, node = EvilCoordinator(world), world.seats["node1"].identity
@@ -168,7 +168,7 @@ def test_questions_of_earlier_lives_do_not_use_up_the_answers_of_this_one() -> N
 
 
 def test_a_question_of_an_earlier_life_repeated_without_end_leaves_the_present_one_its_answer() -> None:
-    """However long it lasts, as of a life whose clock was ahead."""
+    """This holds however late it expires, as when it comes from a boot whose clock was ahead."""
     world, _ = made()
     evil = EvilCoordinator(world)
 
@@ -189,11 +189,11 @@ def test_a_question_of_an_earlier_life_repeated_without_end_leaves_the_present_o
         assert answered(b"now!" * 4, attempt)
 
 
-# An evil coordinator beside an honest one that carries everything.
+# A malicious coordinator alongside an honest one that relays everything.
 
 
 def lived_often(lives: int) -> tuple[Unvouched, dict[str, list[SignedMessage]]]:
-    """Two coordinators, and two nodes that started so often; a heartbeat of each life that ended."""
+    """Return a world with two coordinators and two restarted nodes, and a heartbeat from each earlier boot."""
     world = Unvouched(2, 3, coordinators=("coord", "other"))
     world.make_wallet()
     ended: dict[str, list[SignedMessage]] = {"node0": [], "node1": []}
@@ -210,14 +210,14 @@ def lived_often(lives: int) -> tuple[Unvouched, dict[str, list[SignedMessage]]]:
 
 
 def spoke(world: Unvouched, name: str) -> None:
-    """Wait until this node has said its next heartbeat and heard the answer."""
+    """Wait until this node has sent its next heartbeat and received the reply."""
     newest = heartbeat(EvilCoordinator(world), name)
     world.run(lambda: heartbeat(EvilCoordinator(world), name) != newest, ms=10_000)
     world.run(ms=100)
 
 
 def silent_ms(world: Unvouched) -> int:
-    """How long node0 and node1 have not heard each other; since the start where never."""
+    """Return the time since node0 and node1 last heard from each other, or since the start if they never did."""
     heard = [
         world.node(me).beats.peers[world.seats[other].identity.public].fresh_ms
         for me, other in (("node0", "node1"), ("node1", "node0"))
@@ -226,7 +226,7 @@ def silent_ms(world: Unvouched) -> int:
 
 
 def test_messages_of_lives_long_past_do_not_silence_two_nodes_for_good() -> None:
-    """Each took the other's past for its present and echoed that, so that neither heard of itself any more."""
+    """Each node could mistake the other's old boot for its current one and echo that, so neither would be echoed."""
     world, ended = lived_often(8)
     assert silent_ms(world) < 20_000
     evil = EvilCoordinator(world)
@@ -255,7 +255,7 @@ def test_a_message_of_a_past_life_repeated_hides_nobody_who_starts() -> None:
 
 
 def test_what_an_owner_settled_of_a_peer_is_not_found_again_at_the_next_start() -> None:
-    """The life that was stopped had come further than the one that goes on."""
+    """The stopped boot had reached a greater height than the running one."""
     world, _ = made()
     world.run(ms=20_000)
     evil = EvilCoordinator(world)
@@ -303,7 +303,7 @@ def test_a_peer_that_is_doubted_and_settles_it_itself_for_ever_fills_no_disk() -
     before = len(world.seats["node0"].disk)
     for round_ in range(3 * MAX_SETTLED):
         messages = []
-        for life in range(3):  # two ends of one chain, and then a new lineage
+        for life in range(3):  # two heads of one record log, and then a new lineage
             message_signer = MessageSigner(
                 world.seats["node1"].identity, world.roster.cluster_id, bytes([round_, life]) * 8
             )
@@ -339,7 +339,7 @@ def test_a_recovered_node_says_nothing_of_its_chain_before_it_knows_its_lineage(
 
 
 def test_a_node_that_is_recovered_twice_while_its_peers_are_hidden_begins_no_lineage_twice() -> None:
-    """Else the second life would look like an older copy of the first: an alarm at all, and evidence against it."""
+    """Otherwise the second boot would look like a rollback of the first, causing alarms and false evidence."""
     world, wallet, disk = lived(1)
     kinds = {"wallet", "copy-confirmed", "wallet-complete"}
     kept = [record for record in disk if record.kind in kinds]
@@ -394,7 +394,7 @@ def test_a_lineage_that_begins_by_an_absurd_clock_fits_a_message_and_leaves_room
 
 
 def test_a_node_that_is_recovered_twice_while_an_honest_peer_is_kept_blind_begins_no_lineage_twice() -> None:
-    """One peer never heard of the first life, the other denies it: its words would convict an honest node."""
+    """One peer never saw the first boot and the other denies it, which would convict an honest node."""
     world, _, disk = lived(1)
     kept = [record for record in disk if record.kind in {"wallet", "copy-confirmed", "wallet-complete"}]
 
@@ -420,13 +420,13 @@ BEATS = frozenset({Kind.HEARTBEAT, Kind.BEATS})
 
 
 def hiding(kinds: frozenset[Kind]) -> Hook:
-    """A coordinator that carries no letter of these kinds."""
+    """Return a coordinator that relays no messages of these kinds."""
     return lambda envelope: [] if envelope.kind in kinds else [envelope]
 
 
 @pytest.mark.parametrize("hidden", [False, True])
 def test_a_wallet_of_one_makes_no_old_store_good_for_the_others(hidden: bool) -> None:
-    """`assent recover --from-store` notes then that budgets are exhausted: no chain made anew, and peers must vouch."""
+    """`assent recover --from-store` then marks the budgets as exhausted. It starts no new log, and peers must vouch."""
     world, wallet, disk = lived(4)
     count = len(signed_of(world, "node1"))
     world.hook = hiding(HEADS) if hidden else honest
@@ -441,7 +441,7 @@ def test_a_wallet_of_one_makes_no_old_store_good_for_the_others(hidden: bool) ->
 
 
 def test_no_peer_signs_with_a_chain_below_what_it_wrote_down_though_all_heartbeats_are_hidden() -> None:
-    """Disk and anchor were put back together; the peer that was restarted knows of one height, and no echo."""
+    """The disk and the anchor were rolled back together. The restarted peer knows a height but has no echo."""
     world, wallet, disk = lived(6)
     count = len(signed_of(world, "node1"))
     world.stop("node2")

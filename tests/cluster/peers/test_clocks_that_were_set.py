@@ -1,4 +1,4 @@
-"""What a node's wall clock, an evil coordinator and t-1 evil peers win together: nothing."""
+"""Control of a node's wall clock, the coordinator and t-1 peers gains an attacker nothing."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def deaf(envelope: Envelope) -> list[Envelope]:
 
 
 class Evil(EvilCoordinator):
-    """Has the coordinator and node2, and sets the clock of node0."""
+    """An attacker who controls the coordinator and node2, and sets node0's clock."""
 
     def __init__(self, world: PolicedWorld) -> None:
         world.restart("node0")
@@ -38,7 +38,7 @@ class Evil(EvilCoordinator):
         self.world.perform("node0", self.world.node("node0").tick(self.world.now, self.world.entropy()))
 
     def answer(self, peer: str, off_ms: int = 0) -> ClockRelay:
-        """What this peer says to the newest question."""
+        """Return this peer's reply to the newest clock query."""
         asked = [
             one
             for one in self.opened("node0", self.world.seats["node0"].said)
@@ -58,7 +58,7 @@ class Evil(EvilCoordinator):
         return ClockRelay(int(Kind.CLOCK_SAID), signed)
 
     def confirmed(self, **off_ms: int) -> bool:
-        """These peers answer, with clocks this far from the node's; whether there is no doubt then."""
+        """Have these peers reply with the given clock offsets, and return True if the node then trusts its clock."""
         for peer in off_ms or ("node1", "node2"):
             self.tell("node0", Kind.CLOCK_RELAY, self.answer(peer, off_ms.get(peer, 0)))
         return not self.world.watch.judges["node0"].clock_in_doubt
@@ -90,7 +90,7 @@ def test_an_answer_held_back_while_the_clock_was_right_vouches_for_nothing() -> 
     assert evil.confirmed()
     judge = world.watch.judges["node0"]
     evil.sets(HOUR_MS)
-    held = evil.answer("node1", off_ms=-HOUR_MS)  # an honest one, to a question that nobody asks again
+    held = evil.answer("node1", off_ms=-HOUR_MS)  # an honest reply to a query that is not repeated
     evil.sets(-HOUR_MS)
     begin_ms = judge.budget_time(world.now)
     world.advance(3 * DAY_MS)
@@ -110,7 +110,7 @@ def test_an_answer_held_back_while_the_clock_was_right_vouches_for_nothing() -> 
 
 
 def test_a_machine_that_slept_has_waited_for_nothing_that_began_after_it() -> None:
-    """It wakes, sees the jump, and then its clock is set back to when it fell asleep."""
+    """The node resumes from suspend and detects the jump. Then its clock is set back to the time of the suspend."""
     world = WrongClocks(OWNER_ALONE)
     world.make_wallet()
     world.run(ms=25_000)
@@ -131,7 +131,7 @@ def test_a_machine_that_slept_has_waited_for_nothing_that_began_after_it() -> No
 
 
 def test_a_machine_that_slept_while_its_clock_was_set_back_is_in_doubt() -> None:
-    """The wall clock goes on as if nothing had been; what is signed then must not look older for good."""
+    """The wall clock hides the suspend. Spends signed afterwards must not stay backdated."""
     world = PolicedWorld(FRIENDS)
     wallet = world.make_wallet()
     world.run(ms=25_000)

@@ -1,4 +1,4 @@
-"""Which life of a peer came after which: proven by echoes and by heights, never by what arrived first."""
+"""The order of a peer's boots is proven by echoes and heights, never by order of arrival."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ def said(boot: int, sequence: int, height: int, *, lineage: int = 0, fork: bytes
 
 
 def codes(lives: Lives, *heard: tuple[Statement, int, int]) -> list[str]:
-    """The doubts that statements raise, each with how many beats were said and which one it echoes."""
+    """Return the alarm codes that these statements raise. Each has a heartbeat count and the heartbeat that it
+    echoes.
+    """
     doubts = [lives.take(statement, beat=beat, echo=echo) for statement, beat, echo in heard]
     return [doubt.code for doubt in doubts if doubt is not None]
 
@@ -41,7 +43,7 @@ def test_restarts_heard_in_any_order_raise_nothing(order: Sequence[int]) -> None
 
 
 def test_echoes_of_an_honest_restart_raise_nothing_however_late_they_come() -> None:
-    """The old life may still echo what was said before the new one was heard; it cannot echo what came after."""
+    """The old boot may echo heartbeats from before the new boot was seen, but none from after."""
     lives = Lives()
     assert (
         codes(
@@ -70,7 +72,7 @@ def test_the_newest_head_with_nothing_after_it_is_no_older_copy() -> None:
 
 
 def test_the_very_same_height_is_an_older_copy_too() -> None:
-    """Each start adds a record: a new life that stands no higher has lost one."""
+    """Each start adds a record, so a new boot at the same or a lower height has lost one."""
     lives = Lives()
     assert codes(lives, (said(1, 1, 50), 3, 2), (said(2, 1, 50, fork=b"x"), 5, 4)) == [ROLLED_BACK]
 
@@ -94,7 +96,7 @@ def test_a_chain_with_two_ends_is_told_without_any_echo() -> None:
     ids=["other head", "shorter later", "longer earlier", "one number for two"],
 )
 def test_one_boot_id_with_two_memories_is_two(second: Statement) -> None:
-    """A snapshot of a machine that runs has one boot id, and two futures."""
+    """A snapshot of a running machine gives two diverging histories with one boot id."""
     lives = Lives()
     assert codes(lives, (said(1, 5, 50), 1, 0), (second, 1, 0)) == [TWO_LIVES]
 
@@ -140,7 +142,7 @@ def test_memory_is_bounded_and_the_furthest_is_never_forgotten() -> None:
 
 @given(data=st.data(), restarts=st.integers(1, 5))
 def test_no_delay_or_reordering_of_honest_messages_raises_a_doubt(data: st.DataObject, restarts: int) -> None:
-    """Lives one after the other, heartbeats that echo what had been heard by then, delivered in any order at all."""
+    """Successive boots send heartbeats that echo what they have received, and these are delivered in any order."""
     heard: list[tuple[Statement, int]] = []
     height, beat, delivered = 0, 1, 0
     lives = Lives()
@@ -148,7 +150,7 @@ def test_no_delay_or_reordering_of_honest_messages_raises_a_doubt(data: st.DataO
         height += 1
         for sequence in range(1, data.draw(st.integers(1, 4)) + 1):
             height += data.draw(st.integers(0, 2))
-            # A letter echoes some heartbeat that was said before it was signed, or none.
+            # A message echoes a heartbeat that was sent before it was signed, or none.
             heard.append((said(boot, sequence, height), data.draw(st.integers(0, beat))))
             while data.draw(st.booleans()) and delivered < len(heard):
                 at = data.draw(st.integers(delivered, len(heard) - 1))

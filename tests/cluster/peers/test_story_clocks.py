@@ -1,4 +1,4 @@
-"""After a restart or a jump, budgets go by the wall clock again once enough peers say the same time; else not."""
+"""After a restart or a clock jump, budgets use the wall clock again only once enough peers confirm it."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_a_restarted_node_believes_its_peers() -> None:
 
 
 def test_before_there_is_a_wallet_all_others_must_agree() -> None:
-    """How many nodes may be evil stands in a wallet."""
+    """The number of tolerated malicious nodes comes from a wallet."""
     world = PolicedWorld(FRIENDS, 2, 4)
     world.stop("node3")
     world.restart("node0")
@@ -92,7 +92,7 @@ def test_nobody_vouches_through_a_coordinator_that_drops_the_messages() -> None:
 
 
 class Liar:
-    """A coordinator that writes clock letters for node0, in the names of those whose keys it has."""
+    """A coordinator that forges clock messages to node0 from the nodes whose keys it has."""
 
     def __init__(self, world: PolicedWorld) -> None:
         self.world = world
@@ -105,7 +105,7 @@ class Liar:
 
     @property
     def attempt(self) -> int:
-        """The how-manieth question node0 asked last."""
+        """Return the number of node0's latest clock query."""
         said = self.evil.opened("node0", self.world.seats["node0"].said)
         return [message.body.attempt for message in said if isinstance(message.body, ClockAsk)][-1]
 
@@ -127,7 +127,7 @@ class Liar:
         return ClockRelay(int(Kind.CLOCK_ASK), self.inner(signer, ClockAsk(attempt), life=life))
 
     def answered(self, asked: ClockRelay) -> bool:
-        """Whether node0 answers this question."""
+        """Return True if node0 answers this query."""
         told = self.evil.tell("node0", Kind.CLOCK_RELAY, asked)
         return any(message.header.kind is Kind.CLOCK_SAID for message in told)
 
@@ -230,7 +230,7 @@ def test_a_node_is_not_made_to_answer_without_end() -> None:
 
 
 def test_questions_repeated_do_not_use_up_the_answers_that_the_present_one_needs() -> None:
-    """Neither those of an earlier life, nor what this life asked before, in whatever order."""
+    """This covers queries from an earlier boot and earlier queries from this boot, in any order."""
     world = made()
     liar = Liar(world)
     earlier = liar.asked("node2", 9, b"past" * 4)

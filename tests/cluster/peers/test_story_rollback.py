@@ -1,4 +1,4 @@
-"""An older disk put back: every copy is noticed, by the anchor or by peers alone, and nothing is signed with it."""
+"""Every rollback of a disk is detected, by the anchor or by peers alone, and the node signs nothing afterwards."""
 
 from __future__ import annotations
 
@@ -44,14 +44,14 @@ COPIES = int(os.environ.get("ASSENT_ROLLBACK_COPIES", "100"))
 
 
 def copies_of(disk: Sequence[Record]) -> list[int]:
-    """How many records each of so many earlier copies has: all of them if there are no more, else evenly chosen."""
+    """Return the record counts of earlier copies: all of them if there are few, otherwise evenly spaced ones."""
     wanted = min(COPIES, len(disk))
     return sorted({number * len(disk) // wanted for number in range(wanted)})
 
 
 @pytest.mark.slow
 def test_each_earlier_copy_is_noticed_by_peers_alone() -> None:
-    """With no anchor, and with one that was put back with the database: the peers are enough."""
+    """Peers detect it with no anchor, and with an anchor that was rolled back with the database."""
     world, _, disk = lived(30)
     copies = copies_of(disk)
     assert len(copies) == COPIES
@@ -79,7 +79,7 @@ def test_each_earlier_copy_is_noticed_by_the_anchor_alone() -> None:
 
 
 def test_a_chain_that_goes_beside_the_anchor_is_noticed() -> None:
-    """As many records, or more, and yet another chain: an older copy that was used since."""
+    """An older copy that was used since has at least as many records, but a different log."""
     world, _, disk = lived(3)
     other = [*disk[:-5], *[note(BootRecord(world.now.wall_ms, bytes(16)))] * 8]
     put_back(world, "node0", other, head_of(disk))
@@ -163,7 +163,7 @@ def test_a_cluster_without_a_wallet_makes_one_whoever_starts_anew() -> None:
 
 
 def test_after_a_power_cut_of_all_what_was_signed_is_still_known() -> None:
-    """Memory is gone everywhere; what stands in the peers' records is enough."""
+    """Every node has restarted, and the peers' stored records are enough."""
     world, wallet = made()
     assert sign(world, wallet, "kept")
     world.run(ms=40_000)
@@ -201,11 +201,11 @@ def test_nodes_that_rest_write_nothing_of_each_other() -> None:
     assert [len(world.seats[name].disk) for name in world.node_names] == before
 
 
-# Liars.
+# Malicious parties.
 
 
 class Silent:
-    """A network on which some letters of some senders do not arrive."""
+    """A network that drops some messages from some senders."""
 
     def __init__(self, dropped: Callable[[Envelope], bool]) -> None:
         self._dropped = dropped
@@ -226,7 +226,7 @@ def test_a_coordinator_that_withholds_the_answers_keeps_the_node_from_approving(
 
 
 def test_with_anchor_and_disk_put_back_and_answers_withheld_no_peer_signs_with_it() -> None:
-    """The node cannot know; its co-signers do, from the heartbeats that their own echoes date."""
+    """The node cannot detect it. Its co-signers can, from heartbeats that are dated by their own echoes."""
     world, wallet, disk = lived(2)
     count = len(signed_of(world, "node1"))
     world.hook = Silent(lambda envelope: envelope.kind in {Kind.HEAD_ASK, Kind.HEAD_SAID, Kind.HEAD_RELAY})
@@ -274,7 +274,7 @@ def test_nobody_but_another_node_vouches(signer: str) -> None:
 
 
 def test_a_forged_statement_puts_nobody_into_quarantine() -> None:
-    """An evil peer that says "you were further" must show our own letter for it."""
+    """A peer that claims our log was longer must show a message that we signed."""
     liar = Answers()
     said = liar.evil.opened("node1", liar.world.seats["node1"].said)
     others = [message.signed for message in said if message.header.kind is Kind.HEARTBEAT][-1]
@@ -316,7 +316,7 @@ def test_one_honest_peer_among_liars_is_enough_to_notice() -> None:
     assert quarantine(liar.world) is not None
 
 
-# Two lives.
+# Two running copies.
 
 
 def test_two_live_boot_ids_of_one_node_are_an_alarm_and_both_are_refused() -> None:
@@ -439,7 +439,7 @@ def test_no_quarantine_that_ends_refills_a_budget() -> None:
 
 
 def test_no_clock_set_ahead_ends_a_freeze_or_a_cooldown_by_the_end_of_a_quarantine() -> None:
-    """What the end writes down is by the wall clock, as nobody has confirmed another: budgets go by it, and no more."""
+    """Ending the quarantine records the unconfirmed wall clock time. Only budgets use it."""
 
     class Clocks(UnvouchedPolicy):
         ahead_ms = 0
@@ -467,7 +467,7 @@ def test_no_clock_set_ahead_ends_a_freeze_or_a_cooldown_by_the_end_of_a_quaranti
 
 @pytest.mark.slow
 def test_a_copy_of_a_recovered_nodes_first_seconds_refills_no_budget() -> None:
-    """Its time was confirmed and its policy in force, and its lineage had not begun: peers' letters count nothing."""
+    """Its clock was confirmed and its policy active, but its lineage had not begun, so peers' messages do not count."""
     world = UnvouchedPolicy(BUDGET)
     wallet = world.make_wallet()
     disk, now_ms = world.seats["node0"].disk, world.now.wall_ms
@@ -551,7 +551,7 @@ def test_a_recovered_node_begins_a_lineage_above_its_earlier_life() -> None:
     assert sign(world, wallet, "recovered")
 
 
-# Who hides whom.
+# Withheld heartbeats.
 
 
 def test_a_node_that_the_coordinator_hides_is_an_alarm_at_all_others() -> None:
@@ -583,7 +583,7 @@ def test_heartbeats_that_are_kept_back_or_repeated_keep_nobody_alive() -> None:
 
 
 def test_heartbeats_that_echo_nothing_new_keep_nobody_alive() -> None:
-    """Held back and handed out one by one in new letters, or from a peer that is told nothing of us."""
+    """Old heartbeats are relayed one by one in new messages, or come from a peer that receives nothing from us."""
     world, _ = made()
     world.run(ms=30_000)
     evil = EvilCoordinator(world)
@@ -597,7 +597,7 @@ def test_heartbeats_that_echo_nothing_new_keep_nobody_alive() -> None:
 
 
 def test_two_nodes_that_sign_before_they_hear_each_other_still_come_to_hear_each_other() -> None:
-    """Each knows the other's life by a verdict alone: if both took that for a past one, neither would ever echo."""
+    """Each knows the other's boot only from a verdict. If both treated it as an old boot, neither would ever echo."""
     world, wallet = made()
     world.run(ms=30_000)
     world.restart("node0")

@@ -1,4 +1,4 @@
-"""A machine whose clock is days off is called that, by itself and by all others, and never a missing one."""
+"""A machine whose clock is days off is reported as such by itself and by the others, and never as offline."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A phone by itself: its key, its storage, and what it does when something is wrong. The line is in tests/e2e."""
+"""A phone without a network: its key, its storage and its error handling. tests/e2e covers the connection."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_another_gateway_takes_the_passkey() -> None:
 
 
 class Talker:
-    """A machine that always has something to remember and to say."""
+    """A machine that always has something to store and to send."""
 
     def __init__(self) -> None:
         self.steps = 0

@@ -1,4 +1,4 @@
-"""What a node does before it is put together: it blinds its arithmetic, and looks at the files that it is to write."""
+"""At start-up, a node blinds its curve arithmetic and checks the files that it will write."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from cluster.process.config import Config
 
 
 class Blinded(Exception):
-    """Stops the start where the test has seen enough."""
+    """Aborts the start-up once the test has seen enough."""
 
 
 def test_a_node_blinds_its_arithmetic_before_anything_else(monkeypatch: pytest.MonkeyPatch) -> None:

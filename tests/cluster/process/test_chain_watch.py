@@ -1,4 +1,4 @@
-"""A node's look at the chain: what others spent is told of until the node has counted it, whatever happens between."""
+"""The chain watcher keeps reporting a spend by others until the node has counted it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ID = b"\x01" * 32
 
 
 class Watching:
-    """A watch over a chain on paper, and the height up to which its node has counted."""
+    """A watcher on a simulated chain, and the height up to which its node has counted."""
 
     def __init__(self, folder: Path, chain: Any) -> None:
         self.chain = chain
@@ -43,7 +43,7 @@ class Watching:
         self.watch = ChainWatch(place, config, lambda: {ID: (wallet, 0)}, lambda: self.counted_to)
 
     def news(self) -> ChainReport:
-        """The next word."""
+        """Return the watcher's next report."""
         for _ in range(500):
             news = self.watch.news()
             if news is not None:
@@ -52,7 +52,7 @@ class Watching:
         raise AssertionError(f"nothing was heard: {self.watch.trouble}")
 
     def spend(self, which: int) -> bytes:
-        """A block in which somebody spends one of the coins."""
+        """Mine a block that spends one of the coins."""
         paid = self.chain.tx([OutPoint(self.coins[which].txid, 0)], [(b"\x51", 8)])
         self.chain.mine([paid])
         return bytes(paid.txid)
@@ -61,7 +61,8 @@ class Watching:
 @pytest.fixture
 def watching(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Watching]:
     monkeypatch.setattr(chain_watch, "_POLL_INTERVAL_S", 0.02)
-    monkeypatch.setattr(chain_watch, "_spent", lambda book, txid: txid)  # on paper no transaction can be read
+    # the simulated chain has no parseable transactions
+    monkeypatch.setattr(chain_watch, "_spent", lambda book, txid: txid)
     chain: Any = PaperChain()
     chain.where = "paper"
     monkeypatch.setattr(chain_watch, "connect_backends", lambda *_: chain)
@@ -74,7 +75,7 @@ def test_payments_are_told_of_until_they_are_counted(watching: Watching) -> None
     watching.counted_to = watching.news().height
     first = watching.spend(0)
     assert watching.news().wallets[ID].spends == (first,)
-    second = watching.spend(1)  # the word before was not believed, or never taken
+    second = watching.spend(1)  # the previous report was rejected or never collected
     assert watching.news().wallets[ID].spends == (first, second)
     for _ in range(10):
         watching.chain.mine([])
@@ -102,7 +103,7 @@ def test_one_that_a_reorganisation_brought_is_told_of(watching: Watching) -> Non
 def test_nothing_is_told_while_another_command_reads_blocks_again(
     watching: Watching, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What it has not read yet would look as if it had never been spent."""
+    """Coins in blocks that it has not scanned would look unspent."""
     watching.counted_to = watching.news().height
     other, again = WalletDb(tmp_path / "coins.sqlite3", PUBLIC), [True]
 

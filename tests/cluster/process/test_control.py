@@ -28,7 +28,7 @@ from cluster.process.control_socket import ControlServer, Deferred, Reply, Reque
 
 @contextmanager
 def serving(path: Path, handler: Callable[[Request], Reply | Deferred]) -> Iterator[ControlServer]:
-    """A server that is served in a thread, as the driver's loop would."""
+    """A control server, polled in a thread as the driver's loop would."""
     server = ControlServer(path, handler)
     done = threading.Event()
 
@@ -193,7 +193,7 @@ def test_waiting_has_an_end(path: Path) -> None:
         assert len(server._clients) == 2
         now[0] = module.REQUEST_S + 1
         server.service()
-        assert len(server._clients) == 1  # the one that said nothing is gone
+        assert len(server._clients) == 1  # the silent client was disconnected
         assert silent.recv(1) == b""
         now[0] += module.DEFERRED_S + 1
         server.service()
@@ -212,7 +212,7 @@ def test_connections_are_bounded(path: Path, monkeypatch: pytest.MonkeyPatch) ->
     for _ in range(3):
         server.service()
     assert len(server._clients) == 2
-    assert len(server.pollables()) == 2  # it does not even look at the door
+    assert len(server.pollables()) == 2  # it does not even poll the listening socket
     callers[0].close()
     server.service()
     server.service()

@@ -47,7 +47,7 @@ def send(message: bytes, addressee: bytes = YOU) -> Outgoing:
 
 
 class Script:
-    """A machine that remembers and answers every letter; `first` is its first step."""
+    """A machine that stores and answers every message. `first` is its first step."""
 
     def __init__(self, first: Step = NOTHING, answers: bool = True) -> None:
         self.first = first
@@ -73,7 +73,7 @@ class Script:
 
 
 class Wire:
-    """Connections that only take notes."""
+    """Connections that only record their calls."""
 
     def __init__(self, log: list[str], arrived: Sequence[Arrived] = ()) -> None:
         self.log = log
@@ -94,7 +94,7 @@ class Wire:
 
 
 class Notes:
-    """Memory that only takes notes."""
+    """A store that only records its calls."""
 
     def __init__(self, log: list[str]) -> None:
         self.log = log
@@ -107,7 +107,7 @@ class Notes:
 
 
 class Hands:
-    """A clock that a test moves."""
+    """A manual clock."""
 
     def __init__(self) -> None:
         self.ms = 1000
@@ -123,7 +123,7 @@ def bench(machine: Script, arrived: Sequence[Arrived] = ()) -> tuple[Driver, lis
 
 
 def once(driver: Driver, control: ControlServer | None = None) -> None:
-    """One turn of the loop after the start."""
+    """Start the driver and run one iteration of its loop."""
     turns = [0]
 
     def enough() -> bool:
@@ -314,7 +314,7 @@ def test_works_ahead_only_while_nothing_comes() -> None:
 
     def enough() -> bool:
         turns[0] += 1
-        return turns[0] > 4  # the fourth turn waits, and does not ask again
+        return turns[0] > 4  # the fourth iteration waits, and does not ask again
 
     driver.run(until=enough)
     assert log == ["idle", "idle", "idle"]

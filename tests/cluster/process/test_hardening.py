@@ -1,7 +1,7 @@
-"""What a hardened process keeps from other programs, from the disk, and from the rest of the machine.
+"""What a hardened process hides from other programs, the disk and the rest of the machine.
 
-Each probe is a process of its own, without the powers of root, and each is run unhardened too: what it finds there
-shows that it would find it.
+Each probe is a separate process without root privileges. It also runs unhardened, to show that it can detect a
+leak.
 """
 
 from __future__ import annotations
@@ -31,11 +31,13 @@ if os.geteuid() == 0:
 libc.prctl(4, 1, 0, 0, 0)  # as an ordinary program of this user starts
 hardened = sys.argv[1] == "hardened"
 """
-"""The program begins so: as a user who is not root; the modules are read before, since he may not be able to."""
+"""The start of every probe. It imports the modules and then drops root, because the new user may be unable to
+read them.
+"""
 
 
 def run(code: str, word: str = "hardened", prepare: str = "") -> list[str]:
-    """Run a probe; its lines."""
+    """Run a probe and return its output lines."""
     done = subprocess.run(
         [sys.executable, "-c", prepare + PLAIN_USER + code, word],
         capture_output=True,

@@ -1,4 +1,4 @@
-"""A client's command that waits leaves its data directory to others, and finds its own records again, or none."""
+"""A waiting client command releases its data directory, and checks its records when it locks the directory again."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_commands_write_in_turn_while_one_waits(place: DataDir) -> None:
         waiting.append_records(UsedRecord(3, 3, 0))
         with opened(place, "client") as other:
             assert used(other) == [1, 2, 3]
-        assert used(waiting) == [1, 2, 3]  # it entered to read them
+        assert used(waiting) == [1, 2, 3]  # it took the lock to read them
         assert waiting.left is None
 
 
@@ -174,5 +174,6 @@ def test_a_command_that_writes_all_the_time_opens_its_records_once_a_second(
                     assert used(other)[-1] == number
             clock[0] += 0.0625
         assert used(party) == list(range(1, 81))
-    # It was left four times, each after a second, and stood aside the one time that another had knocked.
+    # The lock was released four times, each after a second, and yielded the one time that another process
+    # wanted it.
     assert slept == pytest.approx([0, device_line.LOCK_YIELD_S - 0.0625, 0, 0])

@@ -1,4 +1,4 @@
-"""The system says that a virtual machine is a copy: nonces are dropped, and nothing else is believed."""
+"""When the system reports that a virtual machine was cloned, nonces are dropped. Other events are ignored."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The start-up check of who owns our package names, in processes with strangers' packages beside ours."""
+"""The start-up check that our package names belong to us, with other distributions installed alongside."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ASK = f"import sys; sys.path += sys.argv[1:]; {SAY}"
 
 
 def ask(*behind: Path, before: tuple[Path, ...] = ()) -> str:
-    """The answer in a fresh process, with directories behind or before ours on the path."""
+    """Run the check in a new process, with extra directories before or after ours on the path."""
     environment = {key: value for key, value in os.environ.items() if key != "PYTHONPATH"}
     if before:
         environment["PYTHONPATH"] = os.pathsep.join(map(str, before))

@@ -1,4 +1,4 @@
-"""A process that strangers reach cannot read the secrets that lie beside its own."""
+"""A process that is exposed to unauthenticated peers cannot read the secrets of neighbouring parties."""
 
 from __future__ import annotations
 

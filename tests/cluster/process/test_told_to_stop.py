@@ -1,4 +1,4 @@
-"""A process that is told to stop ends well, however early and however often it is told."""
+"""A process exits cleanly on a stop signal, however early and however often the signal arrives."""
 
 import subprocess
 import sys

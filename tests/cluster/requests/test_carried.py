@@ -1,4 +1,4 @@
-"""What a coordinator carries: only the kinds that a desk expects, only from peers, only of this cluster."""
+"""A relayed message is accepted only if a handler expects its kind and it comes from a peer in this cluster."""
 
 from __future__ import annotations
 

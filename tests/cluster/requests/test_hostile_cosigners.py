@@ -1,4 +1,4 @@
-"""Partly signed requests as a weapon: a stolen client, an outsider or a node that wants the others stopped or full."""
+"""A stolen client, an external co-signer or a node cannot use partly signed requests to crash or exhaust the others."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def hands_in(world: World, view: SigningView, *parts: SignerPart) -> None:
 
 
 def test_whoever_gave_no_nonces_cannot_sign_in_anothers_place() -> None:
-    """Both outsiders make a quorum with the nodes, but one alone committed: the other's part is no crash."""
+    """Either co-signer makes a quorum with the nodes, but only one committed. The other's part must cause no crash."""
     world, wallet = shared(3, 2, ONE, OTHER)
     view = partly(world, wallet, ONE.commit(wallet, payment(wallet), (0, 1, 2)))
     hands_in(world, view, SignerPart(3, (), (bytes(31) + b"\x07",)))
@@ -72,7 +72,7 @@ def test_whoever_gave_no_nonces_cannot_sign_in_anothers_place() -> None:
 
 
 def heirs() -> tuple[World, Wallet, bytes]:
-    """A leaf of one node and two heirs, two of whom sign, another of an heir alone, and a PSBT for either."""
+    """Return a wallet with a leaf for a node and two heirs (two sign) and a leaf for one heir, and a PSBT for each."""
     world = World(2, 2)
     world.outsiders = (ONE.entry(cosigns=False), OTHER.entry(cosigns=False))
     world.leaves = (
@@ -113,7 +113,7 @@ def test_a_quorum_without_nodes_is_never_ordered() -> None:
 
 @pytest.mark.parametrize("at_once", [True, False])
 def test_a_liar_that_repeats_itself_is_proven_once(at_once: bool) -> None:
-    """Each proof holds a whole order: repeated for as long as the request waits, they would fill the disk."""
+    """Each proof contains a whole signing order, so repeating them while the request waits would fill the disk."""
     world, wallet = shared(3, 3, ONE)
     lies: list[Envelope] = []
 
@@ -124,7 +124,7 @@ def test_a_liar_that_repeats_itself_is_proven_once(at_once: bool) -> None:
         return lies if at_once else [envelope]
 
     def lie(envelope: Envelope, i: int) -> Envelope:
-        """Another psig each time, or two for one input; with a sequence number that its sender has not used."""
+        """Send a different psig each time, or two for one input, with an unused sequence number."""
         identity = world.seats["node1"].identity
         message = open_message(envelope.letter, envelope.signature, identity.public)
         header = msgspec.structs.replace(message.header, sequence=1_000 + i)
@@ -148,7 +148,7 @@ def test_a_liar_that_repeats_itself_is_proven_once(at_once: bool) -> None:
 @pytest.mark.parametrize("who", ["node0", "coord"])
 @pytest.mark.parametrize("by_bytes", [True, False])
 def test_what_waits_for_the_last_signer_is_bounded(who: str, by_bytes: bool) -> None:
-    """The same spend under a new id each time costs no budget, but memory: nodes and coordinator say Busy."""
+    """Repeating a spend under new ids costs memory but no budget, so the nodes and the coordinator reply Busy."""
     world, wallet = shared(3, 2, ONE)
     psbt = payment(wallet)
     request_store = world.coordinator.signing.jobs if who == "coord" else world.node(who).signing.tickets
@@ -161,7 +161,9 @@ def test_what_waits_for_the_last_signer_is_bounded(who: str, by_bytes: bool) -> 
 
 
 def test_a_round_that_no_message_could_carry_is_refused_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What goes to whoever signs last holds nonces and signatures of all: too much is no crash after we signed."""
+    """The PSBT for the last signer holds everyone's nonces and signatures. An oversized one must not crash
+    after signing.
+    """
     world, wallet = shared(3, 2, ONE)
     rule = replace(KINDS[Kind.PARTLY_SIGNED], cap=1_800)
     monkeypatch.setitem(KINDS, Kind.PARTLY_SIGNED, rule)
@@ -172,7 +174,7 @@ def test_a_round_that_no_message_could_carry_is_refused_at_once(monkeypatch: pyt
 
 
 def test_a_refusal_that_leaves_no_committed_quorum_ends_the_request() -> None:
-    """Three quorums would be left in the tree, but the outsider gave nonces for one, and of that a node refuses."""
+    """Three quorums remain in the tree, but the co-signer gave nonces for only one, in which a node refuses."""
     world, wallet = shared(3, 3, ONE)
     world.stop("node2")
     judge = world.watch.judges["node1"].inner
@@ -182,7 +184,7 @@ def test_a_refusal_that_leaves_no_committed_quorum_ends_the_request() -> None:
 
 
 def test_parts_cut_short_are_no_crash() -> None:
-    """An outsider in league with the coordinator: its first signature is good, and there is no second."""
+    """The co-signer colludes with the coordinator: its first signature is valid, and it never sends a second."""
     world, wallet = shared(3, 2, ONE)
     view = partly(world, wallet, ONE.commit(wallet, payment(wallet, coins=2), (0, 1, 2)))
     good = ONE.sign(view.subject, view.parts)
@@ -195,7 +197,9 @@ def test_parts_cut_short_are_no_crash() -> None:
 
 
 def test_nobody_else_is_said_to_have_signed_a_tree() -> None:
-    """Who signed is on the chain: a coordinator that names others, or nobody's quorum, is not believed."""
+    """The transaction shows who signed, so a coordinator that names other signers or no valid quorum is not
+    believed.
+    """
     world, wallet = shared(2, 3)
     for signers in ((0, 2), (7, 8), (0,), (0, 1, 2)):
 

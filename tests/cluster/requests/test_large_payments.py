@@ -1,4 +1,4 @@
-"""As many coins and payees as a standard transaction holds, where the policy in force says so."""
+"""A payment can have as many inputs and outputs as a standard transaction, if the active policy allows it."""
 
 from __future__ import annotations
 

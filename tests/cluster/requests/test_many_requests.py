@@ -1,4 +1,4 @@
-"""A machine with thousands of ended requests works no more for the next one than a machine with one."""
+"""The cost of a new request does not grow with the number of finished requests."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def asks(subject: Subject, said: bool | None) -> Decision:
 
 
 def calls_of(act: Callable[[], object]) -> int:
-    """How many Python functions an act calls: what it costs, without a clock."""
+    """Count the Python function calls of an action, which measures its cost without a clock."""
     counted = 0
 
     def count(frame: FrameType, event: str, argument: object) -> None:
@@ -64,7 +64,7 @@ def sign(world: World, wallet: Wallet, label: str) -> SigningView:
 
 
 def ended(world: World, wallet: Wallet, count: int) -> Iterator[list[Body]]:
-    """The records of so many ended requests, the PSBT of each 4 KiB that nobody could read."""
+    """Return the records of finished requests, each with an unparseable 4 KiB PSBT."""
     message_signer = MessageSigner(world.seats["client"].identity, world.roster.cluster_id, bytes(16))
     coord = world.seats["coord"].identity.public
     at_ms = world.now.wall_ms
@@ -82,7 +82,7 @@ def ended(world: World, wallet: Wallet, count: int) -> Iterator[list[Body]]:
 
 
 def ending(i: int, at_ms: int, request_id: bytes) -> list[Body]:
-    """Refused, closed or final, in turn; what is final is booked and has used an address."""
+    """Return a refused, closed or final ending, in rotation. A final one is booked and has used an address."""
     judged = JudgedRecord(at_ms, request_id, request_id, int(Decision.REFUSE), ("policy-x",), bytes(32))
     if i % 3 == 0:
         return [judged]
@@ -151,7 +151,9 @@ def test_ended_requests_cost_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_in_a_run_too_what_ended_is_only_a_trace() -> None:
-    """Final at once; what failed an hour later, so that its owner can ask why; nothing of it holds the PSBT."""
+    """A final request shrinks at once, and a failed one after an hour so that its owner can ask why. No PSBT is
+    kept.
+    """
     world = World()
     wallet = world.make_wallet()
     paid = sign(world, wallet, "paid").subject
@@ -172,7 +174,7 @@ def test_in_a_run_too_what_ended_is_only_a_trace() -> None:
 
 
 def test_a_start_keeps_answers_budgets_and_what_is_open() -> None:
-    """Traces of the ended beside whole ones of the open: the same before a start and after it."""
+    """Summaries of finished requests and complete open requests are the same before and after a restart."""
     world = World()
     wallet = world.make_wallet()
     sign(world, wallet, "paid")
@@ -192,7 +194,9 @@ def test_a_start_keeps_answers_budgets_and_what_is_open() -> None:
 
 
 def test_only_a_no_that_can_be_taken_back_is_kept_whole() -> None:
-    """The owner's own no until the request expires, after a start too; whatever else that no refuses, an hour."""
+    """The owner's rejection is kept until the request expires, across restarts. Requests that it refuses are
+    kept for an hour.
+    """
     world = World(judges=lambda name: ScriptedJudge(name, asks))
     wallet = world.make_wallet()
     psbt = payment(wallet, label="asked")

@@ -1,4 +1,4 @@
-"""An upgrade reads requests more strictly. An old one that it refuses is lost, and nothing else is."""
+"""If an upgrade parses requests more strictly, only the stored requests that it rejects are lost."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A shared wallet over the years: now and then the other side never signs. "The request ends by itself" (the howto)."""
+"""Requests that an external co-signer never signs end by themselves, as the how-to promises."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ FEW = Quota(halfway=3)
 
 @pytest.fixture(params=SCHEMES)
 def cosigned(request: pytest.FixtureRequest) -> CosignedWorld:
-    """As many requests as a client may have, none of which the outsider has signed."""
+    """Open as many requests as a client may have, none of them signed by the co-signer."""
     made = CosignedWorld(request.param)
     limit(made)
     for i in range(FEW.halfway):
@@ -35,7 +35,7 @@ def limit(cosigned: CosignedWorld) -> None:
 
 
 def later(cosigned: CosignedWorld, ms: int) -> None:
-    """So much later all machines start again, each after a snapshot."""
+    """Advance the clock, then snapshot and restart all machines."""
     world = cosigned.world
     world.advance(ms)
     world.run(ms=3_000)

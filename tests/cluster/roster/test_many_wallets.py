@@ -1,4 +1,4 @@
-"""More wallets than a node's public part names keys for: the further keys follow from the last of them."""
+"""Keys for wallets beyond those listed in a node's public part are derived from the last listed key."""
 
 from __future__ import annotations
 

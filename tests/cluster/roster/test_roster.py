@@ -1,4 +1,4 @@
-"""Rosters and charters: what is refused, and words that tell any two of them apart."""
+"""Validation of rosters and charters, and the fingerprints that distinguish them."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def test_the_world_s_own_are_fine() -> None:
 
 
 def twice(roster: Roster, **changes: object) -> Roster:
-    """The second node with something that the first has."""
+    """Return the second node with one value duplicated from the first."""
     nodes = list(roster.nodes)
     nodes[1] = replace(nodes[1], **changes)
     return replace(roster, nodes=tuple(nodes))
@@ -134,7 +134,7 @@ def test_people_and_whose_device_a_client_is() -> None:
     assert ROSTER.person(bob.identity) == bob
     assert ROSTER.person(FIRST.identity) is None
     assert ROSTER.person_of(ROSTER.clients[0].identity) == ann
-    assert ROSTER.person_of(ann.identity) is None  # a person asks for nothing
+    assert ROSTER.person_of(ann.identity) is None  # an approver cannot make requests
     assert ann in ROSTER.reachable
     nobodys = replace(ROSTER, clients=(replace(ROSTER.clients[0], person=""),))
     check_roster(nobodys)

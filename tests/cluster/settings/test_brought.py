@@ -1,4 +1,4 @@
-"""What other programs wrap a text into goes; the text stays as it was written."""
+"""Wrapping that other programs add to a text file is removed, and the text itself is unchanged."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists of payees in files of their own: read as people save them, and named in the profile by what they say."""
+"""Payee files are read in the formats that people save, and the profile pins them by digest."""
 
 from __future__ import annotations
 

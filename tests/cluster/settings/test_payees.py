@@ -1,4 +1,4 @@
-"""A payee is put into a list of a profile as a person would: one place changes, whatever the list looks like."""
+"""Adding a payee changes only one place in a profile, whatever the layout of the list."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The strict YAML reader: what it reads, and all else as one line, in bounded time."""
+"""The strict YAML parser: what it accepts, and that it rejects everything else with one line, in bounded time."""
 
 from __future__ import annotations
 
@@ -171,7 +171,7 @@ def test_any_text_is_a_tree_or_one_line(text: str) -> None:
         assert_one_line(error, error.line)
 
 
-# What YAML is made of, in pieces that meet at random; then a good text with such a piece somewhere in it.
+# Random sequences of YAML fragments, and valid documents with one fragment inserted.
 PIECES = (
     *("a", "b", "é", "🙂", "key", "1", "0.5", "true", "null", "~", "=", "<<", "- ", "-", ": ", ":", "? ", "?", ", "),
     *(",", "[", "]", "{", "}", "[a, b]", "{a: b}", "#", " # x", '"', "'", '"x"', "'y'", '"a":b', "''", "\\", "\\n"),
@@ -182,7 +182,7 @@ NEAR_YAML = st.lists(st.sampled_from(PIECES), max_size=16).map("".join)
 
 
 def outcome(text: str, parser_of: Callable[[str], Parser]) -> Node | None:
-    """The tree by this parser, or None when the text is refused."""
+    """Return the tree from this parser, or None if it rejects the text."""
     try:
         return tree_of(text, FILE, parser_of)
     except SettingsError:

@@ -1,4 +1,4 @@
-"""One behavioural suite for every state store, after the protocol's own: a directory, and a VSS server."""
+"""The state store contract, tested against both a directory and a VSS server."""
 
 from __future__ import annotations
 
@@ -276,7 +276,7 @@ def test_a_value_that_is_none_is_damage(tmp_path: Path) -> None:
 
 
 def test_an_object_whose_key_is_no_text_is_gone(tmp_path: Path) -> None:
-    """Bytes equal no text, so it is neither listed nor read: what it was is missed as whatever is gone is."""
+    """A key stored as bytes matches no text key, so it is neither listed nor read and counts as missing."""
     store = DirectoryStore(tmp_path, "one")
     put(store, ("k", "v", 0))
     with closing(sqlite3.connect(store.path, isolation_level=None)) as raw:
@@ -288,7 +288,7 @@ def test_an_object_whose_key_is_no_text_is_gone(tmp_path: Path) -> None:
 
 
 def add_trigger(path: Path, name: str) -> None:
-    """As whoever has the file can: under names too that SQLite keeps for itself."""
+    """Add a trigger as an attacker with the file could, even under a name that SQLite reserves."""
     text = f"CREATE TRIGGER {name} AFTER UPDATE ON object BEGIN DELETE FROM object WHERE key = 'k'; END"
     with closing(sqlite3.connect(path, isolation_level=None)) as raw:
         raw.execute("PRAGMA writable_schema = ON")
@@ -311,7 +311,7 @@ def test_whoever_has_the_file_adds_nothing_to_its_layout(tmp_path: Path, name: s
 
 
 def test_a_journal_that_names_another_file_takes_it_not_away(tmp_path: Path) -> None:
-    """SQLite removes the file that lists the journals of several databases: whoever has the directory names it."""
+    """SQLite deletes the super-journal file, whose path an attacker with the directory could choose."""
     victim, place = tmp_path / "seed.sealed", tmp_path / "share"
     victim.write_bytes(b"the seed, sealed")
     place.mkdir()
@@ -331,7 +331,7 @@ def test_a_journal_that_names_another_file_takes_it_not_away(tmp_path: Path) -> 
 
 
 def test_a_write_ahead_log_is_not_mapped(tmp_path: Path) -> None:
-    """Once somebody cuts it short, to look at it ends the process, and no error is raised."""
+    """Reading a memory-mapped file after it was truncated kills the process without an exception."""
     store = DirectoryStore(tmp_path, "one")
     put(store, ("k", "v", 0))
     with closing(sqlite3.connect(store.path, isolation_level=None)) as raw:

@@ -1,4 +1,4 @@
-"""The `state_store:` section of config.yaml: what is read, what is refused and at which line, and what it makes."""
+"""The `state_store:` section of config.yaml: parsing, errors with line numbers, and the store that it creates."""
 
 from __future__ import annotations
 

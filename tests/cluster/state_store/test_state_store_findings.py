@@ -1,4 +1,4 @@
-"""What a store shows, told from what it should: each finding by its name, on both kinds of stores."""
+"""Each finding from comparing a state store with the local records, on both kinds of store."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_stale_all_of_an_earlier_state(store: StateStore) -> None:
     mark = write(store, of)
     put_back(store, earlier)
     assert code(store, Disk(of), mark) is Code.STALE
-    # Without the note, an earlier state is a store that lags.
+    # Without the head note, an earlier state looks like a store that lags.
     assert found(store, Disk(of), Mark()) is None
 
 
@@ -90,7 +90,7 @@ def test_ahead_an_older_disk(store: StateStore) -> None:
 
 
 def test_ahead_an_older_disk_beside_a_store_put_back(store: StateStore) -> None:
-    """The note alone remembers then."""
+    """Only the head note can detect it then."""
     of = records(40)
     write(store, of[:20])
     earlier = copied(store)
@@ -135,7 +135,7 @@ def test_mixed_a_last_batch_that_was_written_without_its_head(store: StateStore)
 
 
 def test_mixed_a_batch_in_the_middle(store: StateStore) -> None:
-    """A genuine batch of an earlier time, where a start does not look: the check of all does."""
+    """A genuine but old batch is placed where the start-up check does not look. The full check finds it."""
     of = records(40)
     write(store, of[:4], step=1)
     earlier = copied(store)
@@ -152,9 +152,9 @@ def test_forked_another_copy_wrote(store: StateStore) -> None:
     mark = write(store, of)
     mine = of + records(10, 20)
     write(store, other)
-    assert code(store, Disk(mine), mark) is Code.FORKED  # the store went further
-    assert code(store, Disk(of + records(30, 20)), mark) is Code.FORKED  # the disk went further
-    assert code(store, Disk(of), mark) is Code.AHEAD  # all of it lies on the store's chain
+    assert code(store, Disk(mine), mark) is Code.FORKED  # the store is ahead
+    assert code(store, Disk(of + records(30, 20)), mark) is Code.FORKED  # the disk is ahead
+    assert code(store, Disk(of), mark) is Code.AHEAD  # all of it is in the store's log
 
 
 def test_forked_two_writers_at_once_conflict(store: StateStore) -> None:
@@ -176,7 +176,7 @@ def test_swapped_another_nodes(store: StateStore, alone: bool) -> None:
     mark = Mark(3, Disk(of).head)
     write(store, of, writer=other)
     if not alone:
-        # Under our names, as somebody who saw them could.
+        # Written under our keys, as an attacker who saw them could.
         theirs = copied(store)
         swap = {other.sealer.name(role): SEALER.name(role) for role in (HEAD_ROLE, batch_role(0))}
         put_back(
@@ -217,7 +217,7 @@ def test_damaged_in_any_object_and_at_any_place(store: StateStore) -> None:
         for at in (0, 12, 30, 60, 68, 69, 92, 100, len(value) - 1):
             harm = value[:at] + bytes([value[at] ^ 1]) + value[at + 1 :]
             put_back(store, {**whole, key: KeyValue(key, whole[key].version, harm)}, key)
-            # The owner's tag says whose it is before anything is opened.
+            # The owner tag identifies the owner before anything is decrypted.
             assert code(store, Disk(of), mark) is (Code.SWAPPED if 13 <= at < 29 else Code.DAMAGED)
         for harm in (b"", value[:40], value[:-1], value + b"\0"):
             put_back(store, {**whole, key: KeyValue(key, whole[key].version, harm)}, key)

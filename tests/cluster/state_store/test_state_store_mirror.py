@@ -1,4 +1,4 @@
-"""The mirror: it follows, falls behind, catches up, says what is wrong, and never holds up the loop."""
+"""The mirror follows the record log, catches up after lagging, reports faults, and never blocks the loop."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Place]:
 
 
 class Loop:
-    """What a node's loop does with its store and its mirror."""
+    """Drive the store and the mirror as a node's loop does."""
 
     def __init__(
         self, place: Place, of: Sequence[Record] = (), opens: Callable[[], StateStore] | None = None
@@ -160,7 +160,8 @@ def test_a_store_that_is_away_is_told_once_and_caught_up_with_in_bounded_memory(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(feed_module, "QUEUE_BYTES", 100_000)
-    monkeypatch.setattr(feed_module, "PIECE_BYTES", 20_000)  # one more goes in while there is any room
+    # one more record is added while there is any space
+    monkeypatch.setattr(feed_module, "PIECE_BYTES", 20_000)
     loop = Loop(place).begin()
     loop.commit(records(3))
     loop.in_step()
@@ -187,7 +188,7 @@ def test_a_store_that_is_away_is_told_once_and_caught_up_with_in_bounded_memory(
 
 
 def test_nothing_of_the_store_holds_up_the_loop(tmp_path: Path) -> None:
-    """A server that takes everything and answers nothing: a start waits its bound, a commit waits for nothing."""
+    """The server accepts connections but never replies. A start waits until its timeout, and a commit does not wait."""
     over = threading.Event()
     with evil_http(lambda line: over.wait(120)) as url:
         loop = Loop(Place("vss", tmp_path, None), records(100), lambda: vss_client(url, timeout_s=60))
@@ -231,7 +232,7 @@ def test_a_write_whose_answer_was_lost_is_found_to_have_happened(tmp_path: Path,
         loop.close()
 
 
-# What is found at a start.
+# Findings at start-up.
 
 
 def test_each_finding_stops_a_start_and_is_named(place: Place) -> None:
@@ -281,7 +282,7 @@ def test_a_disk_that_is_old_is_found_when_the_store_can_be_reached_at_last(place
     loop.close()
 
 
-# What is found while it follows.
+# Findings while mirroring.
 
 
 def test_another_writer_stops_this_node(place: Place) -> None:
@@ -297,7 +298,7 @@ def test_another_writer_stops_this_node(place: Place) -> None:
 
 
 def test_another_writer_stops_this_node_however_far_back_its_chain_parts(place: Place) -> None:
-    """Further than the batches that are at hand: then that it wrote more often is enough."""
+    """The store is ahead by more than the available batches, so its higher version is proof enough."""
     loop = Loop(place, records(5)).begin()
     loop.in_step()
     store = place.open()
@@ -328,9 +329,10 @@ def test_another_writer_stops_this_node_however_far_back_its_chain_parts(place: 
 def test_another_writer_on_an_earlier_state_stops_this_node_though_it_wrote_as_often(
     place: Place, theirs: list[Record], forked: bool
 ) -> None:
-    """The store was put back, and a copy of this node went on from there: head objects of one version, two chains.
+    """The store was rolled back and a copy of this node continued from there, giving two logs with one head
+    version.
 
-    Where it is one chain, the store kept a write of an earlier life back, and stops nobody.
+    If both are the same log, the store only delayed a write from an earlier boot, and the node keeps running.
     """
     loop = Loop(place, records(5)).begin()
     loop.in_step()

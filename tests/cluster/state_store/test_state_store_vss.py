@@ -1,4 +1,4 @@
-"""The VSS client alone: its wire byte by byte, its logins, and servers that lie, stall, flood and babble."""
+"""The VSS client: its wire format, its authentication, and servers that lie, stall, flood or send garbage."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def test_a_token_is_read_anew_for_each_request() -> None:
         assert store.get_object("k").value == b"v"
 
 
-# What an answer means.
+# Interpreting responses.
 
 
 def answering(status: int, body: bytes) -> Callable[[str, bytes], tuple[int, bytes]]:
@@ -177,7 +177,7 @@ def test_a_request_that_a_web_server_finds_too_large_is_called_so() -> None:
 
 @pytest.mark.slow
 def test_a_large_write_has_more_time_than_a_small_one() -> None:
-    """The server answers after a second and a half, which is what this many bytes may take beside the usual half."""
+    """The server replies after 1.5 s, which this many bytes may take on top of the usual 0.5 s timeout."""
 
     def answer(line: socket.socket) -> None:
         time.sleep(1.5)
@@ -199,7 +199,7 @@ def test_an_idle_line_that_the_server_closed_is_connected_anew() -> None:
         assert [store.get_object("k").value for _ in range(3)] == [b"v"] * 3
 
 
-# Servers that mean harm.
+# Malicious servers.
 
 HEAD = b"HTTP/1.1 200 OK\r\n"
 
@@ -273,7 +273,7 @@ def test_a_hostile_server_costs_neither_memory_nor_time(
 
 
 class Said:
-    """What the shared evil server answers next."""
+    """Set the next response of the shared malicious server."""
 
     url = ""
     answer = b""
@@ -316,7 +316,7 @@ def shared() -> Iterator[Said]:
         yield said
 
 
-# Where it may be.
+# Allowed server addresses.
 
 
 @pytest.mark.parametrize(
@@ -358,7 +358,7 @@ def test_a_url_in_one_form(url: str, shown: str) -> None:
     [("localhost", True, ""), ("localhost", False, "not trusted"), ("other", True, "not trusted")],
 )
 def test_tls_is_verified(tmp_path: Path, name: str, trusted: bool, says: str) -> None:
-    """Who has no certificate that the owner trusts, or one of another name, hears nothing of us."""
+    """Nothing is sent to a server whose certificate is untrusted or is for another name."""
     file = certificate(tmp_path, name)
     with vss_double(certificate=file) as double:
         url = double.url.replace("127.0.0.1", "localhost")

@@ -1,4 +1,4 @@
-"""The anchor file: what it vouches for, what it does not, and what the config says of it."""
+"""The anchor file: what it detects, what it does not, and its configuration."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_missing_damaged_or_anothers_it_vouches_for_nothing(tmp_path: Path) -> N
     "found", [b"ASSENT-SEALED/1 and more", b"SQLite format 3\0" * 4096, b"x" * 92, b"\n"]
 )
 def test_another_file_in_its_place_is_not_written_over(tmp_path: Path, found: bytes) -> None:
-    """Where config.yaml names the seed, the database or somebody's letter as the anchor."""
+    """config.yaml might name the seed, the database or an unrelated document as the anchor."""
     (tmp_path / "anchor").write_bytes(found)
     with pytest.raises(ConfigError, check=lambda error: error.code == "not-an-anchor"):
         anchor(tmp_path).check_file()
@@ -114,7 +114,9 @@ def test_a_node_says_that_its_anchor_vouches_for_nothing(found: Anchored, told: 
 
 @pytest.mark.parametrize("lost", [True, False])
 def test_an_anchor_of_before_its_owner_ended_a_quarantine_vouches_for_nothing(lost: bool) -> None:
-    """The process died between the commit and the anchor, or somebody put the file back; lost records or not."""
+    """The process died between the commit and the anchor update, or the file was rolled back. Records may be
+    lost too.
+    """
     world, _, disk = lived(3)
     put_back(world, "node0", disk[:-10])
     assert world.run(lambda: quarantine(world) is not None, ms=1_000)

@@ -46,7 +46,7 @@ def raw(filled: Path) -> Iterator[sqlite3.Connection]:
 
 
 def refused(path: Path) -> str:
-    """Opening fails with one line; nothing that was there is changed."""
+    """Check that opening fails with a one-line error and changes no existing file."""
     before = path.read_bytes() if path.is_file() else None
     with pytest.raises(StateError) as caught:
         Store.open(path)
@@ -308,7 +308,7 @@ def test_a_lost_log_is_noticed(path: Path, harm: str) -> None:
 
 @pytest.mark.parametrize("content", [b"", b"x", bytes(48), bytes(500)])
 def test_a_note_that_was_cut_off_does_not_stop_the_chain(filled: Path, content: bytes) -> None:
-    # After a loss of power it may be anything; the chain itself was synced.
+    # After a power failure it may contain anything. The record log itself was synced.
     note = filled.with_name(filled.name + ".head")
     for lost in (lambda: note.write_bytes(content), note.unlink):
         lost()
@@ -456,7 +456,7 @@ def test_kill_9_loses_nothing_committed(path: Path, delay: float) -> None:
     writer.wait()
     with Store.open(path) as store:
         assert store.height >= said[-1]
-        assert store.height % 3 == 0  # all of a step or nothing
+        assert store.height % 3 == 0  # a step is committed atomically
         assert [r.body for r in store.read()] == [str(i).encode() * 50 for i in range(store.height)]
         store.append(records(1))
 
@@ -470,7 +470,7 @@ def test_many_records_open_in_reasonable_time(path: Path) -> None:
     started = time.perf_counter()
     with Store.open(path) as store:
         assert store.height == 20_000
-    assert time.perf_counter() - started < 5  # it takes about 0.2 s; this only finds a quadratic slip
+    assert time.perf_counter() - started < 5  # it takes about 0.2 s; this only catches quadratic behaviour
 
 
 def test_a_chain_is_read_from_any_height_and_knows_where_it_stood(filled: Path) -> None:

@@ -1,4 +1,4 @@
-"""A database, log or head note that is cut short or has a flipped bit: noticed each time, or it changes nothing."""
+"""Truncation or a flipped bit in the database, WAL or head note is either detected or harmless."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ NAMES = ("records.sqlite3", "records.sqlite3-wal", "records.sqlite3.head")
 
 
 def killed(place: Path, commits: int, *, checkpoint: bool) -> list[Record]:
-    """The files as a kill -9 leaves them: a log that nobody put into the database, or only a part of it."""
+    """Return the files as `kill -9` leaves them, with a WAL that was checkpointed partly or not at all."""
     live = place / "live"
     live.mkdir()
     random = Random(commits)
@@ -87,7 +87,7 @@ def test_undamaged_files_read_whole(tmp_path: Path) -> None:
 
 
 def test_a_log_cut_at_any_commit_is_noticed(tmp_path: Path) -> None:
-    """What SQLite itself drops without a word: everything after a whole commit."""
+    """SQLite silently drops everything after the last complete commit."""
     records = killed(tmp_path, 8, checkpoint=False)
     log = (tmp_path / NAMES[1]).read_bytes()
     frame = 4096 + 24

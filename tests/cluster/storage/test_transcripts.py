@@ -1,4 +1,4 @@
-"""Transcripts: what passes a machine is written down before anything comes of it, and a torn file goes on."""
+"""A transcript stores each message before it takes effect, and can be appended to after a torn write."""
 
 from __future__ import annotations
 

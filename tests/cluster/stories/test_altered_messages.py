@@ -1,6 +1,7 @@
-"""Every peer in turn is a liar, thousands of letters long: nothing unapproved is signed, nothing breaks or grows.
+"""Each peer in turn sends many false messages. Nothing unapproved is signed, nothing crashes, and memory is
+bounded.
 
-`ASSENT_STORM_LETTERS` says how many letters in all, besides those altered on their way; 1,000 unless it does.
+`ASSENT_STORM_LETTERS` sets the total number of messages, not counting those altered in transit (default 1,000).
 """
 
 from __future__ import annotations
@@ -19,10 +20,10 @@ LIARS = (("coord",), ("node2",), ("thief",), ("eva",), ("coord", "node2", "thief
 SEED = 5
 HONEST = ("node0", "node1", "coord", "spare")
 PER_REQUEST_BYTES = 40_000
-"""What a small request costs while it is kept whole, as each is for an hour after it failed."""
+"""The memory that a small request uses while it is kept in full, which is for an hour after it failed."""
 
 ONCE_BYTES = 4_000_000
-"""What may come and go: scripts of the whole gap, nonces, remembered letters."""
+"""Allowance for temporary memory: scripts up to the gap limit, nonces and cached messages."""
 
 
 @pytest.mark.patient

@@ -1,4 +1,4 @@
-"""Attacks on the making of wallets: one key under two names, so that the laxer policy opens both."""
+"""Attacks on wallet creation that give two wallets one key, so that the laxer policy controls both."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_two_wallets_of_one_index_never_share_a_key() -> None:
     public = world.seats["coord"].identity.public
 
     def keep_back(envelope: Envelope) -> list[Envelope]:
-        """No certificate of the second wallet arrives."""
+        """Drop the certificates of the second wallet."""
         if envelope.sender == "coord":
             header = open_message(envelope.letter, envelope.signature, public).header
             if (header.kind, header.request_id) == (Kind.KEYGEN_CERTIFICATE, vault_id):
@@ -60,7 +60,7 @@ def test_two_wallets_of_one_index_never_share_a_key() -> None:
 def test_what_all_are_said_to_have_computed_is_as_long_as_they_are_many(
     monkeypatch: pytest.MonkeyPatch, size: int
 ) -> None:
-    """One letter of a lying coordinator made a node name two thousand culprits, and end over a letter too long."""
+    """A malicious coordinator must not make a node name 2,000 culprits and crash on its own oversized message."""
     monkeypatch.setattr(World, "scheme", "musig2")
     world = World(2, 3)
     charter = world.charter()

@@ -1,4 +1,4 @@
-"""Wallets with outsiders and a liar: two requests of one id, and parts that nobody can complete, or that crash."""
+"""Attacks on wallets with external co-signers: two requests with one id, and unusable partial signatures."""
 
 from __future__ import annotations
 
@@ -31,21 +31,21 @@ def musig2(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def shared(n: int) -> tuple[World, Wallet]:
-    """Two of n nodes and one outsider; all nodes but the first ask their owners."""
+    """Set up two of n nodes plus one external co-signer. All nodes but the first ask their owners."""
     world = World(2, n, judges=asks)
     world.outsiders = (CORE.entry(),)
     return world, world.make_wallet()
 
 
 def with_psbt(world: World, signed: SignedMessage, psbt: bytes) -> SignedMessage:
-    """What a client can do: a letter of the same id, with another PSBT of the same transaction."""
+    """Return a request with the same id but another PSBT of the same transaction, as a client could send."""
     client = world.seats["client"].identity
     message = open_message(signed.letter, signed.signature, client.public)
     return seal_message(message.header, replace(message.body, psbt=psbt), client)
 
 
 def test_a_client_that_signs_two_psbts_under_one_id_convicts_no_coordinator_of_its_order() -> None:
-    """In one of them the outsider has committed, in the other it has not: the order is right for the first."""
+    """The co-signer has committed in only one of the two PSBTs, and the signing order is valid for the first."""
     world, wallet = shared(2)
     plain, orders = payment(wallet), list[SignedMessage]()
 
@@ -71,7 +71,7 @@ def test_a_client_that_signs_two_psbts_under_one_id_convicts_no_coordinator_of_i
 
 
 def claim(world: World, view: SigningView, parts: tuple[SignerPart, ...]) -> None:
-    """The last node says that it signed in a session of these."""
+    """Have the last node claim that it signed in a session with these signers."""
     name = world.node_names[-1]
     message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, world.entropy()[:16])
     signers = [Signer(part.participant, part.pubnonces) for part in parts]
@@ -88,7 +88,7 @@ def claim(world: World, view: SigningView, parts: tuple[SignerPart, ...]) -> Non
 
 
 def with_made_up_nonces(world: World, subject: Subject) -> tuple[SignerPart, ...]:
-    """A session of the last node and the outsider, sound but for the outsider's nonces, which are not its own."""
+    """Return a session of the last node and the co-signer that is valid except for the co-signer's forged nonces."""
     wallet, vault, outsider = subject.wallet, world.seats["node2"].vault, 3
     assert vault is not None
     made_up = SignerSession.open(KeyShare(CORE.secret), rand=world.entropy()).pubnonce
@@ -100,7 +100,7 @@ def with_made_up_nonces(world: World, subject: Subject) -> tuple[SignerPart, ...
 
 @pytest.mark.parametrize("committed", [True, False])
 def test_a_node_that_makes_up_an_outsiders_nonces_does_not_stop_the_others(*, committed: bool) -> None:
-    """The request would wait for ever for somebody to complete what nobody can."""
+    """The request would wait forever for a signature that nobody can complete."""
     world, wallet = shared(3)
     psbt = payment(wallet)
     view = world.request(wallet, CORE.commit(wallet, psbt, (2, 3)) if committed else psbt)
@@ -131,7 +131,7 @@ def test_parts_with_too_few_nonces_or_signatures_crash_no_coordinator(parts: tup
 
 
 def test_what_nodes_alone_signed_is_put_together_by_a_new_coordinator() -> None:
-    """They keep their parts as an outsider might be to sign last; here none is, and nobody need be asked again."""
+    """Nodes keep their parts in case a co-signer signs last. Here none does, so nobody needs to be asked again."""
     world = World(2, 3)
     world.outsiders = (CORE.entry(),)
     wallet = world.make_wallet()

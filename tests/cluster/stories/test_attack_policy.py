@@ -32,7 +32,7 @@ def test_a_payment_in_pieces_is_one_payment() -> None:
 
 
 def test_requests_in_flight_together_share_one_budget() -> None:
-    """Both are approved and have nonces; the budget of the moment of the order decides."""
+    """Both are approved and have nonces. The budget at the time of the signing order decides."""
     thief = Thief(BUDGET)
     asked = []
     for coin in (1, 2):
@@ -95,7 +95,7 @@ def test_a_recovered_node_signs_nothing_that_has_a_budget_until_its_window_has_p
     assert thief.judged("node0", thief.psbt(pay(1_000), coin=3)).decision is Decision.APPROVE
 
 
-# The owner's word.
+# The owner's reply.
 
 
 def answer(thief: Thief, subject: Subject, yes: bool) -> None:
@@ -117,7 +117,7 @@ def test_a_yes_to_one_spend_is_none_to_another() -> None:
 
 
 def test_a_yes_ends_with_the_request_it_was_given_to() -> None:
-    """Or a client could keep it, and have the spend signed a year after everybody forgot it."""
+    """Otherwise a client could keep it, and have the spend signed a year later."""
     thief = Thief(ASKS)
     psbt = thief.psbt(pay(40_000), coin=1)
     subject, _ = thief.ask("node0", psbt, life_ms=3_600_000)
@@ -171,7 +171,7 @@ def test_a_no_stays_and_does_not_hide_what_the_policy_has_against_it() -> None:
 
 
 def test_a_node_that_only_heard_the_final_knows_the_used_addresses() -> None:
-    """Or the third node, never among the fastest, would refuse all change once the others are a gap ahead."""
+    """Otherwise the slowest node, which never signs, would refuse all change once the others passed its gap limit."""
     world = PolicedWorld(BUDGET)
     wallet = world.make_wallet()
     path = WalletPath(1, 600)
@@ -199,7 +199,7 @@ def test_a_recovered_node_knows_the_used_addresses_that_it_was_told() -> None:
     assert (known.next_receive, known.next_change, known.may_receive) == (1_200, 7, True)
 
 
-# Whose policy.
+# Which policy applies.
 
 
 def test_a_wallets_own_policy_is_not_another_wallets() -> None:
@@ -219,7 +219,7 @@ def test_a_wallets_own_policy_is_not_another_wallets() -> None:
 
 
 def world_wallet(thief: Thief) -> Wallet:
-    """A second wallet, made while the true coordinator is back for a moment."""
+    """Create a second wallet while the honest coordinator is briefly back."""
     world = thief.world
     world.restart("coord")
     wallet = world.make_wallet(1, "second")
@@ -236,7 +236,7 @@ def test_a_policy_record_that_no_longer_loads_stops_the_start_in_words() -> None
     with pytest.raises(ValueError, match=r"active policy \(version 2\) no longer loads: .*schema 1") as wrong:
         world.restart("node0")
     assert "\n" not in str(wrong.value)
-    # Once another holds, nobody reads it any more.
+    # Once another policy is active, this one is no longer read.
     world.seats["node0"].disk.append(note(kept_policy(BUDGET, world.now.wall_ms, version=3)))
     world.restart("node0")
     assert world.node("node0").policies.profiles.version_for(bytes(32)) == 3
@@ -246,7 +246,7 @@ def test_a_policy_record_that_no_longer_loads_stops_the_start_in_words() -> None
 
 
 def test_requests_refused_for_ever_leave_an_id_and_a_code() -> None:
-    """On disk each is kept, within the quota per hour; in memory, now and after a restart, the last hour's."""
+    """All are kept on disk, within the hourly quota. Memory holds only the last hour's, also after a restart."""
     thief = Thief(BUDGET)
     world = thief.world
     first, _ = thief.ask("node0", thief.psbt(pay(80_000), coin=1))

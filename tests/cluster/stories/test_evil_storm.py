@@ -1,6 +1,7 @@
-"""An evil coordinator, thousands of letters long: nothing unapproved is signed, nothing breaks, nothing grows.
+"""A coordinator sends thousands of false messages. Nothing unapproved is signed, nothing crashes, and memory is
+bounded.
 
-`ASSENT_STORM_LETTERS` says how many letters; 4,000 unless it does.
+`ASSENT_STORM_LETTERS` sets the number of messages (default 4,000).
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ PER_REQUEST_BYTES = 4_096
 """What is left of a request in memory once it has ended: an id, a code, a few numbers."""
 
 ONCE_BYTES = 1_000_000
-"""What may come and go: open requests, nonces, remembered letters."""
+"""Allowance for temporary memory: open requests, nonces and cached messages."""
 
 
 @pytest.mark.patient
@@ -56,6 +57,6 @@ def test_nothing_is_signed_that_was_not_approved_and_nothing_grows() -> None:
             subject = subjects[entry.request_id]
             assert allowed(subject)
             assert subject.spend_id == entry.spend_id
-    assert signed > storm.asked / 3  # the cluster did go on working
+    assert signed > storm.asked / 3  # the cluster kept working
     assert len(storm.kinds) == 8
     print(f"\n{storm.letters} letters, {storm.asked} requests, {signed} partial signatures; {storm.kinds}")

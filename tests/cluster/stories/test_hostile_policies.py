@@ -1,9 +1,9 @@
-"""A hostile coordinator with a client's keys before the shipped profiles: whatever it asks, no signature leaves.
+"""A malicious coordinator with a client's keys gets no signature from nodes that run the shipped profiles.
 
-Each attack of `attacks.py` and `attack_stories.py` is put to real nodes with the profiles of configs/, and ends as the
-tables say: the tags of every node's refusal, without `policy-`. Where one text stands, all nodes say it; else each node
-in the order of the set, `yes` and `ask:` and `wait:` too, which are then too few. What stands behind `complains:` is in
-the node's records.
+Each attack in `attacks.py` and `attack_stories.py` runs against real nodes with the profiles in configs/. The
+tables give the expected refusal tags, without the `policy-` prefix. A single entry applies to all nodes.
+Otherwise there is one entry for each node of the set, in order, which may be `yes`, `ask:` or `wait:` as long
+as too few nodes approve. The text after `complains:` must be in the node's records.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ BOTH: dict[str, str] = {
     "a frozen wallet": "frozen",
     "frozen after the approval": "nonces-closed",
 }
-"""What every node of both sets says."""
+"""The verdicts of every node in both sets."""
 
 HOME_PHONE_OFFLINE: dict[str, str] = {
     "destination swapped": "ask:ask",
@@ -127,7 +127,7 @@ HOME_PHONE_OFFLINE: dict[str, str] = {
     "a restored disk": "velocity-count+velocity-fees+tier-velocity | yes | ask:ask",
     "a satoshi more than a grant": "yes | ask:ask | ask:ask",
 }
-"""What home, phone and offline say."""
+"""The verdicts of home, phone and offline."""
 
 OF_FIVE: dict[str, str] = {
     "the change to a stranger": "destination",
@@ -222,7 +222,7 @@ OF_FIVE: dict[str, str] = {
     "the rescue too early": "wait:wait",
     "the rescue that security cancels": "wait-cancelled",
 }
-"""What treasury, operations, security, audit and cold say."""
+"""The verdicts of treasury, operations, security, audit and cold."""
 
 TABLES = {PERSONAL: BOTH | HOME_PHONE_OFFLINE, ENTERPRISE: BOTH | OF_FIVE}
 ATTACKS: dict[tuple[str, ...], dict[str, Attack]] = {
@@ -247,10 +247,10 @@ IN_A_TREE = {
     "a large one against a treasurer": "quorum-nodes",
     "a large one that security cancels": "quorum-nodes",
 }
-"""Where four of five nodes are demanded and a quorum tree of 3-of-5 can never have more than three."""
+"""Cases that require four of five nodes, which a 3-of-5 quorum tree can never provide."""
 
 NEED_MORE_THAN_T = {"a large one by three", "a large one without the auditors"}
-"""Stories that begin with an owner's yes, to what is refused at once there."""
+"""Scenarios that start with an owner approving a spend that this set refuses outright."""
 
 
 @pytest.fixture(scope="module")
@@ -270,7 +270,7 @@ def siege(request: pytest.FixtureRequest, sieges: dict[tuple[str, ...], Siege]) 
 
 
 def ends(siege: Siege, names: list[str], *, together: bool) -> dict[str, str]:
-    """How attacks end; those that leave nothing behind may come one after the other."""
+    """Return the outcomes of the attacks. Those that leave no state behind may share a world."""
     found = {}
     for place, name in enumerate(names):
         if not together or place % 30 == 0:
@@ -283,7 +283,7 @@ def ends(siege: Siege, names: list[str], *, together: bool) -> dict[str, str]:
 
 @SETS
 def test_the_payment_that_is_mutated_would_be_signed(siege: Siege) -> None:
-    """Or the refusals below would mean nothing."""
+    """Otherwise the refusals below would prove nothing."""
     roles = ("treasury", "operations", "audit") if siege.roles == ENTERPRISE else ("home", "phone")
     assert siege.signs(roles, good(siege))
     assert siege.signatures() == siege.told == 2 * len(roles)
@@ -328,7 +328,7 @@ def test_the_tables_are_whole(roles: tuple[str, ...]) -> None:
 
 
 def test_the_attacks_are_about_most_of_what_a_policy_watches() -> None:
-    """What they leave out has no part in these sets, or no PSBT can say it."""
+    """The omitted reasons do not apply to these sets, or cannot be triggered by a PSBT."""
     said = {tag for table in TABLES.values() for word in table.values() for tag in _tags(word)}
     known = {tag.name.removeprefix("policy-") for tag in TAGS}
     assert len(said & known) >= 37

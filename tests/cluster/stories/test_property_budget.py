@@ -37,7 +37,7 @@ tiers:
 
 
 class Spree(Chaos):
-    """The same chaos over real policies, and payments that together are far above the budget."""
+    """Random events against real policies, with payments whose total far exceeds the budget."""
 
     def make_world(self) -> World:
         return PolicedWorld(POLICY)

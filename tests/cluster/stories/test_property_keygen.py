@@ -1,4 +1,6 @@
-"""Properties of key generation under lying members and coordinators: named, undecided or finished, never raised."""
+"""With malicious members or coordinators, key generation names a culprit, stays undecided or finishes. It never
+raises.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,7 @@ FIELDS = {
 
 
 def bent(data: st.DataObject, value: bytes) -> bytes:
-    """Bytes with one of them changed, some exchanged with others, cut, or grown."""
+    """Mutate bytes by changing one, swapping some, truncating or extending."""
     how = data.draw(st.sampled_from(["flip", "flip", "flip", "swap", "cut", "grow", "empty", "zero"]))
     if not value or how == "empty":
         return b"" if value else b"\x00"
@@ -59,7 +61,7 @@ def everybody_willing(world: World, subject: bytes) -> None:
 
 
 def played(world: World, ms: int) -> bytes:
-    """A ceremony in this world; its subject."""
+    """Run a key generation in this world and return its subject."""
     charter = world.charter()
     view = world.propose(charter)
     subject = digest(encode(charter))
@@ -73,7 +75,7 @@ def played(world: World, ms: int) -> bytes:
 
 
 def nothing_contradicts(world: World, subject: bytes) -> None:
-    """All who have the wallet have the same, no second message was replaced, and every disk can be read again."""
+    """Check that all copies of the wallet match, no second-round message was replaced, and every disk still loads."""
     made: dict[bytes, str] = {}
     for name in world.node_names:
         node = world.node(name)
@@ -91,7 +93,7 @@ def nothing_contradicts(world: World, subject: bytes) -> None:
     data=st.data(), liar=st.sampled_from(["coord", "node0", "node2"]), kind=st.sampled_from(sorted(FIELDS))
 )
 def test_one_liar_in_a_ceremony(data: st.DataObject, liar: str, kind: Kind) -> None:
-    """One kind of message is bent once or always, to everybody or to one."""
+    """One kind of message is mutated, once or always, for one recipient or for all."""
     world = World()
     always = data.draw(st.booleans())
     only_to = data.draw(st.sampled_from(["", "node0", "node1", "coord"]))
@@ -115,14 +117,16 @@ def test_one_liar_in_a_ceremony(data: st.DataObject, liar: str, kind: Kind) -> N
         for record in world.seats["coord"].disk
         if isinstance(entry := read(record), ComplaintRecord) and entry.code.startswith("keygen-")
     }
-    # A coordinator that lies on its way out fools its own honest records, and these hold no evidence.
+    # Messages altered after the coordinator stored them leave no evidence in its records.
     assert liar == "coord" or about <= {world.seats[liar].identity.public}
 
 
 @pytest.mark.frost_only(reason="a MuSig2 wallet has nothing that another session could differ in")
 @given(seed=st.integers(0, 2**32))
 def test_a_first_coordinator_message_that_differs_between_members_makes_no_wallet(seed: int) -> None:
-    """Equivocation in ChillDKG: members that saw other messages sign other transcripts, so no certificate is whole."""
+    """Equivocation in ChillDKG: members that saw different messages sign different transcripts, so no
+    certificate completes.
+    """
     world = World(seed=seed)
     other = World(seed=seed + 1)
     foreign: list[bytes] = []

@@ -1,7 +1,7 @@
-"""A hostile client: whatever it does to a PSBT, real nodes refuse it or sign what their real policy allows.
+"""Whatever a malicious client does to a PSBT, real nodes refuse it or sign only what their policy allows.
 
-Every letter here is genuine: the client itself signs over the broken or lying PSBT. What a node signs is read
-again by wally alone, from the bytes, and measured against the policy by hand.
+Every message is authentic: the client signs the broken or false PSBT. What a node signs is parsed again with
+wally alone, and checked against the policy independently.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ QUORUM = ("node0", "node1")
 
 @dataclass
 class Siege:
-    """A client without scruples, two nodes with a policy, and a coordinator that passes everything on."""
+    """A malicious client, two nodes with a policy, and a coordinator that relays everything."""
 
     seed: int = 1
     world: PolicedWorld = field(init=False)
@@ -89,7 +89,7 @@ class Siege:
         }
 
     def good(self, version: int, inputs: int) -> bytes:
-        """What an honest client would ask: coins with their previous transactions, a friend, change."""
+        """Return an honest PSBT: inputs with their previous transactions, a payment to a friend, and change."""
         coins = []
         for i in range(inputs):
             path = WalletPath(i % 2, i)
@@ -107,11 +107,11 @@ class Siege:
         )
 
     def ask(self, psbt: bytes) -> Verdict | Subject:
-        """Have the first node judge it: what it says against it, or what it is prepared to sign."""
+        """Have the first node judge the PSBT, and return its objection or what it would sign."""
         refused, _ = self._judged(psbt, NO_ID)
         if refused.codes != ("request-id",):
             return refused
-        # It can be read, so the client can say the true id.
+        # The PSBT parses, so the client can give the correct id.
         subject = describe(self.wallet, Request(psbt, "", bytes(32)), self.client.public)
         verdict, _ = self._judged(psbt, subject.request_id)
         return subject if verdict.decision is Decision.APPROVE else verdict
@@ -128,7 +128,7 @@ class Siege:
         return verdict, request
 
     def letter(self, psbt: bytes, request_id: bytes) -> SignedMessage:
-        """The client's own signature under anything."""
+        """Sign an arbitrary request with the client's key."""
         return self.message_signer.send(
             Kind.REQUEST,
             self.world.seats["coord"].identity.public,
@@ -139,7 +139,7 @@ class Siege:
         )
 
     def sign(self, subject: Subject) -> bytes:
-        """The transaction that two nodes sign: everybody but the client is honest."""
+        """Return the transaction that two nodes sign when only the client is malicious."""
         answers = {name: self._approval(name, subject) for name in QUORUM}
         entries = tuple(OrderEntry(verdict.signed, nonces.signed) for verdict, nonces in answers.values())
         signers, psigs = [], {}
@@ -165,7 +165,7 @@ class Siege:
 
 
 def check_against_policy(siege: Siege, psbt: bytes, tx: bytes) -> None:
-    """The signed transaction is what wally reads in the PSBT, and keeps every line of the policy above."""
+    """Check that the signed transaction matches wally's parse of the PSBT and obeys every rule of the policy above."""
     parsed = wallycore.psbt_from_bytes(psbt, wallycore.WALLY_PSBT_PARSE_FLAG_STRICT)
     unsigned = wallycore.psbt_extract(parsed, wallycore.WALLY_PSBT_EXTRACT_NON_FINAL)
     signed = wallycore.tx_from_bytes(tx, wallycore.WALLY_TX_FLAG_USE_WITNESS)
@@ -226,7 +226,7 @@ def test_a_random_mutation_is_refused_or_keeps_the_policy(version: int, inputs: 
 
 
 def edited(siege: Siege, good: Draft, dice: random.Random) -> bytes:
-    """A PSBT that is well-formed after some edits of its facts, each of which a thief might want."""
+    """Return a well-formed PSBT with edits that a thief might make."""
     told = deepcopy(good)
     public = siege.wallet.public
     stranger = b"\x51\x20" + dice.randbytes(32)

@@ -34,7 +34,7 @@ def test_the_invariants_hold_whatever_happens(steps: list[tuple[Any, ...]]) -> N
 @given(steps=st.lists(step(), min_size=5, max_size=25))
 @settings(max_examples=max(20, settings().max_examples // 4))
 def test_the_chaos_over_what_was_open_still_ends(steps: list[tuple[Any, ...]]) -> None:
-    """Once everybody is honest, willing and awake again, a new request of a new spend is signed."""
+    """Once all parties are honest, approving and online again, a request for a new spend is signed."""
     chaos = Chaos()
     for name, *arguments in steps:
         getattr(chaos, name)(*arguments)

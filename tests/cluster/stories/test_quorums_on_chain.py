@@ -1,4 +1,4 @@
-"""Every quorum's signature, judged by Bitcoin Core's own code as part of a block; t-1 nodes never get one."""
+"""Bitcoin Core's consensus code accepts every quorum's signature in a block, and t-1 nodes never produce one."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def chain(tmp_path: Path) -> Iterator[RegtestChain]:
 
 
 def funded_psbt(chain: RegtestChain, wallet: Wallet, index: int) -> bytes:
-    """A PSBT that spends a coin of its own, mined and buried, at the wallet's address of this index."""
+    """Return a PSBT that spends a new, confirmed coin at the wallet's address with this index."""
     path = WalletPath(0, index)
     height = chain.height + 1
     txid, vout, amount_sats = chain.fund(wallet.public.script(path))
@@ -53,7 +53,7 @@ def quorums(t: int, n: int) -> list[tuple[int, ...]]:
 
 
 def sized(t: int, n: int, scheme: str) -> tuple[int, int]:
-    """Seven of ten has 120 quorums, more than a tree may have: there it is three of seven."""
+    """Return the quorum size, using 3-of-7 for a tree because 7-of-10 has 120 quorums, more than a tree allows."""
     return (t, n) if scheme == "frost" or n <= 5 else (3, 7)
 
 
@@ -74,7 +74,7 @@ def test_every_quorum_signs_what_a_block_accepts(chain: RegtestChain, t: int, n:
         chain.mine([transaction])
         assert transaction in chain.transactions(chain.height)
         witness = Tx.parse(transaction).vin[0].script_witness.stack
-        by_key_path = scheme == "frost" or quorum == tuple(range(t))  # the favourite quorum of a tree
+        by_key_path = scheme == "frost" or quorum == tuple(range(t))  # the preferred quorum of a tree
         assert [len(item) for item in witness[:1]] == [64]
         assert len(witness) == (1 if by_key_path else 3)
 

@@ -1,4 +1,4 @@
-"""A node that confirmed its copy and never heard that the others had too takes part in a rescue."""
+"""A node that confirmed its backup joins a rescue, even if it never received the others' confirmations."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a second reader found in changes of policy and in people's words: each attack, and that it fails."""
+"""Attacks on policy changes and on approvers' replies, all of which must fail."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from cluster.wallets.scheme_table import SCHEMES
 DAY_MS = 24 * HOUR_MS
 
 
-# A cooldown that began by a clock which nobody but its owner vouched for.
+# A cooldown that started by a clock which only the owner confirmed.
 
 
 def proposed_by_a_clock_that_lags(world: ChangingWorld) -> None:
-    """The machine was off for three days, and its clock comes back as it was: its owner confirms that, and proposes."""
+    """Restart after three days with the clock unchanged, and have the owner confirm it and propose a change."""
     world.make_wallet()
     world.stop("node0")
     world.run(ms=1_000)
@@ -65,11 +65,11 @@ def test_a_cooldown_that_peers_corrected_counts_what_they_vouch_for_afterwards()
     assert world.run(lambda: world.limit() == "60_000sat", ms=60_000)
 
 
-# People.
+# Approvers.
 
 
 def told(company: Company, kind: Kind, body: Status | Hello) -> None:
-    """The coordinator says this to ann, whatever is true."""
+    """Send ann this claim from the coordinator, true or not."""
     world, request_id = company.world, company.request_id
     coord, ann = world.seats["coord"].identity, world.seats["ann"].identity.public
     message_signer = MessageSigner(coord, world.roster.cluster_id, world.entropy()[:16])
@@ -85,7 +85,7 @@ def told(company: Company, kind: Kind, body: Status | Hello) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("yes", [True, False])
 def test_that_it_is_signed_already_excuses_no_coordinator_that_held_a_no_back(yes: bool) -> None:
-    """Its person was told that all was well, and no node had the no."""
+    """The approver must not be told of success when no node has the rejection."""
     company = Company()
     world = company.world
     world.person("ann").look(None, world.now, world.entropy())
@@ -107,7 +107,9 @@ def test_a_no_that_two_of_three_nodes_have_stops_it() -> None:
 
 
 def test_nothing_is_said_by_a_clock_that_is_ahead() -> None:
-    """No node took it, and after that none took anything of this person about this spend, a no neither."""
+    """A reply that no node accepts must not block the approver's later replies about the spend, including a
+    rejection.
+    """
     company = Company()
     world = company.world
     world.person("ann").look(None, world.now, world.entropy())
@@ -121,11 +123,11 @@ def test_nothing_is_said_by_a_clock_that_is_ahead() -> None:
     company.says("ann", False)
 
 
-# What the coordinator keeps back of announcements.
+# Announcements that the coordinator withholds.
 
 
 def test_an_announcement_that_was_held_back_replaces_no_newer_one() -> None:
-    """The coordinator showed an old one last, and nobody could cancel the one that was pending any more."""
+    """Replaying an old announcement last must not prevent cancelling the pending change."""
     world = ChangingWorld(WITH_NODES)
     held: list[Envelope] = []
 
@@ -160,7 +162,7 @@ def test_an_announcement_that_was_held_back_replaces_no_newer_one() -> None:
 def test_a_profile_of_one_wallet_that_no_longer_loads_may_be_replaced_at_rest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The node did not start with it, and what replaces it needed a node that runs."""
+    """The node must still start, because replacing the profile needs a running node."""
     monkeypatch.chdir(tmp_path)
     Path("pass").write_text("correct horse\n")
     Path("pass").chmod(0o600)
@@ -189,7 +191,7 @@ def test_a_profile_of_one_wallet_that_no_longer_loads_may_be_replaced_at_rest(
 
 
 def test_a_coordinator_that_starts_all_the_time_is_not_told_all_the_time() -> None:
-    """Each greeting of two hundred bytes was answered with half a megabyte."""
+    """Otherwise each 200-byte greeting would be answered with half a megabyte."""
     world = ChangingWorld()
     world.loosen()
     coord, boots = world.identity("coord"), range(20)

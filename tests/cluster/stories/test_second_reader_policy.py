@@ -1,4 +1,4 @@
-"""What a second reader tried against nodes with a policy: each test is an attack that once went through."""
+"""Attacks on nodes with a policy, all of which must fail."""
 
 from __future__ import annotations
 
@@ -21,7 +21,9 @@ def ticked(thief: Thief, node: str = "node0") -> None:
 
 @pytest.mark.parametrize("restarted", [False, True])
 def test_no_delay_runs_while_there_is_nothing_to_cancel(restarted: bool) -> None:
-    """A request of one minute began the delay, and the same spend, asked for when it was over, was approved at once."""
+    """The attack starts the delay with a one-minute request, and repeats the spend after the delay for instant
+    approval.
+    """
     thief = Thief(WAITS)
     psbt = thief.psbt(Payment(FRIEND, 20_000))
     subject, _ = thief.ask("node0", psbt, life_ms=MINUTE_MS)
@@ -47,13 +49,13 @@ def test_a_delay_goes_on_while_one_request_for_it_is_open(restarted: bool) -> No
     ticked(thief)
     if restarted:
         thief.world.restart("node0")
-        ticked(thief)  # its clock runs on from what was written down
+        ticked(thief)  # its clock continues from the stored time
     thief.world.advance(21 * MINUTE_MS)
     assert thief.judged("node0", psbt).decision is Decision.APPROVE
 
 
 def test_hours_that_a_node_was_away_count_for_no_delay_that_begins_before_it_knows_of_them() -> None:
-    """A coordinator that kept the time from a node began a delay in its past, and then let it hear the time."""
+    """The coordinator withholds the time from a node to start a delay in the past, and then lets the clock catch up."""
     thief = Thief(WAITS)
     world = thief.world
     world.stop("node0")
@@ -71,7 +73,7 @@ def test_hours_that_a_node_was_away_count_for_no_delay_that_begins_before_it_kno
 
 
 def test_a_wall_clock_that_stands_still_keeps_no_yes_fresh() -> None:
-    """Set back again and again, it let the policy's time stand still, and a yes for an hour never grew old."""
+    """Setting the clock back repeatedly must not stop the policy clock, or a one-hour approval would never expire."""
     thief = Thief(ASKS.replace("then: ask", "then: {ask: {within: 1h}}"))
     psbt = thief.psbt(Payment(FRIEND, 20_000))
     subject, _ = thief.ask("node0", psbt)
@@ -82,7 +84,7 @@ def test_a_wall_clock_that_stands_still_keeps_no_yes_fresh() -> None:
 
 
 def test_nobody_signs_under_another_policy_than_its_verdict_in_the_order_names() -> None:
-    """Others may have demanded just that policy; a verdict is shown for a quarter of an hour after it changed."""
+    """Others may require exactly that policy, and a verdict can be replayed for 15 minutes after it changed."""
     thief = Thief(BUDGET)
     subject, answers = thief.ask("node0", thief.psbt(Payment(FRIEND, 20_000)))
     entries = thief.entries(subject, answers)

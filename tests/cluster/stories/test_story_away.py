@@ -1,4 +1,4 @@
-"""A node that was away hears later how a request ended that it never saw: nothing to do, and nobody to complain of."""
+"""A node that was offline ignores the result of a request that it never saw, and blames nobody."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_the_end_of_an_unseen_request_is_no_complaint() -> None:
 
 
 def test_the_end_of_an_unseen_proposal_is_no_complaint() -> None:
-    """It was proposed and expired while this node was away; both letters come late."""
+    """The request was proposed and expired while this node was offline, and both messages arrive late."""
     world = World()
     late: list[Envelope] = []
 

@@ -1,4 +1,4 @@
-"""A participant that is no node: it commits first and signs last; what it brings may be wrong, stale or half."""
+"""An external co-signer commits first and signs last, and its data may be wrong, stale or incomplete."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def core() -> Outsiderly:
 
 
 def shared(core: Outsiderly, t: int = 3, n: int = 2) -> tuple[World, Wallet]:
-    """n nodes and one outsider, all of whom sign."""
+    """Set up n nodes and one external co-signer, all of which must sign."""
     world = World(t, n)
     world.outsiders = (core.entry(),)
     return world, world.make_wallet()
@@ -57,7 +57,7 @@ def shared(core: Outsiderly, t: int = 3, n: int = 2) -> tuple[World, Wallet]:
 def asked(
     world: World, wallet: Wallet, core: Outsiderly, *, coins: int = 1, label: str = "coin"
 ) -> SigningView:
-    """A request with the outsider's nonces, all signed by the nodes."""
+    """Return a request that has the co-signer's nonces and was signed by all nodes."""
     psbt = core.commit(wallet, payment(wallet, coins=coins, label=label), sorted(COSIGNED))
     view = world.request(wallet, psbt)
     assert world.run(lambda: bool(view.parts)), (view.state, view.codes)
@@ -77,7 +77,7 @@ def complaints(world: World) -> list[str]:
 
 @pytest.mark.slow
 def test_both_rounds_of_the_nodes_run_at_once(core: Outsiderly) -> None:
-    """The outsider's nonces are known first, so ours live for milliseconds; then the PSBT waits as long as it must."""
+    """The co-signer's nonces come first, so ours exist only for milliseconds. The PSBT can then wait indefinitely."""
     world, wallet = shared(core)
     began = world.now.monotonic_ms
     view = asked(world, wallet, core, coins=3)
@@ -99,7 +99,7 @@ def test_without_its_nonces_nobody_is_asked(core: Outsiderly) -> None:
 
 
 def test_half_of_its_nonces_are_none(core: Outsiderly) -> None:
-    """Two coins, one nonce: the same as not having committed, and nothing of ours is spent on it."""
+    """One nonce for two inputs counts as no commitment, and uses none of our nonces."""
     world, wallet = shared(core)
     whole = core.commit(wallet, payment(wallet, coins=2), sorted(COSIGNED))
     view = world.request(wallet, whole)
@@ -121,7 +121,7 @@ def test_one_psbt_offers_any_quorums_and_the_best_that_can_signs(core: Outsiderl
     world.stop("node0")
     view = world.request(wallet, psbt)
     assert sorted(map(sorted, view.subject.offers.signers)) == sorted(map(sorted, quorums[1:9]))
-    assert world.run(lambda: view.final is not None)  # by nodes alone: those come first
+    assert world.run(lambda: view.final is not None)  # quorums of nodes only, which come first
     for quorum in (quorums[0], *quorums[9:]):
         psbt = core.commit(wallet, psbt, sorted(quorum))
     view = world.request(wallet, psbt)
@@ -161,9 +161,7 @@ def test_what_makes_no_signature_ends_nothing(core: Outsiderly, change: dict[str
     view = asked(world, wallet, core)
     good = core.sign(view.subject, view.parts)
     changed = msgspec.structs.replace(good, **change)
-    if (
-        "pubnonces" not in change
-    ):  # whose nonce it is stands in the request: that of the answer is not looked at
+    if "pubnonces" not in change:  # the nonce comes from the request; the one in the reply is ignored
         with pytest.raises((Blame, BadRequest)):
             joined(view.subject, view.parts, (changed,))
         hands_in(world, view, changed)
@@ -174,7 +172,7 @@ def test_what_makes_no_signature_ends_nothing(core: Outsiderly, change: dict[str
 
 
 def test_by_files_there_and_back(core: Outsiderly) -> None:
-    """What goes out holds what everybody gave; of what comes back only what the outsider added counts."""
+    """The exported PSBT holds everyone's data. From the returned PSBT, only the co-signer's additions are used."""
     world, wallet = shared(core)
     view = asked(world, wallet, core, coins=2)
     out = with_parts(view.subject, view.parts)
@@ -188,7 +186,7 @@ def test_by_files_there_and_back(core: Outsiderly) -> None:
 
 
 def test_whoever_signs_last_may_join_the_parts_itself(core: Outsiderly) -> None:
-    """As Bitcoin Core does: what comes back holds a signature or a finished witness, and no part of its own."""
+    """Like Bitcoin Core, the co-signer returns a full signature or a final witness instead of a partial signature."""
     world, wallet = shared(core)
     view = asked(world, wallet, core, coins=2)
     signed = joined(view.subject, view.parts, (core.sign(view.subject, view.parts),))
@@ -244,7 +242,7 @@ def test_nobody_but_the_client_that_asked_hands_an_answer_in(
 def test_nodes_and_outsiders_of_an_order_are_each_what_they_are_called(
     core: Outsiderly, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Whoever is called an outsider needs no approval, so no node may be; and no outsider approves anything."""
+    """An external co-signer needs no verdict, so a node must never be treated as one. A co-signer cannot approve."""
     world, wallet = shared(core)
     subject = asked(world, wallet, core).subject
 
@@ -286,7 +284,7 @@ def test_another_transactions_answer_is_not_taken(core: Outsiderly) -> None:
 
 
 def test_new_nonces_are_a_new_request_and_ours_are_new_too(core: Outsiderly) -> None:
-    """The outsider lost its nonces after we had signed: the same spend again, booked once, with no nonce of before."""
+    """The co-signer lost its nonces after we signed. The spend is signed again with new nonces, and booked once."""
     world, wallet = shared(core)
     psbt = payment(wallet)
     first = world.request(wallet, core.commit(wallet, psbt, sorted(COSIGNED)))
@@ -325,7 +323,7 @@ def test_a_restart_while_it_waits_loses_nothing(core: Outsiderly, who: str) -> N
 
 
 def test_a_node_that_lies_in_its_part_is_named_before_anything_goes_out(core: Outsiderly) -> None:
-    """Two of three nodes and the outsider: the liar's part is found out at once, and the outsider never sees it."""
+    """Two of three nodes sign with the co-signer. A bad partial signature is detected at once and never exported."""
     world, wallet = shared(core, 3, 3)
     psbt = core.commit(wallet, payment(wallet), (0, 1, 3))
 
@@ -373,7 +371,7 @@ def test_a_coordinator_that_alters_the_nodes_part_is_not_believed(core: Outsider
 
 
 def test_no_second_session_replaces_the_one_that_went_out(core: Outsiderly) -> None:
-    """Whoever signs last committed to nonces once: two partly signed files of one request would take its key."""
+    """The last signer committed to its nonces once, so two partly signed PSBTs for one request would leak its key."""
     world, wallet = shared(core)
     view = asked(world, wallet, core)
     evil, first = EvilCoordinator(world), view.parts
@@ -399,7 +397,7 @@ def test_no_second_session_replaces_the_one_that_went_out(core: Outsiderly) -> N
 def test_sessions_that_one_coordinator_ordered_without_end_are_no_complaint_at_another(
     core: Outsiderly,
 ) -> None:
-    """A node tells a coordinator that lost its memory of its sessions; who tells too many is blamed."""
+    """Nodes report their sessions to a wiped coordinator, which blames a node that reports too many."""
     world = World(3, 2, coordinators=("coord", "other", "third"))
     world.outsiders = (core.entry(),)
     wallet = world.make_wallet()
@@ -442,7 +440,7 @@ def test_only_the_client_who_asked_may_end_it(core: Outsiderly) -> None:
 
 
 def test_an_outsider_does_not_count_as_an_approval(core: Outsiderly) -> None:
-    """Three of two nodes and an outsider sign; both nodes must approve, for the outsider writes no verdict."""
+    """Two nodes and a co-signer must all sign. Both nodes must approve, because the co-signer gives no verdict."""
     world, wallet = shared(core)
     route = wallet.routes[""]
     assert (route.approvals, route.most, route.outsiders) == (2, 2, frozenset({2}))
@@ -457,7 +455,7 @@ def test_an_outsider_does_not_count_as_an_approval(core: Outsiderly) -> None:
 
 @pytest.mark.slow
 def test_a_plain_leaf_takes_its_signature_before_or_after(core: Outsiderly) -> None:
-    """A signature needs no nonces: whoever signs a leaf with a key of its own may do so first, or last."""
+    """A plain signature needs no nonces, so a co-signer with its own key in a leaf may sign first or last."""
     world = World(3, 2)
     world.outsiders = (core.entry(),)
     world.leaves = (LeafPlan("some", "multi", (0, 2), 2, older=10),)

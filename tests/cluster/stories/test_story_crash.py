@@ -1,7 +1,7 @@
-"""Every machine killed at every step of keygen and of signing, at each of the moments that differ on disk.
+"""Every machine is killed at every step of key generation and signing, at each point that differs on disk.
 
-The world's watch fails a run in which a nonce meets two sessions, a partial signature leaves unwritten, or the
-same session is answered with other bytes.
+The world's invariant checks fail a run if a nonce is used in two sessions, a partial signature is sent before
+it is stored, or one session gets two different replies.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ DOWN_MS = 700
 
 @dataclass
 class Ceremony:
-    """Owners who say yes and show copies whenever they are asked."""
+    """Owners who always approve and confirm their backups."""
 
     world: World
     view: KeygenView
 
     def go_on(self) -> bool:
-        """Answer whatever waits; whether the ceremony has ended, one way or the other."""
+        """Answer all pending prompts, and return True if key generation has finished or failed."""
         world, charter = self.world, self.view.charter
         subject = digest(encode(charter))
         for name in world.node_names:
@@ -58,7 +58,7 @@ class Ceremony:
 
 
 def revive(world: World) -> None:
-    """Start again whoever was killed, after a while."""
+    """Restart the killed machines after a delay."""
     for name, seat in world.seats.items():
         if seat.machine is None:
             world.advance(DOWN_MS)
@@ -83,7 +83,7 @@ def test_keygen_survives_a_crash_at_every_step(name: str, moment: str) -> None:
         ceremony = Ceremony(world, world.propose(charter))
         assert world.run(ceremony.go_on, ms=120_000), (name, at, moment, ceremony.view.state)
         if ceremony.view.wallet is None:
-            # Only a member that lost its secrets before message 2 ends a session; the owners begin anew.
+            # A session fails only if a member lost its secrets before message 2. The owners then start again.
             assert ceremony.view.codes == ("keygen-lost",), (name, at, moment)
             second = Ceremony(world, world.propose(world.charter(1, "again")))
             assert world.run(second.go_on, ms=120_000), (name, at, moment)
@@ -97,7 +97,7 @@ def test_keygen_survives_a_crash_at_every_step(name: str, moment: str) -> None:
 
 @dataclass
 class Prepared:
-    """Disks after a keygen, so that each run starts from the same place."""
+    """The disks after key generation, so that each run starts from the same state."""
 
     wallet: Wallet
     disks: dict[str, list]  # type: ignore[type-arg]
@@ -117,7 +117,7 @@ class Prepared:
 
 @pytest.fixture(scope="module")
 def prepared(scheme: str) -> Prepared:
-    del scheme  # its worlds go by it
+    del scheme  # the fixture sets the worlds' scheme
     world = World()
     wallet = world.make_wallet()
     world.run(ms=500)
@@ -126,7 +126,7 @@ def prepared(scheme: str) -> Prepared:
 
 
 def run_to_the_end(world: World, view: SigningView) -> bool:
-    """Go on, starting again whoever was killed, until the client has its transaction."""
+    """Run until the client has its transaction, restarting any killed machine."""
 
     def signed() -> bool:
         revive(world)
@@ -140,7 +140,7 @@ def final(view: SigningView) -> bool:
 
 
 def blamed(world: World) -> list[str]:
-    """Who wrote down a complaint: everybody is honest, whoever was killed."""
+    """Return the parties that recorded a complaint. There should be none, because all are honest."""
     return [name for name, seat in world.seats.items() if "complaint" in {r.kind for r in seat.disk}]
 
 
@@ -161,7 +161,7 @@ def test_signing_survives_a_crash_at_every_step(prepared: Prepared, name: str, m
 
 @pytest.mark.parametrize("moment", MOMENTS)
 def test_only_two_nodes_and_one_of_them_crashes(prepared: Prepared, moment: str) -> None:
-    """Nobody can stand in for the one that crashed."""
+    """No other node can replace the one that crashed."""
     for at in range(8):
         world = prepared.world(at)
         world.stop("node1")
@@ -199,7 +199,7 @@ def test_a_stored_answer_is_repeated_byte_for_byte_after_a_restart(prepared: Pre
 
 
 def test_an_answer_to_an_order_of_an_earlier_life_is_no_complaint(prepared: Prepared) -> None:
-    """Sessions end with the coordinator's process; whoever answers late was honest."""
+    """Sessions end with the coordinator's process, so a late reply is not misbehaviour."""
     world = prepared.world(6)
     answered = list[str]()
 

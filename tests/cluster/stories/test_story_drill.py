@@ -1,4 +1,4 @@
-"""Stories of a drill: every share shows that it signs, in every scheme, and nothing else can come of it."""
+"""A drill proves that every share can sign, in every scheme, and has no other effect."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def entries(
     return [entry for record in world.seats[name].disk if isinstance(entry := read(record), kind)]
 
 
-# That every share signs.
+# Every share signs.
 
 
 @pytest.mark.slow
@@ -166,7 +166,7 @@ def test_a_frozen_wallet_is_drilled_all_the_same() -> None:
     assert view.whole
 
 
-# That nothing else can come of it.
+# A drill has no other effect.
 
 
 def test_the_challenge_is_no_transaction_and_its_key_is_no_address() -> None:
@@ -201,7 +201,7 @@ def test_the_challenge_is_no_transaction_and_its_key_is_no_address() -> None:
 def request(
     world: World, wallet: Wallet, who: str = "client", *, life_ms: int = DRILL_LIFE_MS
 ) -> SignedMessage:
-    """A drill as this party would ask for it."""
+    """Return a drill request from this party."""
     identity = world.seats[who].identity
     body = DrillRequest(world.entropy(), world.now.wall_ms, copy_digest(wallet))
     return MessageSigner(identity, world.roster.cluster_id, world.entropy()[:16]).send(
@@ -252,7 +252,7 @@ def test_only_a_client_has_a_drill_and_not_for_ever() -> None:
 
 
 def replace_header(world: World, signed: SignedMessage) -> SignedMessage:
-    """The same letter under another drill's id, signed anew by its client."""
+    """Return the message with another drill's id, signed again by its client."""
     identity = world.seats["client"].identity
     message = open_message(signed.letter, signed.signature, identity.public)
     return seal_message(replace(message.header, request_id=bytes(32)), message.body, identity)

@@ -1,4 +1,4 @@
-"""A coordinator that lies: it may stop the work, but gets nothing signed that was not approved and blames nobody."""
+"""A malicious coordinator can stall the cluster, but cannot get an unapproved signature or frame a node."""
 
 from __future__ import annotations
 
@@ -146,18 +146,18 @@ def test_signer_sets_that_are_too_small_doubled_unsorted_or_without_this_node() 
 
 
 def test_different_orders_to_different_nodes_convict_nobody_and_spend_each_nonce_once(scheme: str) -> None:
-    """Equivocation: node0 signs with node1, node1 is told to sign with node2, and then anew with node0."""
+    """Equivocation: node0 signs with node1, and node1 is told to sign with node2 and then again with node0."""
     scene = plot()
     first = [scene.evil.entry(name, scene.request) for name in scene.world.node_names]
     assert kinds(scene.order("node0", *first[:2])) == [Kind.PARTIAL_SIGNATURES]
     assert kinds(scene.order("node1", *first[1:])) == [Kind.PARTIAL_SIGNATURES]
     assert kinds(scene.order("node1", *first[:2])) == [Kind.GONE]
-    everybody = [Kind.GONE] if scheme == "frost" else []  # in a tree three make no quorum of two
+    everybody = [Kind.GONE] if scheme == "frost" else []  # in a tree, three signers are not a quorum of two
     assert kinds(scene.order("node0", *first)) == everybody
     sessions = {kept.session_id for name in ("node0", "node1") for kept in signed_by(scene.world, name)}
     assert len(sessions) == 2
     assert scene.nobody_honest_convicted()
-    # The honest coordinator comes back over its records and the money still moves.
+    # The honest coordinator restarts from its records, and payments still work.
     world = scene.world
     world.restart("coord")
     view = world.client.signing[scene.request_id]
@@ -277,7 +277,7 @@ def test_the_client_believes_no_final_either() -> None:
 
 
 def test_invalid_nonces_in_an_order_cost_one_batch_and_nothing_else() -> None:
-    """Even a colluding member's signed rubbish cannot make a node answer with a signature or fall over."""
+    """Even garbage signed by a colluding member cannot make a node sign or crash."""
     scene = plot()
     world = scene.world
     mine, theirs = (scene.evil.entry(name, scene.request) for name in ("node0", "node1"))
@@ -316,7 +316,7 @@ def test_messages_for_others_and_of_other_clusters_are_complaints() -> None:
 
 
 def test_what_a_bad_network_or_a_lost_disk_may_cause_is_dropped_and_accuses_nobody() -> None:
-    """Late, heard before, or about what this node never saw: an honest coordinator may say it, so it is counted."""
+    """An honest coordinator may send late, duplicate or unknown messages, so they are only counted."""
     scene = plot()
     world, evil = scene.world, scene.evil
     node, coordinator = world.node("node0"), world.seats["coord"].identity.public

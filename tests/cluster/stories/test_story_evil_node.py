@@ -1,4 +1,4 @@
-"""Members that lie, stall or vanish: they are named only for what they signed, and the others still sign."""
+"""Members that lie, stall or vanish are blamed only for what they signed, and the others still sign."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ UNNAMED = (
 
 
 def played(trick: Trick, liars: tuple[str, ...], t: int, n: int) -> tuple[World, SigningView]:
-    """A request in a world where some play a trick, and are always heard first."""
+    """Run a request in a world where some nodes misbehave and always reply first."""
     world = World(t, n)
     wallet = world.make_wallet()
 
@@ -187,7 +187,7 @@ def test_a_silent_signer_is_unreachable_never_a_culprit() -> None:
 
 
 def always_gone(world: World, envelope: Envelope) -> Iterable[Envelope]:
-    """Answers every order: those nonces are gone; here are new ones."""
+    """Answer every signing order by reporting the nonces as lost and sending new ones."""
     if envelope.kind is not Kind.PARTIAL_SIGNATURES:
         return [envelope]
 

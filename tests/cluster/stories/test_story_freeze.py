@@ -1,4 +1,4 @@
-"""Stories of a freeze by others: who may, how long, how often, and that nobody shortens it."""
+"""Freezes by other parties: who may freeze, for how long and how often, and that nobody can shorten one."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def says(view: SigningView, world: PolicedWorld, decision: Decision, name: str =
 def word(
     world: PolicedWorld, name: str, said: FreezeRequest, wallet: Wallet, *, life_ms: int = FREEZE_LIFE_MS
 ) -> SignedMessage:
-    """A freeze as this party would sign it."""
+    """Return a freeze signed by this party."""
     message_signer = MessageSigner(world.seats[name].identity, world.roster.cluster_id, b"evil" * 4)
     coordinator = world.seats["coord"].identity.public
     expires_at_ms = world.now.wall_ms + life_ms
@@ -73,7 +73,7 @@ def word(
 
 
 def relay(evil: EvilCoordinator, node: str, signed: SignedMessage) -> FreezeReceipt | None:
-    """What a node answers when the coordinator hands it this freeze."""
+    """Relay this freeze to a node and return its reply."""
     said = evil.tell(node, Kind.FREEZE_RELAY, FreezeRelay(int(Kind.FREEZE), signed))
     return next((message.body for message in said if isinstance(message.body, FreezeReceipt)), None)
 
@@ -119,7 +119,7 @@ def test_a_node_that_was_away_hears_of_it_when_it_comes_back_and_only_the_issuer
     freeze(world, wallet)
     assert world.run(lambda: bool(why(world, "node1", wallet)))
     world.restart("coord")  # it forgot everything
-    world.advance(2 * HOUR_MS)  # and the letter that it had has expired
+    world.advance(2 * HOUR_MS)  # and the message that it had has expired
     world.restart("node2")
     assert world.run(lambda: bool(held(world, "node2")), ms=60_000)
     assert "node0 froze it" in why(world, "node2", wallet)
@@ -224,7 +224,7 @@ def test_the_issuers_own_node_is_its_owners_to_thaw() -> None:
 
 
 def jump(world: PolicedWorld, ms: int) -> None:
-    """The wall clock alone."""
+    """Move only the wall clock."""
     world.now = Now(world.now.wall_ms + ms, world.now.monotonic_ms)
 
 
@@ -401,7 +401,7 @@ def test_a_receipt_is_its_nodes_alone() -> None:
     assert "not from a member" in person.trouble
 
 
-# The way out.
+# Ending a freeze.
 
 
 def test_a_rescue_goes_through_with_the_owners_yes_while_everything_is_frozen() -> None:
@@ -416,7 +416,7 @@ def test_a_rescue_goes_through_with_the_owners_yes_while_everything_is_frozen() 
     assert why(world, "node0", wallet)
 
 
-# What people said before it.
+# Approvals from before the freeze.
 
 
 @pytest.mark.slow
@@ -424,7 +424,7 @@ def test_a_rescue_goes_through_with_the_owners_yes_while_everything_is_frozen() 
     ("who", "restarted"), [("a node", False), ("a person", True), ("its owner", False), ("its owner", True)]
 )
 def test_no_yes_of_before_a_freeze_serves_after_it(who: str, *, restarted: bool) -> None:
-    """Or a thief would wait for the thaw and ask once more, and no owner would be asked again."""
+    """Otherwise a thief could repeat the request after the freeze, and no owner would be asked again."""
     world, wallet = made(ASKS)
     psbt = payment(wallet, script=STRANGER)
     view = world.request(wallet, psbt, life_ms=7 * DAY_MS)

@@ -1,4 +1,4 @@
-"""Guards that one bad letter, one liar or one lost session must not get past."""
+"""Checks that must stop a single bad message, malicious party or lost session."""
 
 from __future__ import annotations
 
@@ -43,7 +43,9 @@ def proposed(world: World) -> tuple[KeygenView, bytes]:
 
 
 def test_one_bad_consent_does_not_undo_the_others() -> None:
-    """A liar's consent that lasts a second, and the last owner answers later: only the liar is asked again."""
+    """A malicious node's consent expires after a second, before the last owner replies. Only that node is asked
+    again.
+    """
     world = World()
     liar = world.seats["node1"].identity
 

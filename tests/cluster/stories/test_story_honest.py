@@ -1,4 +1,4 @@
-"""Stories without an attacker: any quorum signs, fewer never; owners, clocks and conditions are respected."""
+"""Without an attacker, any quorum signs and fewer nodes never do. Owners, clocks and conditions are respected."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def done(view: SigningView) -> bool:
 
 
 def only(world: World, online: tuple[str, ...]) -> None:
-    """Exactly these nodes are running, freshly started."""
+    """Restart exactly these nodes, and stop the others."""
     for name in world.node_names:
         world.stop(name)
     for name in online:
@@ -33,7 +33,7 @@ def only(world: World, online: tuple[str, ...]) -> None:
 
 
 def asks(subject: Subject, said: bool | None) -> Decision:
-    """Asks the owner, and does as the owner says."""
+    """Ask the owner, and follow the owner's decision."""
     if said is None:
         return Decision.ASK
     return Decision.APPROVE if said else Decision.REFUSE
@@ -236,7 +236,7 @@ def test_a_request_nobody_can_sign_expires_cleanly() -> None:
 
 
 def test_a_signed_request_that_expires_lets_the_node_sleep() -> None:
-    """What may be signed is never closed, and that must not keep the node awake for ever."""
+    """A request that may have been signed is never closed, and that must not keep the node busy forever."""
     world = World()
     wallet = world.make_wallet()
     world.stop("node0")

@@ -1,4 +1,4 @@
-"""A host key signs one key generation only: whoever proposes it again hears so, and does not wait."""
+"""A host key signs only one key generation, and a second proposal for it is refused at once."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ LEAVES = (
 
 
 def timed(wallet: Wallet, *, sequence: int = 0xFFFFFFFD, locktime: int = 0, label: str = "timed") -> bytes:
-    """A payment to a stranger with these locks."""
+    """Return a payment to an unknown address, with these time locks."""
     coin = Coin(OutPoint(tagged_hash("test/coin", label.encode()), 0), 100_000, WalletPath(0, 0))
     return build_psbt(
         wallet.public,
@@ -88,7 +88,7 @@ def test_a_node_outside_the_leaf_refuses_whatever_the_coordinator_says() -> None
 
 
 def test_a_node_that_is_called_an_outsider_must_still_approve() -> None:
-    """An outsider writes no verdict; were a node taken for one, its assent would not be needed."""
+    """An external co-signer gives no verdict, so a node treated as one would sign without approving."""
     world, wallet = leafy(World())
     evil = EvilCoordinator(world)
     view = world.request(wallet, timed(wallet, locktime=1_000), leaf="some")
@@ -137,7 +137,7 @@ def test_a_request_by_another_leaf_is_another_request() -> None:
 def test_a_lock_time_that_the_leaf_would_not_take(
     scheme: str, leaf: str, sequence: int, locktime: int
 ) -> None:
-    """What no chain would accept is refused before anybody is asked."""
+    """A transaction that consensus would reject is refused before any node is asked."""
     world, wallet = leafy(World())
     psbt = timed(wallet, sequence=sequence, locktime=locktime)
     with pytest.raises(BadRequest) as refused:
@@ -218,7 +218,9 @@ def test_a_freeze_stops_leaves_too() -> None:
 
 
 def test_every_leaf_draws_on_the_same_budget() -> None:
-    """40,000 to a stranger twice: by the key path, then by a leaf; this node's part of 50,000 a day holds for both."""
+    """40,000 sat is paid to an unknown address by the key path and then by a leaf. Both count towards the
+    node's 50,000 a day.
+    """
     text = NO_LEAF.replace("velocity: unlimited", "velocity: [{window: 24h, sum: 150_000sat}]")
     text = text.replace("limits:", "leaves: [solo, some]\nlimits:", 1)
     for first, then in (("", "some"), ("some", "")):
@@ -230,7 +232,7 @@ def test_every_leaf_draws_on_the_same_budget() -> None:
 
 
 def test_a_node_that_derives_other_addresses_never_finishes(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its owner is not even asked for a copy, nobody is shown an address, and the client is told whose key it is."""
+    """The owner is not asked for a backup, no address is shown, and the client is told whose key it is."""
     real, seen = check_own_descriptor, list[PublicWallet]()
 
     def failing(wallet: PublicWallet) -> None:

@@ -1,4 +1,4 @@
-"""What a greedy or careless client, a flood, or a damaged record can do: little, and it is said."""
+"""A greedy or careless client, a flood or a damaged record has a limited effect, and is reported."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def all_ask(name: str) -> ScriptedJudge:
 
 
 def test_a_note_repaints_nothing() -> None:
-    """It reaches the owner as it was signed, and every place that shows it shows one plain, marked line."""
+    """The note reaches the owner as signed, and is always shown as one escaped, labelled line."""
     world = World(judges=all_ask)
     wallet = world.make_wallet()
     view = world.request(wallet, payment(wallet), EVIL_NOTE)
@@ -135,7 +135,7 @@ def test_open_requests_of_one_client_are_bounded() -> None:
 def test_what_was_the_wallets_own_when_it_was_asked_for_is_so_after_a_restart(
     monkeypatch: pytest.MonkeyPatch, who: str
 ) -> None:
-    """The search for scripts that nothing claims moves ahead; what still waits is read as it was: else no start."""
+    """The scan for unclaimed scripts advances, but open requests must parse as before or the node could not start."""
     monkeypatch.setattr("taproot.wallet.MOST_SEARCHED", 0)
     world = World(judges=lambda name: ScriptedJudge(name, asks_what_is_slow))
     wallet = world.make_wallet()
@@ -158,7 +158,7 @@ def test_what_was_the_wallets_own_when_it_was_asked_for_is_so_after_a_restart(
 
 
 def test_a_busy_node_and_an_absent_one_are_not_shouted_at() -> None:
-    """A proposal may be half a megabyte: it is not signed and sent every two seconds for nothing."""
+    """A proposal may be half a megabyte, so it is not signed and resent every two seconds without need."""
     world = World()
     wallet = world.make_wallet()
     world.node("node0").signing.tickets.quota = requests.Quota(open=0)
@@ -212,7 +212,7 @@ def test_a_signature_that_comes_after_the_expiry_still_counts() -> None:
     slowed: set[str] = set()
 
     def slow(envelope: Envelope) -> Iterable[Envelope]:
-        """From its signature on, everything a node says takes long, in order."""
+        """Delay everything that a node sends from its signature onwards, keeping the order."""
         if envelope.kind is Kind.PARTIAL_SIGNATURES:
             slowed.add(envelope.sender)
         if envelope.sender in slowed:
@@ -265,7 +265,7 @@ def test_a_node_that_restarts_all_the_time_does_not_make_the_coordinator_shout()
 @pytest.mark.slow
 @pytest.mark.frost_only(reason="a tree has at most 64 quorums")
 def test_a_wallet_too_wide_for_so_many_inputs_is_told_at_once() -> None:
-    """An order of everybody's nonces must fit into one letter, or the coordinator would fall over its own cap."""
+    """A signing order with everyone's nonces must fit in one message, or the coordinator would exceed its own limit."""
     world = World(2, 50)
     wallet = world.make_wallet()
     view = world.request(wallet, payment(wallet, coins=240))
@@ -278,7 +278,7 @@ def test_a_wallet_too_wide_for_so_many_inputs_is_told_at_once() -> None:
     "kind", ["judged", "answer", "signed", "final", "closed", "copy-confirmed", "unheard-of"]
 )
 def test_records_in_the_wrong_order_are_named(kind: str) -> None:
-    """A damaged or mixed-up chain stops the start with one sentence; it never starts half a machine."""
+    """A damaged or mixed-up record log stops the start with a one-line error, and never loads partly."""
     world = World(judges=all_ask)
     wallet = world.make_wallet()
     view = world.request(wallet, payment(wallet))
@@ -350,7 +350,7 @@ def test_choosing_a_quorum_leaves_out_whom_nobody_can_content() -> None:
 
 @pytest.mark.parametrize("n", [5, 12])
 def test_nobody_is_chosen_with_whom_another_does_not_sign(n: int) -> None:
-    """However many there are: all honest ones doubt both liars, and one liar all of them."""
+    """This holds for any number: all honest nodes accuse both malicious ones, and one of those accuses all of them."""
     liars = {2, 4}
 
     def node(i: int) -> Candidate:

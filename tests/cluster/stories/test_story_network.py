@@ -1,4 +1,4 @@
-"""A network that loses, repeats, delays, reorders and alters letters: a signature or a clean expiry, never worse."""
+"""If the network drops, repeats, delays, reorders and alters messages, a request is signed or expires cleanly."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Stories of the rescue: with no coordinator and no client left, t nodes send everything where the policy said."""
+"""Rescue: with no coordinator or client left, t nodes sweep everything to the address in their policies."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_without_the_owners_yes_nothing_leaves() -> None:
 
 
 def word(world: RescueWorld, wallet: Wallet, psbt: bytes, asker: str) -> SignedMessage:
-    """A request as this party would sign it."""
+    """Return a request signed by this party."""
     identity = world.seats[asker].identity
     body = Request(psbt, "not a rescue", world.entropy())
     subject = describe(wallet, body, identity.public)
@@ -120,7 +120,7 @@ def test_whoever_gathers_with_a_nodes_words_convicts_no_chain_of_that_node() -> 
     for out in rescue.said:
         messages.take(SignedMessage(out.letter, out.signature), "node1's transcript")
     (life,) = {hello.letter.header.boot_id for hello in messages.of(Kind.HELLO)}
-    stated = {head.letter.header.boot_id for head in messages.heads}  # by the heartbeats that it carried
+    stated = {head.letter.header.boot_id for head in messages.heads}  # from the heartbeats that it relayed
     assert life not in stated | {boot_id for _, boot_id in messages.boot_messages}
 
 

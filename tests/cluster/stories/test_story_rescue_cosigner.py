@@ -1,4 +1,4 @@
-"""Nodes alone rescue a wallet that always needs a participant who is no node: it commits first and signs last."""
+"""Nodes rescue a wallet that always needs an external co-signer, which commits first and signs last."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def lost(monkeypatch: pytest.MonkeyPatch) -> tuple[RescueWorld, Wallet, Outsider
 
 
 def rescued(world: RescueWorld, wallet: Wallet, psbt: bytes, *, asks: bool = False) -> Rescue:
-    """The owners say yes to the spend, once."""
+    """Have the owners approve the spend once."""
     rescue = Rescue(world, wallet, psbt)
     rescue.greet(*NAMES)
     for name in NAMES if asks else ():
@@ -62,7 +62,7 @@ def test_without_a_client_nodes_alone_still_rescue_a_wallet_with_a_cosigner(
     assert job is not None
     view = SigningView(ClientRequest(rescue.subject, SignedMessage(b"", b""), 0))
     view.receive_parts(job.parts)
-    # The file goes out with everybody's part, and comes back to whoever has kept nothing.
+    # The PSBT is exported with every node's part, and returns to a rescue coordinator that stored nothing.
     file, route = with_parts(rescue.subject, view.parts), wallet.routes[""]
     assert joined_in(wallet, rescue.subject.spend, route, file) is None
     part = core.sign(rescue.subject, view.parts)
@@ -75,7 +75,7 @@ def test_without_a_client_nodes_alone_still_rescue_a_wallet_with_a_cosigner(
 
 
 def test_what_it_committed_to_serves_one_rescue(lost: tuple[RescueWorld, Wallet, Outsiderly]) -> None:
-    """Also where whoever gathers has forgotten everything: a second file would take core's key."""
+    """This holds even if the rescue coordinator lost its state: a second PSBT would leak core's key."""
     world, wallet, core = lost
     psbt = core.commit(wallet, sweep(wallet, RESCUE), (0, 1, 2))
     assert rescued(world, wallet, psbt, asks=True).state == "cosigning"

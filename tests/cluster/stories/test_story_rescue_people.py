@@ -1,4 +1,4 @@
-"""Stories of people at a rescue: their yes comes to whoever gathers it, and counts where the policy asks it."""
+"""In a rescue, approvers reply to the rescue coordinator, and their approval counts where the policy requires it."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ ASKS_ANN = POLICY.replace(
 
 
 def asked() -> tuple[RescueWorld, Wallet, Rescue]:
-    """A rescue that a node gathers, to which both owners said yes and which waits for a treasurer."""
+    """Return a rescue that a node coordinates, which both owners approved and which waits for a treasurer."""
     world, wallet = lost(policy=ASKS_ANN)
-    for name in ("node0", "node1"):  # else nobody can tell how old a yes is
+    for name in ("node0", "node1"):  # otherwise the age of an approval is unknown
         world.answer(name, ClockConfirmed())
     rescue = gathered(world, wallet)
     for name in ("node0", "node1"):
@@ -34,7 +34,7 @@ def asked() -> tuple[RescueWorld, Wallet, Rescue]:
 
 
 def device(rescue: Rescue, name: str) -> Person:
-    """A person's device that is told where the rescue is gathered, and looks at what is asked there."""
+    """Return an approver's device that has connected to the rescue coordinator and listed its requests."""
     world, seat = rescue.world, rescue.world.seats[name]
     seat.machine = Person(
         roster=world.roster, roster_digest=world.roster_digest, identity=seat.identity,
@@ -72,7 +72,7 @@ def test_nobody_elses_yes_rescues_anything() -> None:
 
 
 def yes_of(world: RescueWorld, who: str, subject: Subject, **other: bytes) -> PersonRelay:
-    """Somebody's signed yes, to this request or to another."""
+    """Return a party's signed approval of this request or another."""
     ids = {"wallet_id": subject.wallet.wallet_id, "request_id": subject.request_id, **other}
     message_signer = MessageSigner(world.seats[who].identity, world.roster.cluster_id, world.entropy()[:16])
     said = ApproverReply(other.get("spend_id", subject.spend_id), True, world.now.wall_ms)
@@ -120,7 +120,7 @@ def test_whoever_gathers_carries_no_word_about_an_everyday_spend() -> None:
 
 
 def test_a_nodes_rescue_is_refused_once_the_policy_knows_no_rescue() -> None:
-    """What it asked for would pass as an everyday spend; but a node may not ask for one."""
+    """The request would pass as an ordinary spend, but a node may not request one."""
     everyday = POLICY.replace(STRANGER.hex(), RESCUE.hex()).replace("50_000sat", "unlimited")
     policy = everyday.replace("60_000sat", "900_000sat")
     world, wallet = lost(policy=policy)

@@ -44,7 +44,7 @@ pytestmark = pytest.mark.slow
 
 @dataclass
 class Prepared:
-    """A wallet of each size, and the disks after its keygen; every story begins there."""
+    """A wallet of each size, with the disks after its key generation. Every scenario starts from these."""
 
     made: dict[tuple[int, int], tuple[Wallet, dict[str, list[Record]]]] = field(default_factory=dict)
 
@@ -68,7 +68,7 @@ class Prepared:
 
 @pytest.fixture(scope="module")
 def prepared(scheme: str) -> Prepared:
-    del scheme  # its worlds go by it
+    del scheme  # the fixture sets the worlds' scheme
     return Prepared()
 
 
@@ -78,7 +78,7 @@ def complaints(world: World) -> list[ComplaintRecord]:
 
 
 def play(prepared: Prepared, t: int, n: int, deeds: dict[str, Misdeed]) -> tuple[World, SigningView, Bad]:
-    """One request among these bad nodes, to its end, and a while on for whatever is late."""
+    """Run one request with these bad nodes to its end, and a little longer for late messages."""
     world, wallet = prepared.world(t, n)
     bad = Bad(world, deeds)
     world.hook = bad
@@ -104,7 +104,7 @@ def check(prepared: Prepared, t: int, n: int, deeds: dict[str, Misdeed]) -> None
 
 
 def mixes(t: int, n: int) -> Iterator[dict[str, Misdeed]]:
-    """Every set of at most n-t bad nodes with every mix of misdeeds."""
+    """Generate every set of at most n-t bad nodes with every combination of faults."""
     names = [f"node{i}" for i in range(n)]
     for size in range(1, n - t + 1):
         for bad in combinations(names, size):
@@ -121,7 +121,7 @@ def test_two_of_three_with_every_bad_node(prepared: Prepared) -> None:
     "a tree meets every misdeed in two of three, and pairs of those that cost a session below"
 )
 def test_three_of_five_with_every_two_misdeeds(prepared: Prepared) -> None:
-    """Every mix once; at which two nodes goes round."""
+    """Every combination runs once, on a rotating pair of nodes."""
     pairs = list(combinations(range(5), 2))
     for turn, deeds in enumerate(combinations_with_replacement(EVERY, 2)):
         bad = pairs[turn % len(pairs)]
@@ -133,7 +133,7 @@ CORE: tuple[Misdeed, ...] = (lies, silent, slow, gone, lies_too_late)
 
 @pytest.mark.one_scheme("a tree meets these misdeeds in pairs below")
 def test_two_of_five_with_three_bad_nodes(prepared: Prepared) -> None:
-    """Every mix of the five that cost a session, at ever other nodes."""
+    """Every combination of the five faults that cost a session runs, on rotating nodes."""
     triples = list(combinations(range(5), 3))
     for turn, deeds in enumerate(combinations_with_replacement(CORE, 3)):
         bad = triples[turn % len(triples)]
@@ -146,17 +146,18 @@ PAIRS = list(combinations(range(5), 2))
 @pytest.mark.slow
 @pytest.mark.parametrize("bad", PAIRS, ids=lambda bad: "-".join(map(str, bad)))
 def test_three_of_five_with_every_mix_at_every_two_nodes(prepared: Prepared, bad: tuple[int, ...]) -> None:
-    """Unless all stories are told, the pairs of nodes share the mixes among them."""
+    """Unless `ASSENT_STORIES=all` is set, the combinations are divided among the pairs of nodes."""
     every = list(product(CORE, repeat=2))
     for deeds in every if ALL else every[PAIRS.index(bad) :: len(PAIRS)]:
         check(prepared, 3, 5, {f"node{i}": deed for i, deed in zip(bad, deeds, strict=True)})
 
 
 def test_late_answers_of_some_do_not_let_a_liar_serve_in_two_sessions(prepared: Prepared) -> None:
-    """A liar whose lie is looked at only once its friends answer could thwart a session with each of them before.
+    """If a bad signature were checked only after the accomplices reply, its sender could spoil a session with
+    each.
 
-    They answer just when they have been passed over, with nonces before they are asked, and each goes on to thwart
-    another session; the honest come late.
+    The accomplices reply just after they were skipped, send nonces unasked, and each spoil another session. The
+    honest nodes reply late.
     """
 
     def late(world: World, envelope: Envelope, seen: dict[str, bytes]) -> list[Envelope]:
@@ -190,7 +191,7 @@ def test_late_answers_of_some_do_not_let_a_liar_serve_in_two_sessions(prepared: 
 
 
 def test_a_slow_node_that_answers_at_last_ends_the_request(prepared: Prepared) -> None:
-    """With t nodes that are all slow there is no other quorum: the session that was given up ends all the same."""
+    """If the only t nodes are all slow, there is no other quorum, and the abandoned session still completes."""
     world, view, bad = play(prepared, 2, 2, {"node0": slow})
     assert view.final is not None
     assert len(bad.sessions) <= 2
@@ -198,7 +199,7 @@ def test_a_slow_node_that_answers_at_last_ends_the_request(prepared: Prepared) -
 
 
 def test_a_timeout_is_shown_as_unreachable_and_the_human_yes_outlives_its_session(prepared: Prepared) -> None:
-    """The owner says yes once; sessions come and go under it, each with nonces of its own."""
+    """The owner approves once. That covers several sessions, each with its own nonces."""
     asked: list[str] = []
 
     def judges(name: str) -> ScriptedJudge:
@@ -233,7 +234,9 @@ def test_a_timeout_is_shown_as_unreachable_and_the_human_yes_outlives_its_sessio
 @pytest.mark.frost_only("two hours of counting sessions, which knows no scheme")
 @pytest.mark.parametrize("deed", [silent, gone], ids=lambda deed: deed.__name__)
 def test_a_bad_node_cannot_use_up_a_request_while_an_owner_thinks(prepared: Prepared, deed: Misdeed) -> None:
-    """One approves, one thwarts, one asks its owner for two hours: the request is alive when the yes comes."""
+    """One node approves, one spoils sessions, and one waits two hours for its owner. The request stays open
+    until then.
+    """
 
     def judges(name: str) -> ScriptedJudge:
         return ScriptedJudge(

@@ -1,4 +1,4 @@
-"""Checks that stand behind other checks: each must hold alone, so each is tested alone."""
+"""Defence in depth: each check that normally sits behind another is tested on its own."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_an_approval_of_another_spend_is_none_even_under_the_right_request() -> 
 
 
 def test_an_order_with_this_nodes_older_nonces_costs_it_nothing() -> None:
-    """The newer nonces stay good: a coordinator cannot burn them with letters of the past."""
+    """The newer nonces stay valid: a coordinator cannot use them up by replaying old messages."""
     world = World()
     wallet = world.make_wallet()
     world.run(ms=200)
@@ -66,7 +66,7 @@ def test_an_order_with_this_nodes_older_nonces_costs_it_nothing() -> None:
     seat = world.seats["node0"]
     stale = open_message(old.nonces.letter, old.nonces.signature, seat.identity.public)
     assert isinstance(stale.body, Nonces)
-    # The same old nonces under a letter that has not expired, as a node that forgot would sign it.
+    # The same old nonces in an unexpired message, as a node that lost its state would sign it.
     again = Nonces(stale.body.pubnonces, world.now.wall_ms + 60_000)
     revived = seal_message(stale.header, again, seat.identity)
     answers = evil.order("node0", (OrderEntry(old.verdict, revived), theirs), *ids)
@@ -77,7 +77,7 @@ def test_an_order_with_this_nodes_older_nonces_costs_it_nothing() -> None:
 
 
 def test_a_consent_is_its_members_to_this_very_charter_while_it_stands() -> None:
-    """Two charters under one wallet id: what one owner agreed to would be taken for the other's."""
+    """With two charters under one wallet id, an owner's consent to one would count for the other."""
     world = World()
     view = world.propose(world.charter())
     charter, subject, now_ms = view.charter, digest(encode(view.charter)), world.now.wall_ms
@@ -107,7 +107,7 @@ def test_a_consent_is_its_members_to_this_very_charter_while_it_stands() -> None
 
 
 def test_a_node_that_restarted_starts_no_keygen_under_its_old_consent() -> None:
-    """It would answer a session it has forgotten with another first message; it consents anew instead."""
+    """It would answer a forgotten session with a different first message, so it consents again instead."""
     world = World()
     view = world.propose(world.charter())
     subject = digest(encode(view.charter))
@@ -124,7 +124,7 @@ def test_a_node_that_restarted_starts_no_keygen_under_its_old_consent() -> None:
 def test_the_name_of_a_session_binds_all_that_its_partial_signatures_mean(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Under one name the same answer is given again, and nobody is convicted for a session of another."""
+    """The same session id gets the same reply, and nobody is convicted for a session with another id."""
     monkeypatch.setattr(World, "leaves", (LeafPlan("all", "musig", (0, 1, 2), 3),))
     world = World(2, 3)
     wallet = world.make_wallet()
@@ -165,7 +165,7 @@ def test_the_name_of_a_session_binds_all_that_its_partial_signatures_mean(
 
 
 def test_the_name_of_a_spend_binds_all_that_decides_where_money_goes() -> None:
-    """Budgets count by it, and what people say is about it."""
+    """Budgets and approvers' replies both refer to it."""
     world = World()
     wallet = world.make_wallet()
     spend = world.request(wallet, payment(wallet, coins=2)).subject.spend
@@ -191,7 +191,7 @@ def test_the_name_of_a_spend_binds_all_that_decides_where_money_goes() -> None:
 
 
 def test_an_acknowledgement_is_of_all_that_a_member_computed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Another charter, other recovery data, another descriptor or one other address: another wallet."""
+    """A different charter, recovery data, descriptor or address makes a different wallet."""
     world = World(2, 3)
     wallet = world.make_wallet()
     making = next(iter(world.coordinator.keygen.makings.values()))
@@ -209,7 +209,7 @@ def test_an_acknowledgement_is_of_all_that_a_member_computed(monkeypatch: pytest
         assert not any(other.acknowledged_by(i, ack) for i, ack in enumerate(acks))
     for wrong in (acks[:2], (*acks, acks[0]), (acks[1], acks[0], acks[2]), (acks[0][:-1], *acks[1:]), ()):
         assert not wallet.acknowledged(wrong)
-    for at in (0, len(acks[0]) - 1):  # what the scheme wants said, and the signature
+    for at in (0, len(acks[0]) - 1):  # the scheme's own data, and the signature
         spoilt = acks[0][:at] + bytes([acks[0][at] ^ 1]) + acks[0][at + 1 :]
         assert not wallet.acknowledged_by(0, spoilt)
     assert not wallet.acknowledged_by(0, acks[0][:1] + acks[0])

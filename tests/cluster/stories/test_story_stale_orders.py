@@ -1,6 +1,6 @@
-"""Orders that a partition held back: whatever became of the request meanwhile, they are not obeyed when they come.
+"""A signing order delayed by a partition is refused if the request has changed state in the meantime.
 
-Each order is genuine, and would be obeyed in time: verdicts and nonces of two nodes, the nonces still unused.
+Each order is genuine and would have been obeyed on time: it has two nodes' verdicts and unused nonces.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Mind(ScriptedJudge):
 
 @dataclass
 class Parted:
-    """A request whose orders left as the network fell apart; `late` is the node that gets its own long after."""
+    """A request whose orders were sent as the network split. `late` is the node that receives its order much later."""
 
     life_ms: int = LIFE_MS
     minds: dict[str, Mind] = field(default_factory=dict)
@@ -70,14 +70,14 @@ class Parted:
         assert self.has_its_nonces()
 
     def hold(self, envelope: Envelope) -> list[Envelope]:
-        """Orders stay on the way."""
+        """Hold back the signing orders."""
         if envelope.kind is not Kind.ORDER:
             return [envelope]
         self.held.append(envelope)
         return []
 
     def has_its_nonces(self) -> bool:
-        """Whether the late node could still sign with its nonces in the order."""
+        """Return True if the late node still has the nonces in the order."""
         seat = self.world.seats[self.late]
         messages = (open_inner(entry.nonces, Kind.NONCES) for entry in self.order.entries)
         mine = next(message.body for message in messages if message.header.sender == seat.identity.public)
@@ -88,16 +88,16 @@ class Parted:
         return batch is not None and batch.pubnonces == mine.pubnonces
 
     def message_comes(self) -> list[Message]:
-        """The very letter, late; what the node answers."""
+        """Deliver the original message late, and return the node's reply."""
         return self.evil.hand_over(self.late, self.letter)
 
     def order_comes_anew(self) -> list[Message]:
-        """The same order in a new letter, as an attacker would send it; what the node answers."""
+        """Deliver the same order in a new message, as an attacker would, and return the node's reply."""
         ids = {"wallet_id": self.ids.wallet_id, "request_id": self.ids.request_id}
         return self.evil.tell(self.late, Kind.ORDER, self.order, **ids)
 
     def the_others_sign(self) -> None:
-        """The coordinator gets by without the late node, which hears of the end before it hears of the order."""
+        """Finish the request without the late node, which receives the result before the order."""
         finals: list[Envelope] = []
 
         def without_it(envelope: Envelope) -> list[Envelope]:
@@ -160,14 +160,14 @@ MEANWHILE: tuple[tuple[Callable[[Parted], None], int], ...] = (
 
 
 def is_no(message: Message) -> bool:
-    """Whether a letter says only that this order, or this request, is none any more."""
+    """Return True if a message only reports that the order or the request is no longer valid."""
     refuses = isinstance(message.body, Verdict) and message.body.decision is Decision.REFUSE
     return refuses or isinstance(message.body, Gone) or message.header.kind is Kind.HELD_FINAL
 
 
 @pytest.mark.parametrize("comes", [Parted.message_comes, Parted.order_comes_anew])
 def test_an_order_that_is_only_late_is_obeyed(comes: Callable[[Parted], list[Message]]) -> None:
-    """So each refusal below is for what happened meanwhile."""
+    """This shows that each refusal below is caused by what happened in the meantime."""
     scene = Parted()
     scene.world.run(ms=10_000)
     assert [answer.header.kind for answer in comes(scene)] == [Kind.PARTIAL_SIGNATURES]
@@ -176,16 +176,17 @@ def test_an_order_that_is_only_late_is_obeyed(comes: Callable[[Parted], list[Mes
 
 @pytest.mark.parametrize(("meanwhile", "life_ms"), MEANWHILE)
 def test_a_stale_order_is_not_obeyed(meanwhile: Callable[[Parted], None], life_ms: int) -> None:
-    """Neither the letter that was held back nor the same order said anew; and the nonces in it are gone."""
+    """Both the delayed message and a resent order are refused, and their nonces are discarded."""
     scene = Parted(life_ms)
     meanwhile(scene)
-    if meanwhile not in {policy_refuses_from_now_on, policy_is_another}:  # these are noticed at the order
+    # these are detected when the order arrives
+    if meanwhile not in {policy_refuses_from_now_on, policy_is_another}:
         assert not scene.has_its_nonces()
     answers = scene.message_comes() + scene.order_comes_anew()
     assert not signed_by(scene.world, scene.late)
     if (
         meanwhile is policy_is_another
-    ):  # it approves anew, with the nonces that it has: who orders that is not late
+    ):  # it approves again with the same nonces, so an order for them is not stale
         assert answers[0].body == Gone(QUORUM_POLICY)
         assert Kind.PARTIAL_SIGNATURES not in {answer.header.kind for answer in answers}
         return

@@ -200,7 +200,7 @@ def test_a_refund_beyond_the_budget_asks_the_owners_and_the_audit_agrees(tmp_pat
         store.append([note(RosterRecord(0, encode(world.roster))), *world.seats[name].disk])
         store.close()
     _, rules, said = audited(datadirs(tmp_path), capsys)
-    assert rules["N4"] == "holds", said  # the other rules want transcripts, and chains as they were
+    assert rules["N4"] == "holds", said  # the other rules need transcripts and unaltered record logs
 
 
 def test_nodes_give_their_swaps_page_by_page():

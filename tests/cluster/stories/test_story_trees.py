@@ -17,7 +17,7 @@ from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 
 def timed(wallet: Wallet, *, sequence: int = 0xFFFFFFFD, locktime: int = 0, label: str = "timed") -> bytes:
-    """A payment to a stranger with these locks."""
+    """Return a payment to an unknown address, with these time locks."""
     coin = Coin(OutPoint(tagged_hash("test/coin", label.encode()), 0), 100_000, WalletPath(0, 0))
     return build_psbt(
         wallet.public,
@@ -59,7 +59,7 @@ def tree(monkeypatch: pytest.MonkeyPatch) -> type[World]:
 
 
 def test_the_favourite_signs_even_when_others_are_faster(tree: type[World]) -> None:
-    """Whoever is not in the favourite quorum answers first; the favourite's nodes are there too, and are waited for."""
+    """A node outside the preferred quorum replies first. The preferred nodes are online, so the coordinator waits."""
     world = tree(2, 3)
 
     def hook(envelope):  # type: ignore[no-untyped-def]
@@ -89,7 +89,7 @@ def test_nobody_waits_for_a_favourite_that_is_not_there(tree: type[World]) -> No
 
 
 def test_a_favourite_that_goes_silent_is_waited_for_only_a_moment(tree: type[World]) -> None:
-    """It was there until just now: a second is lost, the request is not."""
+    """The node has only just gone offline, which delays the request by a second."""
     world = tree(2, 3)
     wallet = world.make_wallet()
     world.run(ms=200)
@@ -123,7 +123,7 @@ def test_a_role_that_a_node_demands_decides_the_quorum(tree: type[World]) -> Non
 
 
 def test_in_a_tree_a_policy_that_wants_all_refuses_at_once(tree: type[World]) -> None:
-    """Two of three sign together there, never three: the node says so instead of waiting for what cannot come."""
+    """A 2-of-3 tree never has three signers, so the node refuses instead of waiting."""
     world = PolicedWorld(WANTS_ALL)
     wallet = world.make_wallet()
     view = world.request(wallet, timed(wallet))

@@ -1,4 +1,4 @@
-"""A trial: what each node would say of a payment, and nothing that comes of it."""
+"""A trial returns each node's verdict on a payment, and has no other effect."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def test_a_coordinator_carries_no_more_than_nodes_answer(monkeypatch: pytest.Mon
 
 @pytest.mark.parametrize("then", ["then: freeze", "then: refuse, notify: true"])
 def test_nobody_finds_a_tripwire_by_trying(then: str) -> None:
-    """Silence where it lies, and there alone, would be an answer."""
+    """Staying silent only in that case would reveal the answer."""
     rule = f"{{name: trap, when: {{sent_above: 90_000sat}}, {then}}}"
     trying = Trying(FRIENDS.replace("tiers:", f"deny:\n  - {rule}\ntiers:"))
     assert trying(40_000).said == trying(95_000).said == {}

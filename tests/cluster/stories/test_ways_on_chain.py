@@ -1,4 +1,4 @@
-"""Every way of every kind of wallet, judged by Bitcoin Core's own code: the key path, each leaf, each lock time."""
+"""Bitcoin Core's consensus code checks every spending path of every wallet kind: key path, leaves and time locks."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SPACING_S = 600
 """The chain's blocks are ten minutes apart."""
 
 BURIED = 101
-"""A coin that `fund` made could be in a block this far above its own, at the earliest."""
+"""The minimum number of blocks between a coin from `fund` and the block that spends it."""
 
 
 @pytest.fixture
@@ -53,7 +53,7 @@ def spend_of(
 
 
 def signed(world: World, view: SigningView, heir: Outsiderly | None = None) -> bytes:
-    """The finished transaction; whoever is no node signs last."""
+    """Return the final transaction. External co-signers sign last."""
     assert world.run(lambda: view.final is not None or bool(view.parts)), (view.state, view.codes)
     if view.final is None:
         assert heir is not None
@@ -71,7 +71,7 @@ def refused(chain: RegtestChain, transaction: bytes) -> None:
 
 
 def tampered(transaction: bytes) -> bytes:
-    """One bit of the control block, which ends the one witness: its last item before the lock time."""
+    """Flip one bit of the control block, which is the last witness item before the lock time."""
     altered = bytearray(transaction)
     altered[-6] ^= 1
     return bytes(altered)
@@ -105,7 +105,7 @@ def test_each_way_at_its_time_and_not_before(
     transaction = signed(world, world.request(wallet, psbt))
     refused(chain, tampered(transaction))
     mined(chain, transaction)
-    # So many blocks after the coin.
+    # A relative lock in blocks.
     psbt, height = spend_of(chain, wallet, 1, sequence=OLDER)
     transaction = signed(world, world.request(wallet, psbt, leaf="solo"))
     chain.mine_empty(height + OLDER - 2 - chain.height)
@@ -113,7 +113,7 @@ def test_each_way_at_its_time_and_not_before(
     chain.mine()
     refused(chain, tampered(transaction))
     mined(chain, transaction)
-    # So much time after the coin.
+    # A relative lock in time.
     psbt, height = spend_of(chain, wallet, 2, sequence=OLDER_IS_TIME | UNITS)
     transaction = signed(world, world.request(wallet, psbt, leaf="pair"))
     due = height + -(-UNITS * 512 // SPACING_S)
@@ -127,7 +127,7 @@ def test_each_way_at_its_time_and_not_before(
     transaction = signed(world, world.request(wallet, psbt, leaf="some"))
     refused(chain, tampered(transaction))
     mined(chain, transaction)
-    # From a block on.
+    # An absolute lock in blocks.
     psbt, _ = spend_of(chain, wallet, 4, locktime=AFTER)
     transaction = signed(world, world.request(wallet, psbt, leaf="old-pair"))
     chain.mine_empty(AFTER - 1 - chain.height)
@@ -165,7 +165,7 @@ def test_the_quorum_of_another_frost_wallet_in_a_leaf_from_a_time_on(
 
 
 def chain_time(height: int) -> int:
-    """The time of a block; that of its median is five blocks earlier."""
+    """Return the timestamp of a block. Its median time past is that of five blocks earlier."""
     return GENESIS_TIME + height * SPACING_S
 
 

@@ -1,4 +1,4 @@
-"""Onion services: dialled by a SOCKS5 proxy that alone knows their names, and by nothing else."""
+"""Onion services are reached only through a SOCKS5 proxy, and only the proxy sees their names."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def test_what_is_no_onion_service_is_connected_directly(
 
 
 def test_devices_meet_at_an_onion_service(stack: ExitStack) -> None:
-    with proxy({}) as unused:  # for a port that is free
+    with proxy({}) as unused:  # to get a free port
         port = int(unused.where.rpartition(":")[2])
     gateway = stack.enter_context(PairingListener(f"tcp://127.0.0.1:{port}", SERVER, ONION))
     by = stack.enter_context(proxy({NAME: port}))
@@ -116,7 +116,7 @@ def test_which_names_are_onion_services(endpoint: str, found: bool) -> None:
 
 
 def test_without_a_setting_it_is_tor_itself_and_behind_it_only_this_machine() -> None:
-    with zmq.Context() as context, context.socket(zmq.DEALER) as socket:  # it dials nobody
+    with zmq.Context() as context, context.socket(zmq.DEALER) as socket:  # it makes no outgoing connections
         prepare_connecting(socket, ONION)
         assert socket.getsockopt_string(zmq.SOCKS_PROXY).rstrip("\0") == TOR
         assert socket.getsockopt(zmq.HANDSHAKE_IVL) > 3_000

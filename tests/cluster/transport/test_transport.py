@@ -47,7 +47,7 @@ def until(ready: Callable[[], object], seconds: float = 15) -> None:
 
 
 class Net:
-    """A coordinator on loopback and whoever dials it, all closed at the end."""
+    """A coordinator on loopback and its peers, all closed at the end."""
 
     def __init__(self, stack: ExitStack) -> None:
         self._stack = stack
@@ -63,7 +63,7 @@ class Net:
         return made
 
     def raw(self, address: str, secret: bytes | None = HOME, **options: int | bytes) -> zmq.Socket[bytes]:
-        """A dealer of somebody who does not use our code."""
+        """Return a plain DEALER socket that does not use our code."""
         context = self._stack.enter_context(zmq.Context())
         made: zmq.Socket[bytes] = self._stack.enter_context(context.socket(zmq.DEALER))
         made.setsockopt(zmq.LINGER, 0)
@@ -78,7 +78,7 @@ class Net:
 
     @staticmethod
     def descriptors(coordinator: CoordinatorEndpoint) -> set[int]:
-        """The connections that a coordinator holds, strangers or not."""
+        """Return the coordinator's open connections, authenticated or not."""
         port = int(coordinator.address.rpartition(":")[2])
         found = set()
         for number in map(int, os.listdir("/proc/self/fd")):
@@ -137,7 +137,7 @@ def test_order_is_kept(net: Net) -> None:
     assert [frame.letter for frame in take(coordinator, 50)] == [b"%d" % i for i in range(50)]
 
 
-# Who gets in.
+# Authentication.
 
 
 def test_unknown_key_is_refused(net: Net) -> None:
@@ -236,7 +236,7 @@ def test_the_zap_handler_survives_garbage(net: Net) -> None:
 
 
 def test_self_check_finds_a_socket_that_lets_strangers_in(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
-    # Exactly the mistake it is there for: CURVE without a domain admits everybody.
+    # The mistake that the self-check exists for: CURVE without a ZAP domain admits everybody.
     weak = {k: v for k, v in ROUTER_OPTIONS.items() if k not in (zmq.ZAP_DOMAIN, zmq.ZAP_ENFORCE_DOMAIN)}
     monkeypatch.setattr(listener, "ROUTER_OPTIONS", weak)
     monkeypatch.setattr(listener, "ZapHandler", _NoHandler)
@@ -265,7 +265,7 @@ def test_self_check_finds_a_forgotten_check_per_message(net: Net, monkeypatch: p
         net.coordinator()
 
 
-# What gets through.
+# Message limits.
 
 
 @pytest.mark.parametrize(
@@ -375,7 +375,7 @@ def test_a_flood_is_hung_up_on_and_must_wait(net: Net, monkeypatch: pytest.Monke
     assert quiet.connected()
     handshakes = coordinator._zap.accepted
     time.sleep(0.2)
-    assert coordinator._zap.accepted == handshakes  # it dials, and is told to come later
+    assert coordinator._zap.accepted == handshakes  # it connects, and is told to retry later
     until(lambda: coordinator._zap.accepted > handshakes)
     assert not coordinator._allowed.is_put_off(public_of(HOME))
 
@@ -397,13 +397,13 @@ def test_only_so_many_strangers_stand_at_the_gateway(net: Net) -> None:
     coordinator, node = net.pair()
     until(lambda: node.send(b"hello", SIGNATURE))
     take(coordinator)
-    assert coordinator._admission.unknown == 0  # whoever was heard is no stranger
+    assert coordinator._admission.unknown == 0  # a peer that has sent a message is authenticated
     host, port = coordinator.address.removeprefix("tcp://").split(":")
     knocking = [socket.create_connection((host, int(port))) for _ in range(MAX_UNAUTHENTICATED + 40)]
     until(lambda: coordinator._admission.turned_away >= 40)
     assert coordinator._admission.unknown <= MAX_UNAUTHENTICATED
     knocking[0].settimeout(5)
-    assert knocking[0].recv(100)[:1] in {b"\xff", b""}  # the first has had its greeting, and its end
+    assert knocking[0].recv(100)[:1] in {b"\xff", b""}  # the first was greeted and then disconnected
     assert node.send(b"still here", SIGNATURE)
     assert [frame.letter for frame in take(coordinator)] == [b"still here"]
     phone = net.node(coordinator.address, PHONE)
@@ -438,7 +438,7 @@ def test_buckets_count_messages_and_bytes() -> None:
     assert not buckets.admit(1, 999)  # a clock that runs backwards gives nothing
 
 
-# Who answers whom.
+# Routing.
 
 
 def test_answers_go_to_the_newest_connection_and_fall_back(net: Net) -> None:

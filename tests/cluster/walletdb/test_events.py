@@ -1,4 +1,4 @@
-"""Events of a wallet: each once, in order, whatever restarts, reorganises or reads the chain beside."""
+"""Wallet events are delivered once and in order, across restarts, reorganisations and concurrent syncs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Labels that people bring redirect no payment, thaw no coin and end no command."""
+"""Imported labels cannot redirect a payment, unfreeze a coin or crash a command."""
 
 from __future__ import annotations
 

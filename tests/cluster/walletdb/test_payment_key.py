@@ -1,4 +1,4 @@
-"""No leaf name changes what an intention means, and the stored text is that of release 2."""
+"""No leaf name can change the meaning of a payment key, and the stored text matches release 2."""
 
 import pytest
 from hypothesis import example, given
@@ -14,7 +14,7 @@ VALID_NAMES = st.from_regex(NAME, fullmatch=True) | st.lists(KEYWORDS, min_size=
     NAME.fullmatch
 )
 TYPED_NAMES = st.lists(KEYWORDS | st.sampled_from([" ", ":", " leaf:", ":all", "%"])).map("".join)
-"""`--leaf` is part of the intention before it is looked up in the wallet."""
+"""`--leaf` becomes part of the payment key before it is looked up in the wallet."""
 PAYMENTS = st.lists(
     st.builds(Payment, st.binary(min_size=1, max_size=34), st.integers(1, 10**15)), max_size=3
 )

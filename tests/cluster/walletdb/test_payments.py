@@ -1,4 +1,4 @@
-"""Two commands that begin the same payment at the same time begin one."""
+"""Two commands that start the same payment concurrently create only one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A wallet's book equals an independent recount of the chain, over random histories with reorganisations."""
+"""The wallet database matches an independent recount of the chain, over random histories with reorganisations."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def own(branch: int, index: int) -> bytes:
 
 
 class Recount:
-    """The chain and the payments of ours that wait, counted anew each time."""
+    """A model of the chain and our unconfirmed payments, recomputed on every query."""
 
     def __init__(self, chain: PaperChain, waiting: list[ChainTx]) -> None:
         confirmed = [one for _, seen in chain.made for one in seen]
@@ -58,7 +58,7 @@ class Recount:
 
 
 def a_history(book: WalletDb, seed: int) -> int:
-    """Receive, spend, wait, replace and reorganise at random; the book is compared after each block."""
+    """Receive, spend, wait, replace and reorganise at random, checking the database after each block."""
     chain = PaperChain(seed)
     draw, waiting, compared = chain.draw, list[ChainTx](), 0
     for _ in range(25):
@@ -71,7 +71,7 @@ def a_history(book: WalletDb, seed: int) -> int:
             waiting.append(payment)
             book.take([payment], at_s=1_900_000_000)
         if draw.random() < 0.25 and len(chain.made) > 4:
-            waiting += chain.undo(draw.randint(1, 3))  # what a block had waits again
+            waiting += chain.undo(draw.randint(1, 3))  # the block's transactions are unconfirmed again
         free = set(Recount(chain, []).coins)
         mined = {one for _, seen in chain.made for one in seen}
         made += [

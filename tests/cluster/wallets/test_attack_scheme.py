@@ -1,4 +1,4 @@
-"""Attacks on the seam between the cluster and FROST: evil members, lazy randomness, letters that cost too much."""
+"""Attacks on the interface between the cluster and FROST: malicious members, bad randomness and costly messages."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def charter_of(run: Run) -> Charter:
 
 
 def test_one_report_costs_the_coordinator_one_investigation(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Any member may report a bad share, as often as it likes: for 128 members all messages took 20 seconds."""
+    """Any member may report a bad share repeatedly, and processing all messages for 128 members takes 20 seconds."""
     run = Run(3, 5, "investigation")
     gathering = FROST.gathering(charter_of(run), run.pmsgs1, {})
     expected = coordinator_investigate(run.pmsgs1, run.params)

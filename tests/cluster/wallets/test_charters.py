@@ -1,4 +1,4 @@
-"""Charters of every kind: which make sense, how people write them, and what owners are told before they say yes."""
+"""Charters of every kind: validation, the syntax that users write, and what owners see before they approve."""
 
 from __future__ import annotations
 
@@ -130,7 +130,7 @@ def test_a_senseless_charter_is_refused(
     ("origin", "fits"), [("", True), ("/48h/1h/0h/2h", False), ("/2147483647h" * 16, False)]
 )
 def test_no_charter_is_agreed_to_whose_recovery_data_no_message_holds(origin: str, fits: bool) -> None:
-    """55 quorums of nine: with long key origins the certificate could not be read, or not even be sent."""
+    """With 55 quorums of nine and long key origins, the certificate would be too large to parse or send."""
     outsiders = []
     for i in range(8):
         one = Outsiderly(f"outsider-{i}").key
@@ -152,7 +152,7 @@ def test_no_charter_is_agreed_to_whose_recovery_data_no_message_holds(origin: st
 
 @pytest.mark.parametrize("key", ["host_pubkey", "signing_pubkey"])
 def test_a_member_has_the_keys_that_the_roster_says(key: str) -> None:
-    """Else whoever proposes a wallet could put its own key in the place of a node's."""
+    """Otherwise a wallet's proposer could substitute its own key for a node's."""
     made, world = charter("musig2", 2)
     first, *others = made.members
     forged = replace(first, **{key: Outsiderly("thief").key.public_key})
@@ -167,7 +167,7 @@ def test_a_leaf_may_not_name_its_own_wallet() -> None:
         check_charter(replace(made, leaves=(own,)), world.roster)
 
 
-# What people write.
+# The syntax that users write.
 
 
 NAMES = ("home", "phone", "offline")
@@ -253,7 +253,7 @@ def test_a_shape_fits_what_it_made_and_nothing_else() -> None:
     assert not Shape("musig2", 2, parts("a=pk(home)")).fits(made)
 
 
-# What owners are told.
+# What owners are shown.
 
 
 def test_owners_are_told_of_everybody_and_every_way() -> None:

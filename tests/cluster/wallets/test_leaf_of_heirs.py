@@ -1,4 +1,4 @@
-"""A leaf in which no node stands: the heir signs a PSBT alone, and `assent psbt import` makes the transaction of it."""
+"""A leaf without nodes: the heir signs a PSBT alone, and `assent psbt import` finalises it."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def wallet(request: pytest.FixtureRequest) -> Wallet:
 
 
 def signed(wallet: Wallet, psbt: bytes, leaf: str, *heirs: str) -> bytes:
-    """What comes back: the exported file with the signatures of these, by their own keys alone."""
+    """Return the exported PSBT, signed by these heirs with only their own keys."""
     route = wallet.routes[leaf]
     spend = _spend(psbt, wallet, route)
     document = Psbt.parse(prepared(psbt, wallet, spend, route, frozenset(route.quorums[0])))  # type: ignore[index]
@@ -70,7 +70,7 @@ def signed(wallet: Wallet, psbt: bytes, leaf: str, *heirs: str) -> bytes:
 
 
 def imported(wallet: Wallet, psbt: bytes, leaf: str) -> FinalTransaction:
-    """As `assent psbt import --leaf` does it."""
+    """Finalise the PSBT as `assent psbt import --leaf` does."""
     route = wallet.routes[leaf]
     return _finish_from_psbt(wallet, NOBODY, route, _spend(strip(psbt), wallet, route), psbt)
 

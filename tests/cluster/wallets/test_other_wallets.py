@@ -1,4 +1,4 @@
-"""A wallet whose leaf names another FROST wallet: it is backed up, recovered and shown with what it needs."""
+"""A wallet whose leaf refers to another FROST wallet is backed up, recovered and shown with that wallet."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Chain:
         return cls(world, (found[0], found[1], found[2]))
 
     def backup(self, which: int) -> Backup:
-        """As the node has it."""
+        """Return the node's backup of the wallet."""
         wallet = self.wallets[which]
         return backup_of(encode(self.world.roster), wallet, encode(wallet.charter), (), self.wallets)
 
@@ -94,22 +94,22 @@ def test_wallets_come_after_those_that_they_need(chain: Chain) -> None:
 
 
 class _Keys:
-    """What a node's words give, in this world."""
+    """The keys that a node's seed phrase yields in this world."""
 
     def __init__(self, world: World, name: str) -> None:
         self._world, self._name = world, name
 
     def secrets(self, index: int) -> Secrets:
-        """Of one wallet index."""
+        """Return the secrets for one wallet index."""
         return self._world._secrets(self._name, index)
 
     def sealing_key(self) -> bytes:
-        """Any."""
+        """Return an arbitrary sealing key."""
         return bytes(31) + b"\x01"
 
 
 def recovered(chain: Chain, *backups: Backup) -> list[Wallet]:
-    """The wallets that a node rebuilt from these prints has, in the order of its records."""
+    """Return the wallets of a node recovered from these printed backups, in record order."""
     read_again = [read_backup("\n".join(qr_parts(backup)).encode()) for backup in backups]
     records = recovery_records(
         read_again, _Keys(chain.world, "node0"), chain.world.roster.nodes[0], at_ms=0, random=os.urandom
@@ -132,7 +132,7 @@ def test_a_node_is_recovered_from_prints_in_any_order_each_wallet_once(chain: Ch
 
 
 def test_a_late_print_counts_more_than_what_another_holds_of_its_wallet(chain: Chain) -> None:
-    """It has the acknowledgements, whichever is named first."""
+    """The acknowledgements are kept, whichever backup is given first."""
     plans = chain.world.node("node0").keygen.plans.values()
     acks = {plan.charter.wallet_id: plan.acks for plan in plans}[chain.wallets[0].wallet_id]
     late = replace(chain.backup(0), acks=acks)
@@ -156,7 +156,9 @@ def test_a_print_holds_as_many_wallets_as_a_node_can_have(chain: Chain) -> None:
 
 @pytest.mark.parametrize("backwards", [False, True])
 def test_a_person_takes_each_after_what_it_needs(backwards: bool) -> None:
-    """Also where the coordinator shows them in the wrong order: what cannot be read yet is asked for again."""
+    """This holds if the coordinator sends them in the wrong order: a wallet that cannot be parsed yet is
+    requested again.
+    """
     chain = Chain.made(people={"ann": ("treasurer",)})
     world = chain.world
     held: list[Envelope] = []
@@ -176,18 +178,18 @@ def test_a_person_takes_each_after_what_it_needs(backwards: bool) -> None:
     assert world.person("ann").wallets.keys() == {wallet.wallet_id for wallet in chain.wallets}
 
 
-# Leaves that name what they must not.
+# Leaves with invalid references.
 
 
 def named(other: Wallet, **parts: object) -> LeafPlan:
-    """A leaf that names a wallet, as a client who may be mistaken or mean writes it."""
+    """Return a leaf that refers to a wallet, as a mistaken or malicious client might write it."""
     key = other.public.key.key.public_key
     return replace(LeafPlan("other", "frost", (), 0, 0, 900, other.wallet_id, key), **parts)
 
 
 @pytest.fixture
 def wrong(fault: str) -> tuple[World, Charter, str]:
-    """A world, a charter whose leaf names a wallet wrongly, and what is said of it."""
+    """Return a world, a charter whose leaf has an invalid reference, and the expected error."""
     world = World(2, 3)
     if fault == "unfinished":
         world.hook = lambda envelope: () if envelope.kind is Kind.RECOVERY_ACK else (envelope,)
@@ -219,7 +221,7 @@ def test_a_leaf_that_names_another_wallet_wrongly_is_refused_by_each_before_an_o
     wrong: tuple[World, Charter, str],
 ) -> None:
     world, charter, said = wrong
-    check_charter(charter, world.roster)  # by itself the charter makes sense
+    check_charter(charter, world.roster)  # the charter is valid on its own
     subject = digest(encode(charter))
     view = world.propose(charter)
     assert world.run(lambda: view.state == "rejected")
@@ -242,7 +244,7 @@ def test_a_leaf_that_names_another_wallet_wrongly_is_refused_by_each_before_an_o
 def test_a_coordinator_outlives_a_wallet_that_cannot_be_read(
     wrong: tuple[World, Charter, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Even where nobody looked beforehand: the making fails, and goes on failing after a restart."""
+    """Even without the earlier check, creating the wallet fails, and still fails after a restart."""
     world, charter, _ = wrong
     for room in ("coordinator", "node"):
         monkeypatch.setattr(f"cluster.{room}.plans.check_named_wallets", lambda charter, known: None)

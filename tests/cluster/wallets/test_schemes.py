@@ -1,4 +1,4 @@
-"""MuSig2 and single keys as schemes: what a batch is bound to, that it serves once, and who is blamed."""
+"""The MuSig2 and single-key schemes: what a nonce batch is bound to, its single use, and who is blamed."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def batches(
 
 @dataclass
 class Tireless:
-    """Nonces, and the share that makes them, which would sign for ever: only the vault stands in between."""
+    """Return nonces and the share that made them. Only the vault stops the share from signing repeatedly."""
 
     refuses: bool = False
     signed: int = 0
@@ -72,7 +72,7 @@ class Tireless:
 
 @pytest.mark.parametrize("refuses", [False, True])
 def test_the_vault_itself_gives_nonces_to_one_order(refuses: bool) -> None:
-    """Whatever comes of it, and whatever the scheme behind it would do a second time."""
+    """This holds whatever the outcome, and whatever the underlying scheme would do a second time."""
     world = World(2, 3)
     wallet = world.make_wallet()
     vault, share, request_id = world.seats["node0"].vault, Tireless(refuses), bytes(32)
@@ -80,7 +80,7 @@ def test_the_vault_itself_gives_nonces_to_one_order(refuses: bool) -> None:
     vault._shares[wallet.wallet_id] = {"": share}
 
     def orders() -> list[bool]:
-        """Whether each of three orders is answered."""
+        """Return, for each of three orders, whether it was answered."""
         answered = []
         for _ in range(3):
             try:
@@ -118,7 +118,7 @@ CHANGES = pytest.mark.parametrize("change", ["sighash", "tweaks", "signers", "or
 def changed(
     signers: list[Signer], tasks: tuple[SigningTask, ...], change: str
 ) -> tuple[list[Signer], tuple[SigningTask, ...]]:
-    """The same session with one thing that is another."""
+    """Return the session with one field changed."""
     many = replace(signers[1], pubnonces=(*signers[1].pubnonces, signers[1].pubnonces[0]))
     return {
         "sighash": (signers, (replace(tasks[0], sighash=bytes(32)), tasks[1])),
@@ -134,7 +134,7 @@ def changed(
 def test_what_everybody_must_sign_is_bound_before_the_nonces_leave(
     monkeypatch: pytest.MonkeyPatch, change: str
 ) -> None:
-    """Another message, address or signer set for the same batch: no session, and the nonces are gone."""
+    """Another message, address or signer set for the same batch fails the session and discards the nonces."""
     world, wallet, tasks = made(3, monkeypatch)
     opened, signers = batches(shares(world, wallet), tasks, (0, 1, 2))
     with pytest.raises(ValueError):
@@ -145,7 +145,7 @@ def test_what_everybody_must_sign_is_bound_before_the_nonces_leave(
 
 @CHANGES
 def test_a_frost_batch_is_bound_to_its_tasks_and_serves_once(change: str) -> None:
-    """No vault stands before it here: a refused order uses it up as an answered one does."""
+    """There is no vault here. A refused order uses the batch up, as an answered one does."""
     world = World(2, 3)
     wallet = world.make_wallet()
     psbt = payment(wallet, coins=2)
@@ -250,7 +250,7 @@ def test_whoever_computed_another_descriptor_is_named_on_both_sides(monkeypatch:
 def test_the_recovery_data_of_a_musig2_wallet_is_its_descriptor_to_the_message(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Whoever keeps a copy keeps what was agreed to, though each could compute it anew."""
+    """A backup holds what was agreed, although each party could recompute it."""
     _, wallet, _ = made(2, monkeypatch)
     data = wallet.recovery_data
     assert read_wallet(wallet.charter, data, {}) == replace(wallet, acked=frozenset())

@@ -1,4 +1,4 @@
-"""The next release speaks newer versions of the specifications. Yesterday's wallets go on, and new ones are new."""
+"""After an upgrade to newer specifications, existing wallets keep working and new wallets use the new versions."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def world(request: pytest.FixtureRequest) -> World:
 
 
 def upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What a change of the specifications comes to: other strings, and a new line for each."""
+    """Simulate a change of the specifications, with new version strings and a new entry for each."""
     monkeypatch.setattr(Frost, "spec", NEXT)
     monkeypatch.setattr(Musig2, "spec", NEXT)
     monkeypatch.setattr(scheme_table, "SCHEMES", (f"frost {NEXT}", f"musig2 {NEXT}"))
@@ -37,7 +37,7 @@ def upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def signs(world: World, wallet: Wallet) -> bool:
-    """Whether a payment is signed."""
+    """Return True if a payment is signed."""
     view = world.request(wallet, payment(wallet))
     return world.run(lambda: view.final is not None)
 
