@@ -91,7 +91,7 @@ SECTIONS = {
             "url": (
                 _REQUIRED,
                 "Electrum: `ssl://HOST:PORT` or `tcp://HOST:PORT`. "
-                "Core: `https://HOST:PORT`, or `http://` for loopback and onion services.",
+                "Core: an `https://` URL with its port, or `http://` for loopback and onion services.",
             ),
             "certificate": (
                 "the system's CAs",

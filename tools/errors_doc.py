@@ -49,22 +49,28 @@ def specific_codes() -> dict[str, set[str]]:
     bases = {node.name: ast.unparse(node.bases[0]) for node in classes}
     codes: dict[str, set[str]] = defaultdict(set)
     for node in nodes:
-        for name, code in _codes_in(node):
-            if kind := _public_class(name, bases):
+        for names, code in _codes_in(node):
+            for kind in filter(None, (_public_class(name, bases) for name in names)):
                 codes[kind] |= {code} - {_error_classes()[kind].code}
     return codes
 
 
-def _codes_in(node: ast.AST) -> Iterator[tuple[str, str]]:
-    """Yield the class name and code of `Name(..., code="...")`, or of `code = "..."` in a class body."""
+def _codes_in(node: ast.AST) -> Iterator[tuple[list[str], str]]:
+    """Yield each literal code that a call or class sets, with the names that may be its error class."""
     if isinstance(node, ast.Call):
-        for keyword in node.keywords:
-            if keyword.arg == "code":
-                yield from ((ast.unparse(node.func), code) for code in _literals(keyword.value))
+        callee = node.args[0] if ast.unparse(node.func) == "partial" else node.func
+        names = [part.id for part in ast.walk(callee) if isinstance(part, ast.Name)]
+        yield from ((names, code) for code in _keyword_codes(node))
     elif isinstance(node, ast.ClassDef):
-        for statement in node.body:
-            if isinstance(statement, ast.Assign) and ast.unparse(statement.targets[0]) == "code":
-                yield from ((node.name, code) for code in _literals(statement.value))
+        for part in ast.walk(node):
+            if isinstance(part, ast.Call) and ast.unparse(part.func) == "super().__init__":
+                yield from (([node.name], code) for code in _keyword_codes(part))
+            elif isinstance(part, ast.Assign) and ast.unparse(part.targets[0]) == "code":
+                yield from (([node.name], code) for code in _literals(part.value))
+
+
+def _keyword_codes(call: ast.Call) -> list[str]:
+    return [code for keyword in call.keywords if keyword.arg == "code" for code in _literals(keyword.value)]
 
 
 def _literals(node: ast.expr) -> list[str]:

@@ -193,7 +193,7 @@ class NodesAwaited(Event, frozen=True):
         """Return the nodes' names and how to start them."""
         return (
             f"waiting for {' or '.join(self.nodes)} to connect: run `assent run` there, "
-            "or open Assent if it is a phone"
+            "or open Assent on a phone; an air-gapped signer needs `assent offline export` here"
         )
 
 

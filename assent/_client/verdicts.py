@@ -253,7 +253,7 @@ def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard:
             code="invalid-partial-signature",
         )
     if not heard and not view.nodes:
-        return PeerError(silence, code="coordinator-silent")
+        return PeerError(silence, code="coordinator-unreachable")
     asking = verdicts.named(Decision.ASK, Decision.WAIT)
     approvals = verdicts.approval_advice(view.subject.request_id)
     advice = "; ".join([*approvals, *verdicts.remedies(), "run the same command again to resume"])

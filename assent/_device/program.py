@@ -18,11 +18,7 @@ __all__ = ["handed_seed", "program", "started"]
 def program() -> list[str]:
     """Return the command line that starts this installation of `assent`."""
     script = Path(sys.executable).with_name("assent")
-    return (
-        [str(script)]
-        if script.exists()
-        else [sys.executable, "-P", "-c", "from assent.cli import main; main()"]
-    )
+    return [str(script)] if script.exists() else [sys.executable, "-P", "-m", "assent"]
 
 
 def started(

@@ -1,4 +1,4 @@
-"""What every command has: its options, the data directory it means, and the owner's passphrase."""
+"""The options that commands share, and the `Call` that gives a command its data directory and passphrase."""
 
 from __future__ import annotations
 
@@ -13,8 +13,10 @@ from typing import TYPE_CHECKING, Any
 import click
 from msgspec import Struct
 
+from assent._device.locating import NETWORKS, find_datadir
 from assent.cli.output import Output
-from cluster.errors import StateError, UsageError, WrongPassphrase
+from assent.events import Level
+from cluster.errors import UsageError, WrongPassphrase
 from cluster.process.hardening import conceal_process
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private
@@ -23,8 +25,6 @@ if TYPE_CHECKING:
     from cluster.keys.seed import Seed
 
 __all__ = ["NETWORKS", "Call", "PassphraseSource", "common", "passphrase_options", "person_rescue"]
-
-NETWORKS = ("regtest", "signet", "testnet4", "mainnet")
 
 MAX_PASSPHRASE_BYTES = 4096
 TRIES = 3
@@ -38,18 +38,19 @@ class PassphraseSource(Struct, frozen=True):
 
     @property
     def asks(self) -> bool:
-        """Whether a person will be asked."""
+        """True if the passphrase will be prompted for."""
         return self.file is None and self.descriptor is None
 
     def read(self, prompt: str = "Passphrase", *, confirm: bool = False) -> bytes:
-        """The passphrase; UsageError when there is none to be had."""
+        """Read or prompt for the passphrase. Raise UsageError if that is impossible."""
         if self.file is not None:
-            return _typed(read_private(self.file, max_bytes=MAX_PASSPHRASE_BYTES))
+            return _normalised(read_private(self.file, max_bytes=MAX_PASSPHRASE_BYTES))
         if self.descriptor is not None:
-            return _typed(_read_descriptor(self.descriptor))
+            return _normalised(_read_descriptor(self.descriptor))
         if not sys.stdin.isatty():
             raise UsageError(
-                "a passphrase is needed and there is no terminal: use --passphrase-file or --passphrase-fd"
+                "cannot prompt for the passphrase without a terminal; use --passphrase-file or --passphrase-fd",
+                code="passphrase-required",
             )
         from cluster.keys.sealed import passphrase_bytes
 
@@ -57,14 +58,14 @@ class PassphraseSource(Struct, frozen=True):
         return passphrase_bytes(text)
 
 
-def _typed(data: bytes) -> bytes:
-    """What a person would have typed: the text without the line end that editors add."""
+def _normalised(data: bytes) -> bytes:
+    """Return the passphrase as if it had been typed: without the final newline that editors add."""
     from cluster.keys.sealed import passphrase_bytes
 
     try:
         text = data.decode()
     except UnicodeDecodeError:
-        raise UsageError("the passphrase is not UTF-8 text") from None
+        raise UsageError("the passphrase is not valid UTF-8; save it as UTF-8 text") from None
     return passphrase_bytes(text.removesuffix("\n").removesuffix("\r"))
 
 
@@ -78,12 +79,14 @@ def _read_descriptor(descriptor: int) -> bytes:
             data += piece
     except OSError as error:
         reason = (error.strerror or "").lower()
-        raise UsageError(f"--passphrase-fd {descriptor}: cannot be read ({reason})") from None
-    raise UsageError(f"--passphrase-fd {descriptor}: more than {MAX_PASSPHRASE_BYTES} bytes")
+        raise UsageError(f"--passphrase-fd {descriptor}: cannot read the passphrase ({reason})") from None
+    raise UsageError(
+        f"--passphrase-fd {descriptor}: the passphrase is longer than {MAX_PASSPHRASE_BYTES} bytes"
+    )
 
 
 class Call(Struct, frozen=True):
-    """One call of one command."""
+    """One invocation of a command: its output and its common options."""
 
     output: Output
     datadir: Path | None
@@ -91,50 +94,22 @@ class Call(Struct, frozen=True):
     passphrase: PassphraseSource = PassphraseSource()
 
     def locate(self, role: str = "") -> DataDir:
-        """The data directory that is meant; StateError or UsageError when there is none, or more than one.
-
-        On a device that `assent start` made, a command for its coordinator or client (`role`) finds that one below the
-        node's.
-        """
-        found = self._locate()
-        below = found.beside(role)
-        if not role or not below.config_file.exists():
-            return found
-        below.open()
-        return below
-
-    def _locate(self) -> DataDir:
-        if self.network is not None:
-            datadir = DataDir.locate(self.datadir, self.network)
-            datadir.open()
-            return datadir
-        root = DataDir.locate(self.datadir, NETWORKS[0]).root
-        found = [name for name in NETWORKS if (root / name / "config.yaml").exists()]
-        if not found:
-            raise StateError(
-                f"{root}: no data directory here; `assent init` makes one, `--datadir` names another"
-            )
-        if len(found) > 1:
-            raise UsageError(
-                f"{root}: there are several networks ({', '.join(found)}); name one with --network"
-            )
-        datadir = DataDir(root, found[0])
-        datadir.open()
-        return datadir
+        """Return the data directory that the options name, or that of this device's coordinator or client."""
+        return find_datadir(self.datadir, self.network, role)
 
     def locate_if_any(self, role: str = "") -> DataDir | None:
-        """As `place`; None where there is no data directory and nobody named one."""
+        """Like `locate`, but return None if no directory was named and the default one does not exist."""
         networks = NETWORKS if self.network is None else (self.network,)
         if self.datadir is None and not any(DataDir.locate(None, name).path.exists() for name in networks):
             return None
         return self.locate(role)
 
     def unlock(self, datadir: DataDir) -> Seed:
-        """The seed, opened with the owner's passphrase; at a terminal a wrong one may be corrected, after a wait."""
+        """Decrypt the seed. At a terminal, a wrong passphrase may be typed again after a short delay."""
         return self.open_seed(datadir)[1]
 
     def open_seed(self, datadir: DataDir) -> tuple[bytes, Seed]:
-        """As `unlock`, with the passphrase, for a command that starts processes which need it too."""
+        """Like `unlock`, but also return the passphrase, for a command whose subprocesses need it."""
         from cluster.process.party import unseal_seed
 
         tried = 1
@@ -145,7 +120,7 @@ class Call(Struct, frozen=True):
             except WrongPassphrase as wrong:
                 if not self.passphrase.asks or tried == TRIES:
                     raise
-                self.output.talk(f"{wrong}; wait {tried} s and try again")
+                self.output.talk(f"{wrong}; try again in {tried} s", Level.WARNING)
                 time.sleep(tried)
                 tried += 1
 

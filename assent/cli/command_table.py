@@ -95,11 +95,7 @@ GROUPS = {
 
 COMMANDS = {name: entry for group in GROUPS.values() for name, entry in group.items()}
 
-INTERNAL = {
-    "wait-for-devices": "assent.cli.joining.pairing_server:wait_for_devices",
-    "serve-phones": "assent.cli.phone_service:serve_phones",
-    "carry-payment": "assent.cli.phone_service:carry_payment",
-}
+INTERNAL = {"wait-for-devices": "assent.cli.joining.pairing_server:wait_for_devices"}
 """Hidden commands, with which the program starts its own subprocesses."""
 
 SYNONYMS = {

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 import time
 from contextlib import AbstractContextManager
 from functools import partial
@@ -15,6 +14,7 @@ from assent._client.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Facts, Output, foreign, words_table
 from assent.cli.prompts import confirmed_by_user
+from assent.cli.terminal import confirmation_code_label
 from assent.events import Event, Level
 from cluster.devices.person_requests import RequestView
 from cluster.errors import Refused, one_line
@@ -43,9 +43,7 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
     """
     with as_person(call, gatherer) as (connection, roster):
         listed = approver.list_requests(connection, call.output.report, include_ended=include_ended)
-    code_label = (
-        "confirmation code" if sys.stdout.isatty() else "match words"
-    )  # scripts may parse piped output
+    code_label = confirmation_code_label()
     paragraphs = [call.output.amounts(_text(request, roster, code_label)) for request in listed.readable]
     for request_id, code in listed.unreadable.items():
         warning = f"request {request_id.hex()} CANNOT BE READ ({code}): do not approve it"

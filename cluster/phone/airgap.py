@@ -172,7 +172,7 @@ class Carrying:
                 if world.now().monotonic_ms > end_ms:
                     raise PeerError(
                         "the first device does not answer; check that `assent run` is running there",
-                        code="unreachable",
+                        code="first-device-unreachable",
                     )
                 await world.pause(50)
             return node.courier.told

@@ -50,7 +50,7 @@ class BrowserWorld:
             raise PeerError(
                 f"cannot reach the first device at {where}; check that `assent start --phone` is running there "
                 "and that this phone can reach that address",
-                code="unreachable",
+                code="first-device-unreachable",
             ) from None
 
     async def call(self, where: str, path: str, message: bytes, *, greets: bool) -> bytes:
@@ -58,7 +58,9 @@ class BrowserWorld:
         try:
             return plain(await self._js.call(where, path, message, greets))
         except Exception:
-            raise PeerError(f"the first device does not answer at {where}", code="unreachable") from None
+            raise PeerError(
+                f"the first device does not answer at {where}", code="first-device-unreachable"
+            ) from None
 
     def connect(self, where: str) -> None:
         """Have the worker open a WebSocket for protocol messages and keep it open."""

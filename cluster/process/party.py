@@ -133,7 +133,7 @@ class Party:
         if keys.identity().public != self.part.identity:
             raise StateError(
                 f"{self.datadir.seed_file}: this seed does not match {self.part.name}'s public part",
-                code="seed-mismatch",
+                code="wrong-seed",
             )
         return keys
 

@@ -52,7 +52,7 @@ def open_store(place: StoreLocation, keys: Keys) -> StateStore:
     except ImportError:
         raise ConfigError(
             "`kind: vss` needs the package protobuf, which is not installed; install assent[vss]",
-            code="missing-dependency",
+            code="missing-extra",
         ) from None
     from cluster.state_store.http_connection import HttpConnection
 

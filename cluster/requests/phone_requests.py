@@ -154,7 +154,7 @@ def read_result(data: bytes, question: bytes, roster: Roster, kind: type[Wanted]
     except (ValueError, BadSignatureError):
         result = None
     if isinstance(result, Declined):
-        raise Refused(f"the first device declined: {one_line(result.words)}", code="wallet-declined")
+        raise Refused(f"the first device declined: {one_line(result.words)}", code="phone-request-declined")
     if not isinstance(result, kind):
         raise PeerError(
             "the reply is invalid or was not signed by the first device's wallet", code="malformed-reply"

@@ -19,6 +19,12 @@ PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster",
 
 # One import for each contract, each in a file of its own.
 FORBIDDEN = {
+    "Workflows import no front end, and no front end imports another": (
+        "assent/cli/pay",
+        "import assent.phone.serving",
+    ),
+    "Nothing imports the shim cluster.cli": ("assent/cli/sign", "import cluster.cli"),
+    "Only assent.cli imports click": ("assent/_client/payment", "import click"),
     "Imports go down only, and taproot, frost and musig2 never meet": ("frost", "import taproot"),
     "policy sees plain facts: nothing of frost, nothing that parses": ("policy", "import yaml"),
     "policy uses only taproot's public names and plain values": ("policy/verdict", "import taproot.stranger"),
@@ -80,6 +86,12 @@ def test_every_contract_finds_what_it_forbids(tree: Path) -> None:
         with (path if path.exists() else tree / module / "__init__.py").open("a", encoding="utf-8") as file:
             file.write(f"\n{line}\n")
     assert set(re.findall(r"^(.*) BROKEN", lint_imports(tree), re.MULTILINE)) == set(FORBIDDEN)
+
+
+def test_cluster_cannot_import_assent(tree: Path) -> None:
+    with (tree / "cluster" / "process" / "party.py").open("a", encoding="utf-8") as file:
+        file.write("\nimport assent.events\n")
+    assert "cluster is not allowed to import assent" in lint_imports(tree)
 
 
 def test_a_folder_in_no_layer_is_found(tree: Path) -> None:

@@ -45,7 +45,7 @@ def record(report=sys.argv.pop(1)):
     with open(report, "w") as file:
         json.dump(files, file)
 atexit.register(record)
-from assent.cli import main
+from assent.__main__ import main
 main()
 """
 

@@ -87,7 +87,7 @@ def test_package_is_typed_and_has_a_front_door(package: str) -> None:
     assert (ROOT / package / "py.typed").is_file()
     door = ast.parse((ROOT / package / "__init__.py").read_text(encoding="utf-8"))
     assert ast.get_docstring(door), f"{package}/__init__.py says what the package is and is not"
-    allowed = (ast.Expr, ast.Import, ast.ImportFrom, ast.Assign, ast.AnnAssign)
+    allowed = (ast.Expr, ast.Import, ast.ImportFrom, ast.Assign, ast.AnnAssign, ast.If)  # `if TYPE_CHECKING`
     surprising = [node.lineno for node in door.body if not isinstance(node, allowed)]
     assert surprising == [], f"{package}/__init__.py does more than open the door"
 

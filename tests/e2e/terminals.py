@@ -16,7 +16,7 @@ from pathlib import Path
 
 from e2e import warm
 
-PROGRAM = [sys.executable, "-c", "from assent.cli import main; main()"]
+PROGRAM = [sys.executable, "-c", "from assent.__main__ import main; main()"]
 PATIENCE_S = 90.0
 SIZE = (80, 200)
 

@@ -21,7 +21,9 @@ def safe(tmp_path):
         pytest.skip("this system makes no network namespace")
     devices = Devices(tmp_path)
     try:
-        yield Safe(devices, [*CUT_OFF, PROGRAM[0], "-c", FALSE_CLOCK + "from assent.cli import main; main()"])
+        yield Safe(
+            devices, [*CUT_OFF, PROGRAM[0], "-c", FALSE_CLOCK + "from assent.__main__ import main; main()"]
+        )
     finally:
         devices.close()
 

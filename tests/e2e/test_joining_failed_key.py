@@ -19,7 +19,7 @@ HURRIES = "import assent._device.joining.finish as it; it.PROPOSAL_LIFE_S = 4"
 
 
 def typed(devices: Devices, name: str, changed: str, *words: str) -> Terminal:
-    program = [sys.executable, "-c", f"{changed}; from assent.cli import main; main()"]
+    program = [sys.executable, "-c", f"{changed}; from assent.__main__ import main; main()"]
     at = Terminal(*words, *QUICK, env=devices.people[name].env, program=program)
     devices.typed[name] = at
     return at

@@ -33,7 +33,7 @@ def main() -> None:
     by_ns, *arguments = sys.argv[1:]
     shift(int(by_ns))
     import assent._device.program
-    from assent.cli.commands import run
+    from assent.__main__ import run
 
     assent._device.program.program = lambda: shifted_program(
         int(by_ns)

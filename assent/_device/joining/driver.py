@@ -70,7 +70,7 @@ def _unreachable(invitation: Invitation) -> PeerError:
     return PeerError(
         f"no answer at {invitation.where} for this invitation; check that `assent start` is running there and that "
         "this device can reach that address",
-        code="unreachable",
+        code="first-device-unreachable",
     )
 
 

@@ -149,7 +149,8 @@ def _ask(datadir: DataDir, message: bytes) -> bytes:
             reply = connection.ask(message, REPLY_S)
     except PeerError:
         raise PeerError(
-            "`assent start` is not running here; run it again in another terminal", code="unreachable"
+            "`assent start` is not running here; run it again in another terminal",
+            code="first-device-unreachable",
         ) from None
     with suppress(ValueError):
         if decode(reply, ServerReply).trouble in _FIXED_BY_SIGNER:

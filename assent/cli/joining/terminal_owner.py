@@ -36,12 +36,12 @@ class TerminalOwner:
         if not sys.stdin.isatty():
             raise UsageError(
                 "this command is interactive and needs a terminal; for scripts, see `assent pages manual-setup`",
-                code="terminal-required",
+                code="no-terminal",
             )
         if not sys.stderr.isatty():
             raise UsageError(
                 "this command shows the seed phrase, which must not reach a file; do not redirect stderr (`2>`)",
-                code="terminal-required",
+                code="no-terminal",
             )
         self._call = call
         self._talk = call.output.talk

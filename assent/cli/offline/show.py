@@ -20,20 +20,20 @@ _wallet_option = click.option("--wallet", default="", help="Wallet name (needed 
 @common
 @passphrase_options
 @_wallet_option
-@click.argument("to_verify", metavar="[ADDRESS]", default="")
+@click.argument("shown", metavar="[ADDRESS]", default="")
 @click.option(
     "--index", type=click.IntRange(0), help="Index of the address to show (default: the first unused)."
 )
 @click.option("--qr", is_flag=True, help="Also show the address as a QR code.")
-def address(call: Call, *, wallet: str, to_verify: str, index: int | None, qr: bool) -> None:
+def address(call: Call, *, wallet: str, shown: str, index: int | None, qr: bool) -> None:
     """Verify that ADDRESS belongs to the wallet, or show a receiving address.
 
     This device derives the address from its own copy of the wallet, so an online device cannot substitute another.
     """
-    if to_verify and index is not None:
+    if shown and index is not None:
         raise UsageError("give either ADDRESS or --index, not both", code="conflicting-options")
     datadir = call.locate()
-    script = script_of(to_verify, datadir.network, "ADDRESS") if to_verify else None
+    script = script_of(shown, datadir.network, "ADDRESS") if shown else None
     with open_signer(datadir, call.unlock) as signer:
         derived = (
             signer.receiving_address(wallet, index)

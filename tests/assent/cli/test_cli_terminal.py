@@ -35,7 +35,7 @@ def converse(
     home: Path, arguments: list[str], answers: list[tuple[str, str]], shell: Sequence[str] = ()
 ) -> tuple[int, str]:
     """Run a command on a pseudo-terminal, answering each prompt as it appears. Return the exit code and the output."""
-    command = [*shell, sys.executable, "-c", "from assent.cli import main; main()", *arguments]
+    command = [*shell, sys.executable, "-c", "from assent.__main__ import main; main()", *arguments]
     pid, terminal = pty.fork()
     if pid == 0:
         # Start it as an interactive shell would: a background job inherits an ignored SIGINT.
@@ -198,7 +198,7 @@ def test_a_wrong_word_is_asked_again_and_a_misread_one_is_put_right(
 
 def test_words_come_from_a_pipe_where_there_is_no_terminal(lost: tuple[Path, tuple[str, ...]]) -> None:
     home, words = lost
-    command = [sys.executable, "-c", "from assent.cli import main; main()", *RECOVER]
+    command = [sys.executable, "-c", "from assent.__main__ import main; main()", *RECOVER]
 
     def piped(text: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(

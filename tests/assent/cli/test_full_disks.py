@@ -10,7 +10,7 @@ import pytest
 
 pytestmark = pytest.mark.slow
 
-ASSENT = [sys.executable, "-c", "from assent.cli import main; main()"]
+ASSENT = [sys.executable, "-c", "from assent.__main__ import main; main()"]
 INIT = ["init", "--role", "node", "--name", "home", "--datadir", "home", "--kdf-memory", "19"]
 
 

@@ -203,7 +203,7 @@ def test_progress_of_another_version_or_damaged_is_named(tmp_path):
 @pytest.mark.parametrize("words", [["start"], ["join"], ["join", "127.0.0.1:1/x"]])
 def test_without_a_terminal_nobody_could_compare(words, last_error):
     assert run(words) == 2
-    assert last_error() == "terminal-required"
+    assert last_error() == "no-terminal"
 
 
 def test_where_only_the_seed_is_missing_nothing_is_created(tmp_path):

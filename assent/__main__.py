@@ -1,0 +1,34 @@
+"""The entry point of the `assent` program. It picks the front end, so that no front end imports another."""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections.abc import Sequence
+
+__all__ = ["main", "run"]
+
+_PHONE_COMMANDS = ("serve-phones", "carry-payment")
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Run the command that the arguments name, and return its exit code."""
+    if arguments and arguments[0] in _PHONE_COMMANDS:
+        from assent.phone.commands import run as run_phone_command
+
+        return run_phone_command(arguments)
+    from assent.cli.commands import run as run_command
+
+    return run_command(arguments)
+
+
+def main() -> None:
+    """Run the process's command line, and exit with its code."""
+    gc.set_threshold(200_000)  # a command mostly imports, which creates many objects and no garbage
+    code = run(sys.argv[1:])
+    gc.freeze()  # skip the collection at exit too
+    sys.exit(code)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,47 @@
+"""Find the data directory that a command is meant for."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from cluster.errors import StateError, UsageError
+from cluster.storage.datadir import DataDir
+
+__all__ = ["NETWORKS", "find_datadir"]
+
+NETWORKS = ("regtest", "signet", "testnet4", "mainnet")
+
+
+def find_datadir(root: Path | None, network: str | None, role: str = "") -> DataDir:
+    """Return the data directory below `root` (default: the user's) for `network` (default: the only one there).
+
+    A device that ran `assent start` keeps its coordinator and client in subdirectories, and `role` selects one.
+
+    Raises:
+        StateError: there is no data directory.
+        UsageError: there are several networks, and none was named.
+    """
+    datadir = DataDir.locate(root, network or _only_network(root))
+    datadir.open()
+    companion = datadir.beside(role)
+    if not role or not companion.config_file.exists():
+        return datadir
+    companion.open()
+    return companion
+
+
+def _only_network(root: Path | None) -> str:
+    root = DataDir.locate(root, NETWORKS[0]).root
+    networks = [name for name in NETWORKS if (root / name / "config.yaml").exists()]
+    if not networks:
+        raise StateError(
+            f"no data directory in {root}; create a wallet with `assent start` or `assent join`, "
+            "or name the directory with --datadir",
+            code="no-datadir",
+        )
+    if len(networks) > 1:
+        raise UsageError(
+            f"{root} has several networks ({', '.join(networks)}); choose one with --network",
+            code="ambiguous-network",
+        )
+    return networks[0]
