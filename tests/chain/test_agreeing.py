@@ -1,4 +1,4 @@
-"""Several backends as one."""
+"""Several chain backends combined into one that requires them to agree."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""`chain.nodes` before nodes that behave as Bitcoin Core does."""
+"""`chain.nodes` against peers that behave like Bitcoin Core."""
 
 from __future__ import annotations
 

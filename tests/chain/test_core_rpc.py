@@ -1,4 +1,4 @@
-"""`chain.core` before an RPC whose filters are as large as those of mainnet."""
+"""`chain.core` against an RPC server with mainnet-sized filters."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ BY_HASH = {one.header.hash.hex(): one for one in BLOCKS}
 
 @contextmanager
 def rpc(scripts_in_a_block: int = 1, asked: list[str] | None = None, **errors: int) -> Iterator[str]:
-    """`errors` has the code with which a method fails."""
+    """Run a fake RPC server. `errors` maps a method to the error code that it fails with."""
     draw = random.Random(1)
     coded = a_filter(bytes(32), [draw.randbytes(22) for _ in range(scripts_in_a_block)]).hex()
     acts = {
@@ -61,10 +61,10 @@ def rpc(scripts_in_a_block: int = 1, asked: list[str] | None = None, **errors: i
             self.wfile.write(body)
 
         def log_message(self, *words: object) -> None:
-            """Say nothing."""
+            """Suppress request logging."""
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Gateway)
-    server.handle_error = lambda *what: None  # the client hangs up on what it finds too large
+    server.handle_error = lambda *what: None  # the client disconnects on oversized replies
     threading.Thread(target=server.serve_forever, daemon=True).start()
     try:
         yield f"http://127.0.0.1:{server.server_port}"

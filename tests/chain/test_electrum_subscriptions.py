@@ -66,7 +66,7 @@ def network(tmp_path_factory):
 
 
 def sync_until(book, source, condition):
-    """The server hears of a block some seconds later."""
+    """Sync repeatedly, because the server learns of a block a few seconds late."""
     for _ in range(600):
         follow(book, source, (0, 0), 0, lambda done, of: None)
         if condition():

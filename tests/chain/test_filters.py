@@ -24,7 +24,7 @@ from chain.filters import _decode, matches
 
 
 def a_filter(block: bytes, scripts: list[bytes]) -> bytes:
-    """As BIP 158 makes it, by the library's own writer."""
+    """Build a BIP 158 filter with btclib's encoder."""
     writer, last, bound = _BitWriter(), 0, len(scripts) * BASIC_FILTER_M
     hashes = (int.from_bytes(siphash24(one, key=block[::-1][:16]).digest(), "little") for one in scripts)
     for value in sorted(found * bound >> 64 for found in hashes):

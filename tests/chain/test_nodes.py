@@ -1,4 +1,4 @@
-"""What nodes of the network may say, and what a wallet makes of it: a node on loopback lies in each way."""
+"""How the wallet handles each kind of false reply from a P2P peer, using a fake peer on loopback."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def book(tmp_path: Path) -> Iterator[WalletDb]:
 
 
 def held(book: WalletDb, *peers: PaperPeer) -> list[int]:
-    """Follow what these nodes say; the heights of the coins then."""
+    """Sync from these peers and return the heights of the wallet's UTXOs."""
     nodes = Nodes(book.file.with_name("headers"), Network.REGTEST, [one.place for one in peers])
     try:
         follow(book, nodes, (0, 0), 0, lambda done, of: None)

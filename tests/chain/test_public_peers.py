@@ -1,4 +1,4 @@
-"""Public peers: which are used, and which are remembered. The seeds name nodes on loopback."""
+"""Which public peers are used and which are stored. The DNS seeds resolve to nodes on loopback."""
 
 from contextlib import closing
 

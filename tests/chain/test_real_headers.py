@@ -84,7 +84,7 @@ def test_signet_from_its_genesis(tmp_path: Path) -> None:
 
 
 def test_a_period_of_testnet4_and_its_retarget(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The 20-minute rule and BIP 94. The first eleven are laid down unchecked: their median needs earlier ones."""
+    """Covers the 20-minute rule and BIP 94. The first 11 headers are stored unchecked: they have no median time."""
     real = read(outside_data("testnet4-141120-143136.bin").read_bytes())
     start = Start(141_119, real[0].previous_block_hash, real[0].bits)
     monkeypatch.setitem(headers._STARTS, Network.TESTNET4, start)

@@ -1,4 +1,4 @@
-"""DNS seeds. The resolver is replaced, and nobody is dialled."""
+"""DNS seeds, with a fake resolver and no connections."""
 
 import socket
 from itertools import islice
@@ -13,7 +13,7 @@ from taproot import Network
 
 @pytest.fixture
 def asked(monkeypatch):
-    """The first seed is down; each other one names forty nodes, and a machine of the local network."""
+    """Fake the resolver: the first seed is down, and each other returns forty nodes and one LAN address."""
     names = []
 
     def resolver(name, port, **more):

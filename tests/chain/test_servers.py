@@ -1,4 +1,4 @@
-"""An Electrum server and Bitcoin Core's RPC as sources of the chain, over a real node."""
+"""An Electrum server and Bitcoin Core's RPC as chain backends, over a real node."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def book(tmp_path: Path) -> Iterator[WalletDb]:
 
 
 def caught_up(source: Source, core: CoreDouble) -> None:
-    """An Electrum server hears of a block a moment later."""
+    """Wait for the backend to catch up; an Electrum server learns of a block a moment late."""
     wanted = core.node("getblockcount")
     for _ in range(200):
         try:
@@ -95,7 +95,7 @@ def test_coins_are_found_and_a_reorganisation_is_followed(
     tip = core.node("getblockcount")
     assert heights(book, source) == [*range(1, tip + 1)]
     core.node.undo(tip - 1)
-    time.sleep(1.1)  # btcd makes the same blocks again within one second
+    time.sleep(1.1)  # within the same second, btcd would mine identical blocks
     core.node.mine(3)
     caught_up(source, core)
     assert heights(book, source) == [*range(1, tip + 2)]
@@ -130,7 +130,7 @@ def test_known_headers_in_place_of_those_asked_for_are_no_progress(rpc, tmp_path
 def test_what_the_network_refuses_is_said_with_its_reason(source: Source, core: CoreDouble) -> None:
     block = core.node("getblock", core.node("getblockhash", 1), 0)
     minted = Tx.parse(bytes.fromhex(block)[81:]).serialize(include_witness=True)
-    source.send(minted)  # it is there already
+    source.send(minted)  # already known to the node
     with pytest.raises(NotTaken, match=r"refuses the transaction: .*coinbase"):
         source.send(minted[:-1] + b"\x01")
 

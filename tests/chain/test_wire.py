@@ -1,4 +1,4 @@
-"""A line to an Electrum server: whose certificate it takes, and what it makes of nonsense."""
+"""The connection to an Electrum server: certificate checks and malformed replies."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from taproot import Network
 
 @contextmanager
 def served(answer: Callable[[socket], None], context: ssl.SSLContext | None = None) -> Iterator[int]:
-    """A server on loopback that does this with each connection."""
+    """Run a server on loopback with the given connection handler."""
 
     def serve() -> None:
         with suppress(OSError):
@@ -42,7 +42,7 @@ def served(answer: Callable[[socket], None], context: ssl.SSLContext | None = No
 
 @pytest.fixture
 def certified(tmp_path: Path) -> tuple[ssl.SSLContext, bytes]:
-    """A certificate that not signed by a trusted authority for, and its SHA-256."""
+    """Create a self-signed certificate and compute its SHA-256."""
     key, name = (
         ec.generate_private_key(ec.SECP256R1()),
         x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "x")]),

@@ -1,4 +1,4 @@
-"""The benchmark measures equals: its floor and its rival produce our bytes. Nothing depends on a time."""
+"""The benchmark's baseline and rival produce the same bytes as our code. No test here depends on timing."""
 
 from __future__ import annotations
 

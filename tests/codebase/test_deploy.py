@@ -1,4 +1,4 @@
-"""deploy/: units that systemd reads and calls safe, a container file that builds, commands that exist."""
+"""deploy/: the systemd units are valid and hardened, the container file builds, and their commands exist."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
 UNITS = sorted(DEPLOY.glob("*.service"))
 ANALYZE = shutil.which("systemd-analyze") or ""
 MOST_EXPOSED = 1.5
-"""What `systemd-analyze security` may say at most: 0 is shut in, 10 is open."""
+"""The highest exposure score allowed from `systemd-analyze security` (0 is locked down, 10 is open)."""
 
 NEEDED = {
     "LimitCORE": "0",
@@ -35,7 +35,7 @@ NEEDED = {
 
 
 def settings(unit: Path) -> dict[str, list[str]]:
-    """The settings of a unit, by name."""
+    """Return a unit's settings by name."""
     told: dict[str, list[str]] = {}
     for name, value in re.findall(r"^(\w+)=(.*)$", unit.read_text(encoding="utf-8"), re.MULTILINE):
         told.setdefault(name, []).append(value)

@@ -1,4 +1,4 @@
-"""The house itself: what stands in the tree, how it is named, and that nothing foreign crept in."""
+"""Repository hygiene: the layout, naming, and the absence of third-party files."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
 PACKAGES = PROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
 PYTHONS = [(3, 11), (3, 12), (3, 13)]
 
-# The only places a reader is sent to. No package index stands anywhere: the user's own settings choose it.
+# The only hosts that may be linked. No package index is named, because the user's settings choose it.
 KNOWN_HOSTS = {"github.com", "json-schema.org", "www.apache.org", "www.w3.org"}
-"""The last one names what SVG is, and is never asked."""
+"""The last host is the SVG namespace and is never contacted."""
 LOCAL = re.compile(
     r"^(localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1?\]|example\.(com|org|net)|.*\.example|.*\.invalid)$"
 )
@@ -37,13 +37,13 @@ FOREIGN = [
 
 
 def tracked() -> list[Path]:
-    """The files that git knows and that are still there."""
+    """Return the files that git tracks and that still exist."""
     done = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, text=True, check=True)
     return [ROOT / name for name in done.stdout.split("\0") if name and (ROOT / name).is_file()]
 
 
 def texts() -> list[tuple[str, str]]:
-    """Name and text of every tracked file that is text."""
+    """Return the name and content of every tracked text file."""
     found = []
     for path in tracked():
         raw = path.read_bytes()

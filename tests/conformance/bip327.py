@@ -26,13 +26,13 @@ NOT_EXPRESSIBLE = {
     "a message that is not 32 bytes": "the module signs 32 bytes",
     "an aggregate key that is given as 32 bytes": "the module takes the key that it aggregated itself",
 }
-"""What the module cannot express, and why: nine cases, two and three."""
+"""The cases that the module cannot express, with the reasons."""
 
 Cases = list[tuple[str, Callable[[], None]]]
 
 
 def cases(path: str, text: str) -> Cases | None:
-    """One case per test case that can be expressed; None for another format, and for deterministic signing."""
+    """Return the expressible cases, or None for another format and for deterministic signing."""
     try:
         data = json.loads(text)
     except json.JSONDecodeError:
@@ -123,7 +123,7 @@ def _check_signs(data: Any, case: Any) -> None:
 
 
 def _check_signs_not(data: Any, case: Any) -> None:
-    """What is wrong with each: a key that is none is the signer's; all else is a refusal without a culprit."""
+    """Check a signing error case. An invalid key blames its signer; other errors have no culprit."""
     error = case["error"]
     if error["type"] == "invalid_contribution" and error["contrib"] == "pubkey":
         _blamed(partial(_sign, data, case), error)
@@ -207,27 +207,27 @@ _FILES: dict[frozenset[str], Callable[[Any], Found]] = {
         {"pubkeys", "pnonces", "tweaks", "psigs", "msg", "valid_test_cases", "error_test_cases"}
     ): _sig_agg,
 }
-"""By what stands in them, so that a file may be called anything."""
+"""Files are recognised by content, not by name."""
 
 
 def raw(text: str) -> bytes:
-    """Bytes from hex."""
+    """Decode hex."""
     return bytes.fromhex(text)
 
 
 def picked(items: Sequence[str], indices: Sequence[int]) -> list[bytes]:
-    """Those of a list that a case names."""
+    """Return the list elements that a case selects by index."""
     return [raw(items[i]) for i in indices]
 
 
 def tweaks_of(data: Any, case: Any) -> list[Tweak]:
-    """A case's tweaks."""
+    """Return a case's tweaks."""
     chosen = zip(case["tweak_indices"], case["is_xonly"], strict=True)
     return [Tweak(raw(data["tweaks"][i]), is_xonly=xonly) for i, xonly in chosen]
 
 
 def secnonce(data: bytes) -> SecretNonce:
-    """The module's own form of a vector's 97 bytes: its mark, both numbers, the parsed key. Only tests do this."""
+    """Convert a vector's 97-byte secnonce to libsecp256k1's layout: magic, both scalars and the parsed key."""
     buffer = ffi.new("secp256k1_musig_secnonce *")
     mark = bytes.fromhex("220edcf1")
     key = bytes(ffi.buffer(Point.from_bytes(data[64:])._key))
@@ -250,7 +250,7 @@ def _coordinator(data: Any, case: Any, msg: bytes) -> CoordinatorSession:
 
 
 def _blamed(run: Callable[[], object], error: Any) -> None:
-    """It must name who sent what."""
+    """Assert that the error names the culprit and its contribution."""
     try:
         run()
     except InvalidContributionError as blame:
@@ -261,7 +261,7 @@ def _blamed(run: Callable[[], object], error: Any) -> None:
 
 
 def _refused(run: Callable[[], object], word: str = "") -> None:
-    """It must be refused, and nobody blamed."""
+    """Assert that the call fails without blaming a signer."""
     try:
         run()
     except InvalidContributionError as blame:

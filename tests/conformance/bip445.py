@@ -87,7 +87,7 @@ def _name(test: dict[str, Any]) -> str:
 
 
 def _raises(run: Callable[[], object], error: dict[str, Any], ids: list[int] | None) -> None:
-    """The right exception with the right culprit; its text is ours."""
+    """Assert the exception type and the culprit. The message is not compared."""
     if error["type"] == "ValueError":
         try:
             run()
@@ -302,7 +302,7 @@ def _tweak_pairs(test: dict[str, Any]) -> Any:
 
 
 def _whole_session(session: dict[str, Any]) -> None:
-    """Key material, every nonce, every partial signature and its verification, and the signature."""
+    """Check the keys, every nonce, every partial signature and its verification, and the signature."""
     all_shares = tuple(unhex(share) for share in session["pubshares"])
     thresh_pk, msg, tweaks = unhex(session["thresh_pk"]), unhex(session["msg"]), _tweak_pairs(session)
     info = ThresholdInfo(t=session["t"], thresh_pk=thresh_pk, pubshares=all_shares)

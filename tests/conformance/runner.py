@@ -33,7 +33,7 @@ class NotReadable(Exception):
 
 
 def readers() -> list[Reader]:
-    """Every reader in this folder; one that cannot be imported stops the run, never skips."""
+    """Import every reader in this folder. An import error stops the run."""
     names = sorted(p.stem for p in Path(__file__).parent.glob("*.py") if p.stem not in NOT_READERS)
     return [importlib.import_module(f"conformance.{name}") for name in names]
 
@@ -76,7 +76,7 @@ def find_cases(path: Path, text: str, known: Sequence[Reader]) -> Cases | None:
 
 
 def one_line(failure: BaseException) -> str:
-    """What went wrong, on one line of bounded length."""
+    """Describe an error on one line of bounded length."""
     text = " ".join(str(failure).split())
     return f"{type(failure).__name__}: {text}"[:300] if text else type(failure).__name__
 
@@ -95,7 +95,7 @@ class Run:
         self.out(f"FAILED {where}: {one_line(failure)}")
 
     def file(self, path: Path, shown: str) -> None:
-        """Run one file's cases, or say why not."""
+        """Run one file's cases, or report why it cannot be run."""
         try:
             found = find_cases(path, read_text(path), self.known)
         except Exception as failure:

@@ -1,4 +1,4 @@
-"""The conformance runner itself: what it counts, what it says, how it exits."""
+"""The conformance runner's counts, output and exit codes."""
 
 from __future__ import annotations
 

@@ -27,11 +27,11 @@ def parameters(reader: Callable[[str, str], Cases | None], files: Iterable[Path]
 
 
 def official(folder: str) -> list[Path]:
-    """The BIP's own files of one folder; none where a clone comes without them."""
+    """Return the BIP's own files in one folder, or none if they are not present."""
     return sorted(path for path in (OFFICIAL / folder).glob("*") if path.suffix in {".json", ".csv"})
 
 
 def skip_without_official(folder: str) -> pytest.MarkDecorator:
-    """For the official cases of a folder: skipped, saying so, only where the folder does not exist."""
+    """Skip the official cases of a folder, with a reason, only if the folder does not exist."""
     absent = not (OFFICIAL / folder).is_dir()
     return pytest.mark.skipif(absent, reason=f"no official vectors in {OFFICIAL / folder}")

@@ -1,4 +1,4 @@
-"""Attacks on the complaints of the library: one thread's fault must be raised there, and nowhere else."""
+"""libsecp256k1's error callbacks: an error must be raised in the thread that caused it, and only there."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -9,14 +9,14 @@ from curve import context as c
 
 
 def illegal() -> int:
-    """A call that the library complains about, not yet looked at."""
+    """Make a call that triggers the library's callback, without checking for the error."""
     zeroed = c.ffi.new(c.PUBKEY)
     out, size = c.ffi.new(c.BYTES33), c.ffi.new(c.SIZE, 33)
     return int(c.lib.secp256k1_ec_pubkey_serialize(c.context, out, size, zeroed, c.COMPRESSED))
 
 
 def test_a_complaint_is_raised_in_its_own_thread() -> None:
-    """Elsewhere it would blame an innocent, and here a failed sum would pass for the point at infinity."""
+    """In another thread the error would blame the wrong party, and here a failed sum would pass for infinity."""
     with ThreadPoolExecutor(1) as pool:
         returned = pool.submit(illegal).result()
         assert c.succeeded(1)

@@ -1,4 +1,4 @@
-"""Attacks on what is left of a secret: after a wipe, after an error, after a key exchange."""
+"""No secret remains after a wipe, an error or a key exchange."""
 
 import pytest
 

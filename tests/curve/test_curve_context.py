@@ -10,7 +10,7 @@ from curve import context as c
 
 @pytest.fixture
 def mended() -> Iterator[None]:
-    """Undo the lasting mark of a broken library."""
+    """Reset the flag that permanently marks the library as faulty."""
     yield
     c._broken.clear()
 

@@ -1,4 +1,4 @@
-"""ECDSA: what is signed verifies under another library, with a low S, and slips are refused."""
+"""ECDSA signatures verify in another library and have a low S, and invalid input is refused."""
 
 import pytest
 from hypothesis import given

@@ -1,6 +1,6 @@
-"""Disks that fill up or fail to sync, for real: small file systems of their own, and a limit on a process' files.
+"""Real disk failures: small file systems that fill up or fail to sync, and file size limits.
 
-Only root may mount; who cannot, learns so from `can_mount`.
+Mounting needs root; check `can_mount` first.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ MIB = 1024 * 1024
 
 
 def run(*words: str) -> bool:
-    """Run a command of the system's; whether it did what it should."""
+    """Run a system command and return True if it succeeds."""
     return subprocess.run(words, capture_output=True, check=False).returncode == 0
 
 
 @cache
 def can_mount() -> bool:
-    """Whether this process may mount a file system, over a loop device too."""
+    """Return True if this process can mount file systems, including on a loop device."""
     if os.geteuid() != 0 or not all(map(shutil.which, ("mount", "umount", "mkfs.ext4"))):
         return False
     place = Path(subprocess.run(["mktemp", "-d"], capture_output=True, text=True, check=True).stdout.strip())
@@ -39,7 +39,7 @@ def can_mount() -> bool:
 
 @contextmanager
 def small_disk(at: Path, size: int) -> Iterator[None]:
-    """A directory becomes a file system of this size, with the same files in it; it says so when it is full."""
+    """Move a directory's files onto a file system of this size, mounted at the same path."""
     kept = at.with_name(f"{at.name}.kept")
     at.rename(kept)
     at.mkdir(mode=0o700)
@@ -54,9 +54,9 @@ def small_disk(at: Path, size: int) -> Iterator[None]:
 
 @contextmanager
 def failing_disk(below: Path, at: Path, size: int) -> Iterator[None]:
-    """A file system that promises more than there is below it: writes succeed, and the sync fails once `size` is used.
+    """Mount a file system that is larger than its backing store: writes succeed, but sync fails beyond `size`.
 
-    The disk below is given more with `grow`.
+    `grow` enlarges the backing store.
     """
     below.mkdir()
     at.mkdir(mode=0o700, exist_ok=True)
@@ -87,12 +87,12 @@ def failing_disk(below: Path, at: Path, size: int) -> Iterator[None]:
 
 
 def grow(below: Path, size: int) -> None:
-    """Give the disk below a failing one so much."""
+    """Resize the backing store of a failing disk."""
     assert run("mount", "-o", f"remount,size={size}", str(below))
 
 
 def fill(place: Path) -> Path:
-    """Use up a file system with one file, to the last byte."""
+    """Fill a file system completely with one file."""
     file = place / "filler"
     with suppress(OSError), file.open("wb", buffering=0) as out:
         for size in (MIB, 4096, 1):
@@ -103,5 +103,5 @@ def fill(place: Path) -> Path:
 
 
 def limit_files(pid: int, size: int) -> None:
-    """Let no file of a running process grow beyond this any more; -1 takes it back."""
+    """Set the maximum file size of a running process; -1 removes the limit."""
     resource.prlimit(pid, resource.RLIMIT_FSIZE, (size, resource.prlimit(pid, resource.RLIMIT_FSIZE)[1]))

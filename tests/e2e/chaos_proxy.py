@@ -1,7 +1,7 @@
-"""A network that can be cut: a TCP proxy in front of the coordinator that knows which process a connection is from.
+"""A TCP proxy in front of the coordinator that simulates network partitions for individual processes.
 
-While a party is cut off its bytes stay where they are, in both directions, and nobody is told: as in a real partition.
-Once it is healed they go on, late, unless an end has given up meanwhile.
+While a party is cut off, its data is silently held in both directions, as in a real partition. After healing,
+the data is delivered late, unless either end has closed the connection.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ PIECE = 64 * 1024
 
 
 def owner_of(port: int, pids: dict[str, int]) -> str:
-    """Which of these processes has the local end of a connection from this port of the loopback address."""
+    """Find which of the processes owns the connection from this loopback port."""
     wanted = f"0100007F:{port:04X}"
     lines = Path("/proc/net/tcp").read_text().splitlines()[1:]
     inodes = {f"socket:[{line.split()[9]}]" for line in lines if line.split()[1] == wanted}
@@ -42,7 +42,7 @@ class Pipe:
 
 @dataclass
 class ChaosProxy:
-    """Passes everything on from one port to another, except for whoever is cut off."""
+    """Forwards traffic between two ports, except for the parties that are cut off."""
 
     listen_port: int
     target_port: int
@@ -52,11 +52,11 @@ class ChaosProxy:
     _stopped: bool = False
 
     def cut(self, *names: str) -> None:
-        """From now on nothing gets through from or to these parties."""
+        """Stop forwarding traffic from and to these parties."""
         self._cut |= set(names)
 
     def heal(self, *names: str) -> None:
-        """Everything gets through again."""
+        """Resume forwarding for all parties."""
         self._cut -= set(names)
 
     def __enter__(self) -> Self:

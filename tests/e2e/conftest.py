@@ -1,4 +1,4 @@
-"""What the tests with real processes share: five parties with one roster, made once."""
+"""Fixtures for the tests that run real processes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from assent.demo.regtest import RegtestChain
 
 @pytest.fixture(scope="session")
 def enrolled(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Three nodes, a coordinator and a client who accepted one roster, and nothing else: to be copied."""
+    """A template to copy: three nodes, a coordinator and a client that accepted one roster, without a wallet."""
     root = tmp_path_factory.mktemp("enrolled") / "c"
     cluster = CrashCluster(root, profiles(), kdf_memory_mib=19)
     cluster.create()
@@ -32,7 +32,7 @@ def enrolled(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def three_devices(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devices]:
-    """Three people, each with a device on which nothing is yet; two of them start each command from nothing."""
+    """Three owners with empty devices. Two of them run each command in a newly started interpreter."""
     made = Devices(tmp_path_factory.mktemp("devices"))
     made.people["home"].is_warm = made.people["offline"].is_warm = False
     try:
@@ -43,7 +43,7 @@ def three_devices(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Devices]
 
 @pytest.fixture(scope="module")
 def synced_wallet(three_devices: Devices, tmp_path_factory: pytest.TempPathFactory) -> Iterator[SyncedWallet]:
-    """Three commands, three passphrases, three sheets, and twenty answers."""
+    """Three devices that were paired and created a wallet through the interactive commands."""
     address = three_devices.all_the_way()
     assert len(three_devices.typed) == 3
     assert sum(at.answers for at in three_devices.typed.values()) == 20
@@ -53,7 +53,7 @@ def synced_wallet(three_devices: Devices, tmp_path_factory: pytest.TempPathFacto
 
 @pytest.fixture(scope="session")
 def binaries(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The commands of an environment that has the wheel, and takes only what it depends on from this one."""
+    """The executables of an environment with the wheel installed, which borrows only dependencies from this one."""
     folder = tmp_path_factory.mktemp("installed")
     pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--no-input"]
     build = ["wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", str(folder), str(REPOSITORY)]

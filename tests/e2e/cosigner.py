@@ -1,4 +1,4 @@
-"""Drives the process of a co-signer who is not a node."""
+"""Drives the process of an external cosigner."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ SCRIPT = Path(cosigner_process.__file__)
 
 
 class Cosigner:
-    """The process, by its standard streams."""
+    """The cosigner process, controlled through its standard streams."""
 
     def __init__(self) -> None:
         self._process = subprocess.Popen(
@@ -25,7 +25,7 @@ class Cosigner:
         )
 
     def does(self, act: str, source: Path, target: Path) -> None:
-        """It reads one file and writes another."""
+        """Make the cosigner read one PSBT file and write another."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.write(f"{act} {source} {target}\n")
@@ -33,6 +33,6 @@ class Cosigner:
         assert self._process.stdout.readline() == "done\n"
 
     def end(self) -> None:
-        """It ends, and its nonces with it."""
+        """Stop the process, which discards its secret nonces."""
         self._process.kill()
         self._process.communicate()

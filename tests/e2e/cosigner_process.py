@@ -1,8 +1,8 @@
-"""A co-signer who is no node, in a process of its own: it speaks PSBT files, and btclib does its cryptography.
+"""An external cosigner that runs as its own process, exchanges PSBT files and uses btclib for cryptography.
 
-It takes one file to commit to and one to sign, and stays alive between the two: its secret nonces are in no file.
-Orders come as lines on its standard input (`commit IN OUT`, `sign IN OUT`, or `join IN OUT`, which signs and joins all
-parts into the signature as Bitcoin Core does), answers as lines on its output.
+It stays alive between committing and signing, because its secret nonces are never written to a file. It reads
+one command per line on stdin and replies on stdout: `commit IN OUT`, `sign IN OUT`, or `join IN OUT`, which
+signs and aggregates all partial signatures as Bitcoin Core does.
 """
 
 from __future__ import annotations
@@ -26,40 +26,40 @@ SECRET = tagged_hash("test/e2e/cosigner")
 
 
 def public_key() -> bytes:
-    """Its public key."""
+    """Return the cosigner's public key."""
     return SecretScalar.from_bytes(SECRET).point().to_bytes()
 
 
 def expression() -> str:
-    """Its extended public key."""
+    """Return the cosigner's extended public key."""
     chain_code = tagged_hash("test/e2e/cosigner/chain-code")
     return ExtendedKey(public_key(), chain_code).expression(Network.REGTEST)
 
 
 @dataclass
 class Session:
-    """One input and one aggregate key that it stands in, on the key path."""
+    """A key path session for one input and one aggregate key that includes the cosigner."""
 
     psbt: Psbt
     place: int
     aggregate: bytes
 
     def commit(self) -> bytearray:
-        """Its public nonce into the file; the secret one."""
+        """Add the public nonce to the PSBT and return the secret nonce."""
         return nonce_gen(self.psbt, self.place, SECRET, self.aggregate)
 
     def sign(self, secnonce: bytearray) -> None:
-        """Its partial signature into the file."""
+        """Add the partial signature to the PSBT."""
         partial_sign(self.psbt, self.place, secnonce, SECRET, self.aggregate)
 
     def join(self) -> None:
-        """All partial signatures into one."""
+        """Aggregate the partial signatures."""
         partial_sigs_agg(self.psbt, self.place, self.aggregate)
 
 
 @dataclass
 class LeafSession(Session):
-    """The same in a leaf, where the key is derived from the aggregate: btclib's PSBT roles know no such keys yet."""
+    """A session in a leaf whose key is derived from the aggregate, which btclib's PSBT roles do not support."""
 
     leaf_hash: bytes
     path: list[int]
@@ -75,18 +75,18 @@ class LeafSession(Session):
 
     @property
     def told(self) -> tuple[list[bytes], list[bool]]:
-        """The tweaks, all of them plain."""
+        """Return the session parameters; all tweaks are plain."""
         return self.tweaks, [False] * len(self.tweaks)
 
     def commit(self) -> bytearray:
-        """Its public nonce into the file; the secret one."""
+        """Add the public nonce to the PSBT and return the secret nonce."""
         number = int.from_bytes(SECRET)
         secret, public = musig2.nonce_gen_(os.urandom(32), number, public_key(), self.xonly, self.msg, None)
         self.one.musig2_pub_nonces[public_key() + self.filed] = public
         return secret
 
     def sign(self, secnonce: bytearray) -> None:
-        """Its partial signature into the file."""
+        """Add the partial signature to the PSBT."""
         nonces = [self.one.musig2_pub_nonces[key + self.filed] for key in self.participants]
         context = musig2.SessionContext(musig2.nonce_agg_var(nonces), self.participants, *self.told, self.msg)
         self.one.musig2_partial_sigs[public_key() + self.filed] = musig2.sign(
@@ -94,11 +94,11 @@ class LeafSession(Session):
         )
 
     def join(self) -> None:
-        """Left to whoever has the other parts."""
+        """Do nothing: the holder of the other partial signatures aggregates them."""
 
 
 def sessions(psbt: Psbt) -> Iterator[Session]:
-    """Where it is to sign."""
+    """Find the sessions in which the cosigner must sign."""
     for place, one in enumerate(psbt.inputs):
         for aggregate, participants in one.musig2_participant_pub_keys.items():
             if public_key() not in participants:
@@ -113,7 +113,7 @@ def sessions(psbt: Psbt) -> Iterator[Session]:
 
 
 def main() -> None:
-    """Obey until there are no more orders."""
+    """Run commands until stdin is closed."""
     nonces: dict[tuple[int, bytes], bytearray] = {}
     for line in sys.stdin:
         act, source, target = line.split()

@@ -1,4 +1,4 @@
-"""A real cluster of processes that can be killed at chosen moments, its owners, and what must hold afterwards."""
+"""A cluster of real processes that can be killed at chosen points, and the checks that must pass afterwards."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ from taproot import Coin, OutPoint, Payment, PublicWallet, WalletPath, build_psb
 
 LAUNCHER = Path(__file__).with_name("crash_launcher.py")
 DEATH_S = 45.0
-"""How long a planned moment may take to come."""
+"""How long to wait for a planned crash."""
 
 PROFILE = """\
 schema: 1
@@ -57,40 +57,40 @@ tiers:
 
 
 def profiles(then: str = "approve") -> dict[str, str]:
-    """Three nodes that let every payment to the wallet itself pass."""
+    """Return policies for three nodes that approve every payment to the wallet itself."""
     return {name: PROFILE.format(name=name, then=then) for name in ("home", "phone", "offline")}
 
 
 @dataclass
 class CrashCluster(Overheard, Owners):
-    """A local cluster whose every process runs under the launcher."""
+    """A local cluster whose processes all run under `crash_launcher.py`."""
 
     scheme: str = "frost"
     known: dict[str, PublicWallet] = field(default_factory=dict)
     spawned: set[int] = field(default_factory=set)
     is_cold: bool = False
-    """Whether nodes and coordinator start from nothing: for a look at their memory, their rights or their start."""
+    """True to start nodes and coordinator without preloaded modules, to test their memory, privileges or start-up."""
 
     def program(self, name: str) -> list[str]:
-        """The launcher in the program's place."""
+        """Return the command that runs the launcher instead of `assent`."""
         return [sys.executable, str(LAUNCHER), str(self.plan(name)), str(self.trace(name))]
 
     def plan(self, name: str) -> Path:
-        """Where a party's death is written."""
+        """Return the path of a party's crash plan."""
         return self.root / f"{name}.plan"
 
     def trace(self, name: str) -> Path:
-        """What a party did."""
+        """Return the path of a party's trace."""
         return self.root / f"{name}.trace"
 
     def arm(self, name: str, moment: Moment) -> None:
-        """Let a party die at this moment, counted from now."""
+        """Plan a party's crash at this moment, counting events from now."""
         beside = self.root / f"{name}.plan.new"
         beside.write_text(f"{time.monotonic_ns()} {moment}")
         os.replace(beside, self.plan(name))
 
     def disarm(self, name: str) -> bool:
-        """Call it off; whether the moment had not come."""
+        """Cancel a planned crash, and return True if it had not happened yet."""
         try:
             self.plan(name).unlink()
         except FileNotFoundError:
@@ -98,7 +98,7 @@ class CrashCluster(Overheard, Owners):
         return True
 
     def revive(self) -> list[str]:
-        """Start again whoever was killed; their names. Any other end of a process is a bug."""
+        """Restart the killed processes and return their names. Any other exit is a bug."""
         dead = [name for name, process in self.running.items() if process.poll() is not None]
         for name in dead:
             process = self.running.pop(name)
@@ -115,31 +115,31 @@ class CrashCluster(Overheard, Owners):
         return begin([*typed, "--json"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
 
     def spawn(self, name: str) -> None:
-        """Start a process, and do not wait for it."""
+        """Start a process without waiting until it is ready."""
         role = COORDINATOR if name == COORDINATOR else "node"
         with (self.root / f"{name}.log").open("ab") as sink:
             self.running[name] = self._opened(self.words(name, role, "run", passphrase=True), sink)
         self.spawned.add(self.running[name].pid)
 
     def is_up(self, name: str) -> bool:
-        """Whether a process lives and has said that it is ready."""
+        """Return True if a process is running and has reported that it is ready."""
         process = self.running[name]
         has_spoken = process.pid not in self.spawned or bool(wait([process.stdout], 0))
         return has_spoken and process.poll() is None
 
     def forget(self, name: str) -> None:
-        """Take note that a process has ended."""
+        """Stop tracking a process that has exited."""
         process = self.running.pop(name)
         process.wait()
         if process.stdout is not None:
             process.stdout.close()
 
     def log(self, name: str) -> str:
-        """The end of what a process said to its person."""
+        """Return the end of a process's log."""
         return (self.root / f"{name}.log").read_text()[-2000:]
 
     def anchor(self, name: str) -> None:
-        """Start a node again with an anchor of its own: from its next record on it can start alone."""
+        """Restart a node with an anchor, so that after its next record it can start without peers."""
         self.stop(name)
         datadir, file = DataDir(self.datadir(name), NETWORK), self.root / f"{name}.anchor"
         datadir.config_file.write_text(datadir.config_file.read_text() + f"anchor: {file}\n")
@@ -148,13 +148,13 @@ class CrashCluster(Overheard, Owners):
     # The owners.
 
     def identity_key(self, name: str) -> bytes:
-        """A party's public identity key."""
+        """Return a party's public identity key."""
         return read_public_part((self.datadir(name) / NETWORK / "public.json").read_bytes()).identity
 
     # The client.
 
     def follow(self, process: subprocess.Popen[bytes], each: Callable[[], None] = lambda: None) -> Done:
-        """Wait for a command's end, start again whoever dies, and do `each` in between."""
+        """Wait for a command to exit, restarting killed processes and calling `each` meanwhile."""
         deadline = time.monotonic() + 110
         while process.poll() is None:
             if time.monotonic() > deadline:
@@ -166,18 +166,18 @@ class CrashCluster(Overheard, Owners):
         return self.finish(process)
 
     def follow_to_death(self, process: subprocess.Popen[bytes]) -> int:
-        """Wait until a command was killed; its exit code."""
+        """Wait until a command is killed, and return its exit code."""
         process.communicate(timeout=DEATH_S)
         return process.returncode
 
     def keygen(self, wallet: str, threshold: int, *more: str) -> Done:
-        """Make a wallet, with owners who say yes to everything."""
+        """Create a wallet, with owners who approve everything."""
         kind = ["wallet", "create", "--scheme", self.scheme]
         words = [*kind, "--name", wallet, "--threshold", str(threshold), "--timeout", "100s", *more]
         return self.follow(self.begin(CLIENT, *words), lambda: self.owners_answer(wallet))
 
     def payment(self, wallet: str, label: str, inputs: int = 1) -> Path:
-        """A PSBT of coins that no chain has: a node judges what it is shown."""
+        """Build a PSBT that spends made-up UTXOs, which nodes do not check against a chain."""
         public = self.public(wallet)
         coins = [
             Coin(OutPoint(tagged_hash("e2e/coin", label.encode(), bytes([i])), i), 100_000, WalletPath(0, i))
@@ -190,29 +190,29 @@ class CrashCluster(Overheard, Owners):
         return file
 
     def verify(self, wallet: str, psbt: Path, done: Done) -> None:
-        """Bitcoin Core's script interpreter accepts every input of what the client wrote."""
+        """Assert that Bitcoin Core's script interpreter accepts every input of the client's output."""
         transaction = bytes.fromhex(str(done.need()["transaction"]))
         assert core_accepts(transaction, prevouts(psbt.read_bytes(), self.public(wallet)))
 
     def begin_sign(self, wallet: str, file: Path, *more: str) -> subprocess.Popen[bytes]:
-        """`assent sign`, begun."""
+        """Start `assent sign` without waiting for it."""
         return self.begin(CLIENT, "sign", str(file), "--wallet", wallet, "--timeout", "90s", *more)
 
     def public(self, wallet: str) -> PublicWallet:
-        """The public wallet, from what the coordinator shows of it; asked once, while it runs."""
+        """Return the public wallet, fetched once from the running coordinator."""
         if wallet not in self.known:
             file = str(self.ask(COORDINATOR, {"do": "backup", "wallet": wallet})["file"])
             self.known[wallet] = read_backup(file.encode())[1].public
         return self.known[wallet]
 
     def shown(self, name: str, wallet: str) -> Mapping[str, object]:
-        """What a running party shows of a wallet."""
+        """Return a running party's description of a wallet."""
         wallets = self.ask(name, {"do": "wallets"})["wallets"]
         assert isinstance(wallets, list)
         return next((one for one in wallets if one["name"] == wallet), {"stage": "unknown"})
 
     def await_wallet(self, wallet: str, descriptor: object) -> None:
-        """Everybody has this wallet complete, with this descriptor, within a few repeats."""
+        """Wait until every party has the complete wallet with this descriptor."""
         deadline = time.monotonic() + 20
         for name in (*self.nodes, COORDINATOR):
             while (found := self.shown(name, wallet))["stage"] != "complete":
@@ -220,15 +220,15 @@ class CrashCluster(Overheard, Owners):
                 time.sleep(0.05)
             assert found["descriptor"] == descriptor, (name, wallet)
 
-    # What they did.
+    # Inspection.
 
     def events(self, name: str) -> list[dict[str, str]]:
-        """The trace of a party: a dictionary for each commit (`record`) and letter that left (`letter`)."""
+        """Return a party's trace: one dictionary for each commit (`record`) and each sent message (`letter`)."""
         lines = self.trace(name).read_text().splitlines(keepends=True)
         return [json.loads(line) for line in lines if line.endswith("\n")]  # the last may be half written
 
     def entries(self, name: str) -> list[Body]:
-        """A stopped party's records, the chain verified."""
+        """Verify a stopped party's record log and return its entries."""
         store = Store.open(DataDir(self.datadir(name), NETWORK).database)
         try:
             return [read(record) for record in store.read()]
@@ -240,11 +240,11 @@ NETWORK = "regtest"
 
 
 def audit(cluster: CrashCluster, *, whole: bool = True) -> Counter[str]:
-    """What must hold of all that was ever written and said, once everything has stopped; some counts.
+    """Check the records and messages of a stopped cluster, and return some counts.
 
-    `assent audit` judges the files by its rules; what only this test knows is looked at besides: that everybody was
-    honest, and what left each process. Not `whole` is a run in which somebody's records were lost for good: what the
-    audit says of that is for the test to look at.
+    Besides running `assent audit`, this checks what only the test knows: that all parties were honest, and what
+    each process sent. Pass `whole=False` if records were lost for good, and check the audit's findings in the
+    test.
     """
     assert not cluster.running
     if whole:

@@ -1,4 +1,4 @@
-"""Devices that met by `assent start` and `assent join`: the whole way, typed by people at terminals."""
+"""Pairs devices with `assent start` and `assent join`, driven through pseudo terminals."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ FRIEND = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
 
 @dataclass
 class Devices:
-    """People, each with one device; `typed` are the terminals at which they sit now."""
+    """Owners with one device each. `typed` holds their current terminals."""
 
     root: Path
     names: Sequence[str] = ("home", "phone", "offline")
@@ -36,7 +36,7 @@ class Devices:
     typed: dict[str, Terminal] = field(default_factory=dict)
     invitation: str = ""
     cost: Sequence[str] = QUICK
-    """How dear a guess of a passphrase is; () for the real one."""
+    """The options for the passphrase's key derivation cost; () for the real default."""
 
     def __post_init__(self) -> None:
         self.people = {name: Person(self.root, name) for name in (*self.names, *self.treasurers)}
@@ -46,7 +46,7 @@ class Devices:
         return self.names[0]
 
     def start(self, *more: str) -> Terminal:
-        """The first device, up to its invitation."""
+        """Run `assent start` on the first device until it shows the invitation."""
         at = self.begin(self.host, "start", "--listen", f"127.0.0.1:{self.port}", *self.cost, *more)
         at.answer("called.*: ", self.host)
         at.answer("How many devices.*: ", str(len(self.names)))
@@ -58,7 +58,7 @@ class Devices:
         return at
 
     def join(self, name: str, *more: str) -> Terminal:
-        """A further device, up to its sheet."""
+        """Run `assent join` on another device, through the seed phrase step."""
         more += ("--treasurer",) if name in self.treasurers else ()
         at = self.begin(name, "join", self.invitation, *self.cost, *more)
         at.answer("called.*: ", name)
@@ -70,7 +70,7 @@ class Devices:
         return self.typed[name]
 
     def compare(self, *names: str) -> None:
-        """Everybody reads the words off the others' screens, and types them."""
+        """Type on each device the confirmation code that another one shows."""
         names = names or tuple(self.people)
         common = {self.typed[name].see(COMMON)[1] for name in names}
         assert len(common) == 1
@@ -86,11 +86,11 @@ class Devices:
 
     @property
     def several(self) -> bool:
-        """Whether the devices have different owners."""
+        """Return True if the devices have different owners."""
         return "one person's" not in self.typed[self.host].screen
 
     def addresses(self) -> set[str]:
-        """The first address on every screen that shows one; all commands have ended well."""
+        """Assert that all commands succeed, and return the first address from each screen that shows one."""
         found = set()
         for name, at in self.typed.items():
             if name in self.names:
@@ -99,7 +99,7 @@ class Devices:
         return found
 
     def all_the_way(self, *more: str) -> str:
-        """From nothing to the first address."""
+        """Run the whole set-up, from empty devices to the first address."""
         self.start(*more)
         for name in (*self.names[1:], *self.treasurers):
             self.join(name)
@@ -108,7 +108,7 @@ class Devices:
         return address
 
     def run(self, name: str, *words: str) -> subprocess.CompletedProcess[str]:
-        """One command of a device that asks nothing."""
+        """Run a non-interactive command on a device."""
         if self.people[name].is_warm:
             return warm.run([*PROGRAM, *words], self.people[name].full_env)
         return subprocess.run(
@@ -116,7 +116,7 @@ class Devices:
         )
 
     def close(self) -> None:
-        """End everything that runs."""
+        """Stop all processes."""
         for at in self.typed.values():
             at.kill()
         for name in self.names:
@@ -124,7 +124,7 @@ class Devices:
 
 
 class SyncedWallet:
-    """What the wallet owns on a private chain, and payments from it."""
+    """The wallet's funds on a private chain, and payments from them."""
 
     def __init__(self, devices: Devices, chain: RegtestChain, address: str) -> None:
         self.devices, self.chain = devices, chain
@@ -133,7 +133,7 @@ class SyncedWallet:
         self.paid = 0
 
     def writes(self, sats: int) -> Path:
-        """A payment that nobody has signed yet."""
+        """Write an unsigned payment."""
         backup = root_of(self.devices, "phone").backup_dir / "savings.json"
         public = read_backup(backup.read_bytes())[1].public
         self.paid += 1
@@ -145,7 +145,7 @@ class SyncedWallet:
         return file
 
     def wakes(self, *names: str) -> None:
-        """What another test has stopped runs again."""
+        """Restart the processes that another test stopped."""
         for name in names:
             if not process_at(root_of(self.devices, name).control_socket):
                 at = self.devices.begin(name, "run")
@@ -153,7 +153,7 @@ class SyncedWallet:
                 at.see("running on this device")
 
     def asks(self, sats: int, name: str = "home") -> Terminal:
-        """One command more."""
+        """Start one more command."""
         self.wakes("home", "phone")
         file = self.writes(sats)
         at = self.devices.begin(name, "sign", str(file), "--tx")
@@ -161,7 +161,7 @@ class SyncedWallet:
         return at
 
     def pays(self, sats: int) -> None:
-        """And Bitcoin Core's validation code accepts a block with it."""
+        """Make a payment and assert that Bitcoin Core's validation code accepts a block with it."""
         at = self.asks(sats)
         transaction = bytes.fromhex(at.see(r"\n(0[12]0000000001[0-9a-f]+)\n")[1])
         assert at.end() == 0, at.screen

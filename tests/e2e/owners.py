@@ -1,4 +1,4 @@
-"""Owners who answer at once: over the control sockets, without the start of a program."""
+"""Owners who reply over the control sockets, which is faster than starting a command."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from cluster.wallets.backup import read_backup
 
 
 class Owners(WarmCluster):
-    """A local cluster with such owners."""
+    """A local cluster whose owners use the control sockets directly."""
 
     def say_yes(self, node: str, subject: str, *, yes: bool = True) -> None:
-        """`assent approve`, or `refuse`, without the start of a program."""
+        """Do what `assent approve` or `assent refuse` does."""
         datadir = DataDir(self.datadir(node), NETWORK)
         passphrase = (self.root / f"{node}.passphrase").read_bytes().strip()
         identity = unseal_seed(datadir, passphrase).keys(NETWORK).identity()
@@ -25,7 +25,7 @@ class Owners(WarmCluster):
         self.ask(node, proof_of(answer, identity.sign))
 
     def show_copy(self, node: str, wallet: str) -> None:
-        """`assent backup show` and `check`, without the start of a program."""
+        """Do what `assent backup show` and `assent backup check` do."""
         file = str(self.ask(node, {"do": "backup", "wallet": wallet})["file"])
         (self.root / f"{node}.{wallet}.json").write_text(file)
         made = read_backup(file.encode())[1]
@@ -33,7 +33,7 @@ class Owners(WarmCluster):
         self.ask(node, {"do": "copy", **shown})
 
     def owners_answer(self, wallet: str) -> None:
-        """Every owner who can be asked says yes to whatever waits about this wallet."""
+        """Make every reachable owner approve everything that is pending for this wallet."""
         for node in self.nodes:
             if node not in self.running:
                 continue
@@ -44,4 +44,4 @@ class Owners(WarmCluster):
                     elif entry["wallet"] == wallet and entry["kind"] == "copy":
                         self.show_copy(node, wallet)
             except ClusterError:
-                pass  # it was killed meanwhile: its owner finds the same question again
+                pass  # the node was killed; it asks again after its restart

@@ -1,4 +1,4 @@
-"""The paper that an owner has: a party's 24 words."""
+"""Access to a party's seed phrase, as its owner has it on paper."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from cluster.storage.datadir import DataDir
 
 
 def seed_phrase(cluster: LocalCluster, name: str) -> Path:
-    """A party's 24 words, in a private file."""
+    """Write a party's seed phrase to a private file."""
     passphrase = (cluster.root / f"{name}.passphrase").read_bytes().strip()
     file = cluster.root / f"{name}.words"
     descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)

@@ -1,4 +1,4 @@
-"""Argon2id for many processes: the first that asks computes it, and the others read its answer."""
+"""An Argon2id cache shared by processes: the first one computes a key, and the others read it."""
 
 import os
 from hashlib import sha256

@@ -1,4 +1,4 @@
-"""People at real terminals: what a program shows is read off the screen, and what it asks is typed."""
+"""Drives commands through pseudo terminals: reads the screen and types replies, as a user would."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SIZE = (80, 200)
 
 
 def await_raw(terminal: int) -> None:
-    """Wait until a program reads single keys: it asks for one first, and then forgets what was typed so far."""
+    """Wait until the terminal is in raw mode. A program discards earlier input when it switches, after its prompt."""
     end = time.monotonic() + PATIENCE_S
     while termios.tcgetattr(terminal)[tty.LFLAG] & termios.ICANON:
         assert time.monotonic() < end, "it does not wait for a key"
@@ -30,7 +30,7 @@ def await_raw(terminal: int) -> None:
 
 
 class Terminal:
-    """One command at a pseudo terminal, and its owner; counts what was typed."""
+    """A command running in a pseudo terminal. Counts the input typed into it."""
 
     def __init__(
         self,
@@ -55,7 +55,7 @@ class Terminal:
         self.code: int | None = None
 
     def see(self, pattern: str, patience_s: float = PATIENCE_S) -> re.Match[str]:
-        """Wait until this stands on the screen, behind what was seen before."""
+        """Wait until the text appears on the screen, after the previous match."""
         end = time.monotonic() + patience_s
         while (found := re.search(pattern, self.screen[self.seen :])) is None:
             assert time.monotonic() < end, f"no {pattern!r} on the screen:\n{self.screen}"
@@ -64,13 +64,13 @@ class Terminal:
         return found
 
     def answer(self, pattern: str, text: str) -> re.Match[str]:
-        """Wait for a question, and type the answer."""
+        """Wait for a prompt and type the reply."""
         found = self.see(pattern)
         self.type(text)
         return found
 
     def type(self, text: str, end: str = "\n") -> None:
-        """Type something."""
+        """Send input to the terminal."""
         self.answers += 1
         time.sleep(0.05)
         if end == " ":
@@ -78,14 +78,14 @@ class Terminal:
         os.write(self._terminal, f"{text}{end}".encode())
 
     def end(self, patience_s: float = PATIENCE_S) -> int:
-        """The exit code, once the command has ended."""
+        """Wait for the command to exit and return its exit code."""
         end = time.monotonic() + patience_s
         while self._read(1):
             assert time.monotonic() < end, f"does not end:\n{self.screen}"
         return self._waited()
 
     def kill(self) -> None:
-        """End it as a power cut would."""
+        """Kill the command, as a power cut would."""
         if self.code is None:
             if self._warm:
                 self._warm.kill()
@@ -102,11 +102,11 @@ class Terminal:
                 self.code = self._warm.exitcode
             else:
                 self.code = os.waitstatus_to_exitcode(os.waitpid(self.pid, 0)[1])
-            os.close(self._terminal)  # not before: a hang-up could end a command that is leaving
+            os.close(self._terminal)  # only now: a hang-up could kill a command that is exiting
         return self.code
 
     def _read(self, wait_s: float) -> bool:
-        """Take what has come; False once the other end is closed."""
+        """Read the available output. Return False once the other end is closed."""
         if self.code is not None:
             return False
         if select.select([self._terminal], [], [], wait_s)[0]:
@@ -120,10 +120,10 @@ class Terminal:
 
 
 class Person:
-    """An owner of one device, in a home directory of its own."""
+    """The owner of one device, with a separate home directory."""
 
     is_warm = False
-    """Whether commands begin with the program's modules loaded. What they start themselves never does."""
+    """True to start commands with the program's modules preloaded. Their child processes never are."""
 
     def __init__(self, root: Path, name: str) -> None:
         self.name, self.home = name, root / name
@@ -139,17 +139,17 @@ class Person:
         return {**os.environ, **self.env}
 
     def gives(self, *words: str) -> Terminal:
-        """Type a command."""
+        """Run a command in a new terminal."""
         return Terminal(*words, env=self.env, is_warm=self.is_warm)
 
     def sets_up(self, at: Terminal) -> None:
-        """Passphrase and sheet."""
+        """Choose a passphrase and write down the seed phrase."""
         at.answer("A passphrase for this device: ", f"the passphrase of {self.name}")
         at.answer("[Rr]epeat.*: ", f"the passphrase of {self.name}")
         self.writes_down(at)
 
     def writes_down(self, at: Terminal) -> None:
-        """Copy the words from the screen, and type two of them back."""
+        """Copy the seed phrase from the screen, and type two of its words back."""
         shown = at.see(r"Write these 24 words(?s:.*?)Press any key[^\n]*\.\.\.")[0]
         self.paper = dict(re.findall(r"(\d+)\. ([a-z]+)", shown))
         assert len(self.paper) == 24

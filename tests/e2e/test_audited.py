@@ -1,4 +1,4 @@
-"""A whole cluster of real processes with transcripts, one of them killed: what it leaves passes the audit."""
+"""The files of a real cluster pass the audit, even after one process was killed."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A disk that is full, a disk that does not sync, and a file that may not grow: the process stops and says why.
+"""On a full disk, a failed sync or a file size limit, a process exits and reports why.
 
-It never goes on as if it had written; nothing that it acknowledged is lost; and once there is room it starts again and
-finishes what was open.
+It never continues as if the write had succeeded, and loses nothing that it acknowledged. Once there is space,
+it restarts and finishes its open requests.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ MEMBERS = ("home", COORDINATOR)
 
 @pytest.fixture
 def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
-    """Five parties with one roster; nobody runs. Once everything has stopped, it is audited."""
+    """Five stopped parties with one roster. The cluster is audited after the test."""
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
@@ -37,7 +37,7 @@ def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
 
 
 def make_wallet(cluster: CrashCluster) -> None:
-    """Everybody runs and has a wallet; from then on home is needed for every signature."""
+    """Start all parties and create a wallet, then make home necessary for every signature."""
     cluster.start(COORDINATOR, *cluster.nodes)
     done = cluster.keygen("w", 2)
     cluster.await_wallet("w", done.need()["descriptor"])
@@ -49,7 +49,7 @@ def height(cluster: CrashCluster, name: str) -> int:
 
 
 def stops_and_says_why(cluster: CrashCluster, name: str, *reasons: str) -> None:
-    """It ended by itself with the code for what is stored here, and one line that says what failed."""
+    """Assert that the process exited with the storage exit code and one line that says what failed."""
     process = cluster.running.pop(name)
     assert process.wait(timeout=60) == 3, cluster.log(name)
     assert process.stdout is not None
@@ -62,7 +62,7 @@ def stops_and_says_why(cluster: CrashCluster, name: str, *reasons: str) -> None:
 
 
 def until_it_ends(cluster: CrashCluster, name: str) -> tuple[Path, subprocess.Popen[bytes], int]:
-    """Ask for one signature after the other until the process ends: the open request, and how many were signed."""
+    """Request signatures until the process exits. Return the open request and the number signed."""
     for number in range(40):
         psbt = cluster.payment("w", f"{name}{number}")
         asking = cluster.begin_sign("w", psbt)
@@ -77,7 +77,7 @@ def until_it_ends(cluster: CrashCluster, name: str) -> tuple[Path, subprocess.Po
 def goes_on(
     cluster: CrashCluster, name: str, open_request: tuple[Path, subprocess.Popen[bytes], int], before: int
 ) -> None:
-    """It starts again with all that was acknowledged, its peers vouch for that, and the open request is signed."""
+    """Assert that the process restarts with all acknowledged records, and that the open request is signed."""
     psbt, asking, signed = open_request
     store = Store.open(DataDir(cluster.datadir(name), NETWORK).database)
     kept = store.height
@@ -124,32 +124,32 @@ def test_a_sync_that_fails_stops_a_process_and_loses_nothing(
 
 
 def exhaust(below: Path) -> None:
-    """Whatever is written from now on cannot be synced."""
+    """Make all further syncs fail."""
     os.sync()
     fill(below)
 
 
 def recover(below: Path) -> None:
-    """There is room again."""
+    """Give the disk space again."""
     (below / "filler").unlink()
     grow(below, 64 * MIB)
 
 
 def test_a_file_that_may_not_grow_stops_a_process_and_loses_nothing(cluster: CrashCluster) -> None:
-    """A limit of the system's, which needs no root to set: the write itself fails."""
+    """A file size limit needs no root, and makes the write itself fail."""
     make_wallet(cluster)
     log = DataDir(cluster.datadir("home"), NETWORK).database.with_name("records.sqlite3-wal")
     pid = cluster.running["home"].pid
-    assert cluster.trace("home").stat().st_size < log.stat().st_size  # only the database shall meet the limit
+    assert cluster.trace("home").stat().st_size < log.stat().st_size  # only the database must hit the limit
     a_round(cluster, "home", lambda: limit_files(pid, log.stat().st_size), lambda: None)
 
 
 def test_a_client_keeps_nothing_that_it_could_not_write(cluster: CrashCluster) -> None:
-    """Its request leaves only once it is on the disk; without, it says so, and nobody was asked."""
+    """A client sends a request only after storing it, so no node sees a request that failed to be stored."""
     make_wallet(cluster)
     psbt = cluster.payment("w", "client")
     words = cluster.words(CLIENT, "sign", str(psbt), "--wallet", "w", "--timeout", "20s", passphrase=True)
-    limited = 'ulimit -f 8; exec "$@"'  # 4 KiB: less than one page and its head in the log
+    limited = 'ulimit -f 8; exec "$@"'  # 4 KiB: less than one WAL page with its header
     done = subprocess.run(["sh", "-c", limited, "sh", *words], capture_output=True, text=True, check=False)
     assert done.returncode == 3, done
     last = done.stderr.strip().splitlines()[-1]

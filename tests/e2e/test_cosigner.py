@@ -1,4 +1,4 @@
-"""A MuSig2 wallet with a participant that is no node: it commits first and signs last, by files, in its own process."""
+"""A MuSig2 wallet with an external cosigner process, which exchanges files, commits first and signs last."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
-    """Three nodes and an outside co-signer: each two of the four sign, favourite is the co-signer with home."""
+    """A 2-of-4 of three nodes and an external cosigner. The favourite quorum is the cosigner with home."""
     root = tmp_path_factory.mktemp("cosigner") / "c"
     with WarmCluster(root, profiles(), kdf_memory_mib=19) as made:
         made.create()
@@ -47,7 +47,7 @@ def public_of(cluster: LocalCluster) -> PublicWallet:
 
 
 def payment(cluster: LocalCluster, label: str, psbt_version: int) -> Path:
-    """Two coins of the wallet, most of it paid back to it."""
+    """Build a PSBT that spends two UTXOs and pays most of their value back to the wallet."""
     public = public_of(cluster)
     coins = [
         Coin(OutPoint(tagged_hash("e2e/cosigned", label.encode(), bytes([i])), i), 100_000, WalletPath(0, i))
@@ -67,7 +67,7 @@ def payment(cluster: LocalCluster, label: str, psbt_version: int) -> Path:
 
 
 def committed(cluster: LocalCluster, cosigner: Cosigner, file: Path, quorum: str = "home,core") -> Path:
-    """The outsider's nonces are in the file that comes back."""
+    """Return the PSBT file with the cosigner's nonces added."""
     exported, back = (file.with_name(f"{file.stem}.{what}.psbt") for what in ("out", "committed"))
     cluster.run(CLIENT, "psbt", "export", str(file), "--with", quorum, "--out", str(exported)).need()
     cosigner.does("commit", exported, back)
@@ -81,7 +81,7 @@ def committed(cluster: LocalCluster, cosigner: Cosigner, file: Path, quorum: str
 def test_a_cosigner_signs_by_files_alone(
     cluster: LocalCluster, cosigner: Cosigner, psbt_version: int, act: str, quorum: str
 ) -> None:
-    """By the key path with the favourite node, and by their leaf with another one."""
+    """Covers the key path with the favourite node, and a leaf with another node."""
     node = quorum.partition(",")[0]
     away = [] if node == "home" else [name for name in cluster.nodes if name != node]
     file = payment(cluster, f"both-{psbt_version}-{act}-{node}", psbt_version)
@@ -117,7 +117,7 @@ def test_without_it_the_nodes_alone_still_sign(cluster: LocalCluster) -> None:
 
 
 def test_a_cosigner_that_lost_its_nonces_commits_anew(cluster: LocalCluster, cosigner: Cosigner) -> None:
-    """The nodes signed for nonces that are gone: with fresh ones it is a new request, and nothing is used twice."""
+    """The nodes signed for lost nonces. Fresh nonces make a new request, so no nonce is reused."""
     file = payment(cluster, "again", 2)
     first = committed(cluster, cosigner, file)
     half = cluster.run(CLIENT, "sign", str(first), "--timeout", "60s", passphrase=True).need()

@@ -1,9 +1,9 @@
-"""`kill -9` of real processes, at chosen steps of keygen and of signing, and a start again.
+"""Kill real processes with SIGKILL at chosen steps of key generation and signing, and restart them.
 
-Each run must end in a signature, a finished key, or a clean failure with a clear word at the client; never in a
-second use of a nonce (`audit`). The story tests do the same to every step of the machines in memory; here it is
-the process, its SQLite file, its sockets and its lock that are cut off. `ASSENT_CRASH_MATRIX=full` takes every
-moment that an honest run has, instead of a choice of them.
+Each run must end in a signature, a finished key or a clear error at the client, and never reuse a nonce (see
+`audit`). The in-memory tests crash every step of the state machines; these also cover the process, its SQLite
+file, its sockets and its lock. `ASSENT_CRASH_MATRIX=full` uses every crash point of an honest run instead of a
+selection.
 """
 
 from __future__ import annotations
@@ -29,21 +29,21 @@ pytestmark = pytest.mark.slow
 
 FULL = os.environ.get("ASSENT_CRASH_MATRIX") == "full"
 SCHEMES = ["frost", "musig2"][: 1 + FULL]
-"""Signing takes the same letters and records in both; the stories kill every machine at every step of each."""
+"""Both schemes sign with the same messages and records; the in-memory tests crash every step of each."""
 
 PER_CLUSTER = 7
-"""Wallets in one cluster: a node has 16 host keys, and a crash may cost two."""
+"""Wallets per cluster: a node has 16 host keys, and a crash may use up two."""
 
 
 @pytest.fixture
 def scheme() -> str:
-    """Of which scheme a test's wallets are, if it does not say."""
+    """The default scheme of a test's wallets."""
     return "frost"
 
 
 @pytest.fixture
 def cluster(enrolled: Path, tmp_path: Path, scheme: str) -> Iterator[CrashCluster]:
-    """Everybody runs; at the end everything stops, and is audited."""
+    """A running cluster, which is stopped and audited after the test."""
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     with CrashCluster(root, profiles(), kdf_memory_mib=19, scheme=scheme) as cluster:
@@ -117,7 +117,7 @@ SOME_KEYGEN_OF_THE_COORDINATOR = tuple(
 CEREMONY_ONLY = {
     "KEYGEN_MESSAGE1", "keygen-second", "KEYGEN_MESSAGE2", "KEYGEN_COORDINATOR1", "KEYGEN_CERTIFICATE"
 }  # fmt: skip
-"""Kinds of records and letters that only a wallet with a key ceremony has."""
+"""The kinds of records and messages that only distributed key generation uses."""
 SOME_MUSIG2_KEYGEN = {
     "letter KEYGEN_CONSENT 1 after",
     "record wallet 1 before",
@@ -127,7 +127,7 @@ SOME_MUSIG2_KEYGEN = {
 
 
 def keygen_moments() -> Iterator[tuple[str, str, tuple[Moment, ...]]]:
-    """Scheme, who dies, and when: a cluster for each."""
+    """List the scheme, victim and crash points of each test cluster."""
     for name, every, some in (
         ("home", KEYGEN_OF_A_NODE, SOME_KEYGEN_OF_A_NODE),
         (COORDINATOR, KEYGEN_OF_THE_COORDINATOR, SOME_KEYGEN_OF_THE_COORDINATOR),
@@ -143,7 +143,7 @@ LOST = "key generation failed (keygen-lost)"
 
 @pytest.mark.parametrize(("scheme", "name", "moments"), list(keygen_moments()), ids=named)
 def test_keygen_goes_on_after_a_kill(cluster: CrashCluster, name: str, moments: tuple[Moment, ...]) -> None:
-    """A key for everybody, or, where a node lost its half-made key, a clear word and a key at the second try."""
+    """Every party gets the key. If a node lost its secret state, the error is clear and a second try works."""
     for place, moment in enumerate(moments):
         started = time.monotonic()
         doomed = cluster.running[name]
@@ -165,7 +165,7 @@ def test_keygen_goes_on_after_a_kill(cluster: CrashCluster, name: str, moments: 
 
 
 def loses_its_secrets(name: str, moment: Moment) -> bool:
-    """A key generation may only fail where a node ends between its first and its second message."""
+    """Return True if the crash falls between a node's first and second message, where key generation may fail."""
     return name != COORDINATOR and str(moment) in {
         "letter KEYGEN_MESSAGE1 1 after",
         "record keygen-second 1 before",
@@ -215,9 +215,9 @@ SOME_SIGNING_OF_THE_COORDINATOR = {
 @pytest.mark.parametrize("scheme", SCHEMES)
 @pytest.mark.parametrize("away", ["offline", *([""] if FULL else [])], ids=["two", "three"][: 1 + FULL])
 def test_signing_goes_on_after_a_kill(cluster: CrashCluster, away: str) -> None:
-    """One request for each moment; with one node away, whoever was killed must itself come back and sign.
+    """Runs one request for each crash point. With one node down, the killed party must come back and sign.
 
-    With all three there, one of the last signers dies: they alone are asked at first.
+    With all three up, the victim is one of the previous signers, because only they are asked at first.
     """
     cluster.anchor("home")
     done = cluster.keygen("w", 2)
@@ -237,7 +237,7 @@ def test_signing_goes_on_after_a_kill(cluster: CrashCluster, away: str) -> None:
         started = time.monotonic()
         if away:
             reached = dies_signing(cluster, str(place), name, moment)
-        else:  # after a stumble all are asked, and the two quickest sign
+        else:  # after a failure all nodes are asked, and the two fastest sign
             labels = (f"{place}-{turn}" for turn in range(4))
             reached = any(dies_signing(cluster, one, asked(cluster, name, one), moment) for one in labels)
         print(f"{name}: {moment}: {time.monotonic() - started:.1f} s")
@@ -245,7 +245,7 @@ def test_signing_goes_on_after_a_kill(cluster: CrashCluster, away: str) -> None:
 
 
 def asked(cluster, name, label):
-    """The coordinator, or in place of a node one that has just signed."""
+    """Choose the victim: the coordinator, or a node that has just signed."""
     if name == COORDINATOR:
         return name
 
@@ -258,7 +258,7 @@ def asked(cluster, name, label):
 
 
 def dies_signing(cluster, label, name, moment):
-    """Whether the moment came; the payment is signed either way, and then everybody runs again."""
+    """Sign a payment with a crash planned, restart the victim, and return True if the crash happened."""
     sign(cluster, "w", label, (name, moment))
     deadline = time.monotonic() + 20  # the last record may come after the client has gone
     while cluster.plan(name).exists() and time.monotonic() < deadline:
@@ -273,11 +273,11 @@ BESIDES = {
     "boot", "clock", "hour", "HELLO", "NONCE_REQUEST", "CLOCK_ASK", "CLOCK_SAID", "CLOCK_RELAY",
     "HEARTBEAT", "BEATS", "HEAD_ASK", "HEAD_SAID", "HEAD_RELAY", "HELD_LIST", "HELD_ASK",
 }  # fmt: skip
-"""What comes with a start, or again and again, whatever is asked: no step of a request or of a key generation."""
+"""Kinds that occur at start-up or periodically, and are not steps of a request or of key generation."""
 
 
 def every_kind_has_its_moment(cluster: CrashCluster) -> None:
-    """The lists above hold every kind of record and letter of an honest run: who adds a kind adds a moment."""
+    """Assert that the lists above cover every kind of record and message in an honest run."""
     for name, moments in {
         "home": (*KEYGEN_OF_A_NODE, *SIGNING_OF_A_NODE),
         COORDINATOR: (*KEYGEN_OF_THE_COORDINATOR, *SIGNING_OF_THE_COORDINATOR),
@@ -286,7 +286,7 @@ def every_kind_has_its_moment(cluster: CrashCluster) -> None:
             "judged",
             "wallet",
             "peer-head",
-        }  # in one commit with another
+        }  # committed together with another record
         events = cluster.events(name)
         kinds = {event["letter"] for event in events if "letter" in event}
         kinds |= {kind for event in events for kind in event.get("record", ())}
@@ -325,7 +325,7 @@ def test_a_kill_while_starting_is_only_a_later_start(cluster: CrashCluster, name
 
 
 def test_without_a_quorum_the_request_expires_and_says_so(cluster: CrashCluster) -> None:
-    """Two of three are killed as they hear of it: the end is a clear word, and later nothing is signed after all."""
+    """Two of three nodes are killed on receiving the request. It fails clearly and is not signed later."""
     done = cluster.keygen("w", 2)
     cluster.await_wallet("w", done.need()["descriptor"])
     psbt = cluster.payment("w", "late")

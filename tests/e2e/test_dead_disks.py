@@ -1,4 +1,4 @@
-"""Real nodes with state stores: a disk dies and comes back, an old disk does not, and a store dies unmourned."""
+"""Real nodes with state stores: recovery from a lost disk, detection of a rollback, and loss of a store."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ LIMITED = "velocity: [{window: 24h, sum: 100btc, count: 4_000}]"
 
 
 class Stored(WarmCluster):
-    """Three nodes: home keeps its state in a directory, phone at a VSS server, offline nowhere."""
+    """Three nodes: home mirrors its state to a directory, phone to a VSS server, and offline has no store."""
 
     def with_store(self, name: str, *lines: str) -> None:
         file = self.place(name).config_file
         file.write_text(file.read_text() + "state_store:\n" + "".join(f"  {line}\n" for line in lines))
 
     def with_anchor(self, name: str) -> None:
-        """So that a node of a 2-of-3 starts with only one of the others there."""
+        """Give a node an anchor, so that in a 2-of-3 it can start with only one peer online."""
         file = self.place(name).config_file
         file.write_text(file.read_text() + f"anchor: {self.root / name}.anchor\n")
 
@@ -57,7 +57,7 @@ class Stored(WarmCluster):
             time.sleep(0.05)
 
     def brought_back(self, name: str, where: str) -> Mapping[str, object]:
-        """The node's disk is lost; what `assent recover --from-store` says of the new one."""
+        """Delete a node's disk and return the result of `assent recover --from-store`."""
         words = seed_phrase(self, name)
         shutil.rmtree(self.datadir(name))
         typed = ("recover", "--from-store", where, "--words-file", str(words), "--kdf-memory", "19")
@@ -74,7 +74,7 @@ class Stored(WarmCluster):
             time.sleep(0.05)
 
     def has_told(self, name: str) -> None:
-        """Wait until the other nodes know how many records this one has now."""
+        """Wait until the peers know this node's current log height."""
         end, records = time.monotonic() + 30, self.ask(name, {"do": "status"})["records"]
         for other in set(self.nodes) - {name}:
             while not any(
@@ -145,7 +145,7 @@ def made(tmp_path_factory: pytest.TempPathFactory, double: VssDouble) -> Iterato
 
 @pytest.fixture
 def cluster(made: Stored) -> Stored:
-    """All of it running, whatever the test before left."""
+    """The cluster with all processes running, whatever the previous test stopped."""
     made.start(*(name for name in (COORDINATOR, *made.nodes) if name not in made.running))
     for name in made.nodes:
         made.heads_are(name, settled=True)
@@ -196,7 +196,7 @@ def test_a_store_that_lags_brings_back_a_node_that_its_peers_quarantine(
     cluster.brought_back("phone", double.url)
     cluster.start("phone")
     quarantine = cluster.quarantine_of("phone")
-    # As far as it had come, or beyond: a start adds a record, and at the same height it is another one.
+    # The height may be equal: a start adds a record, which differs from the one that peers saw there.
     assert quarantine["records_seen"] >= quarantine["records_here"]
     cluster.run("phone", "quarantine", "end", "--yes", passphrase=True).need()
     assert cluster.heads_are("phone", settled=True)["lineage"] != 0

@@ -1,6 +1,6 @@
-"""Strangers by the thousand at the coordinator's port, and a member gone mad: the others are served all the same.
+"""The coordinator keeps serving under floods from unauthenticated peers and from a member.
 
-How much slower is measured by `python -m bench flood`; here it only has to work, and in bounded memory.
+These tests check only success and bounded memory; `python -m bench flood` measures the slowdown.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ KNOCKER = Path(__file__).with_name("flooding.py")
 
 @pytest.fixture
 def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
-    """Everybody runs, and has signed once."""
+    """A running cluster that has signed once."""
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     with CrashCluster(root, profiles(), kdf_memory_mib=19, is_cold=True) as cluster:
@@ -56,7 +56,7 @@ def traffic(cluster: CrashCluster) -> Mapping[str, int]:
 
 
 def await_line(cluster: CrashCluster, node: str) -> None:
-    """A node has got through to the coordinator."""
+    """Wait until a node is connected to the coordinator."""
     deadline = time.monotonic() + 60
     while "connected" not in str(cluster.ask(node, {"do": "status"})["links"]):
         assert time.monotonic() < deadline
@@ -64,7 +64,7 @@ def await_line(cluster: CrashCluster, node: str) -> None:
 
 
 def await_hanging_up(pid: int) -> None:
-    """The coordinator has let go of most strangers."""
+    """Wait until the coordinator has closed most unauthenticated connections."""
     deadline = time.monotonic() + 60
     while len(list(Path(f"/proc/{pid}/fd").iterdir())) >= STRANGERS / 2:
         assert time.monotonic() < deadline
@@ -73,7 +73,7 @@ def await_hanging_up(pid: int) -> None:
 
 @contextmanager
 def strangers(cluster: CrashCluster, kind: str) -> Iterator[None]:
-    """While the block runs, so many connections stand at the door, or are at once opened anew."""
+    """Keep this many unauthenticated connections open for the duration of the block."""
     with opened(DataDir(cluster.datadir(CLIENT), NETWORK)) as party:
         port = party.need_roster().coordinators[0].endpoint.rpartition(":")[2]
     words = [sys.executable, str(KNOCKER), "127.0.0.1", port, str(STRANGERS), kind]
@@ -90,16 +90,16 @@ def strangers(cluster: CrashCluster, kind: str) -> Iterator[None]:
 
 
 def test_thousands_of_strangers_cost_nobody_anything(cluster: CrashCluster) -> None:
-    """One after the other: silent, with a greeting, with frames of 100 MiB; memory is that of all of them."""
+    """Runs three floods in turn (silent, greeting only, 100 MiB frames) and measures memory across all."""
     pid = cluster.running[COORDINATOR].pid
-    sign(cluster, "first")  # which loads what reads a payment
+    sign(cluster, "first")  # loads the PSBT code
     before = resident_mib(pid)
     most = before
     for kind in ("silent", "greeting", "huge"):
         with strangers(cluster, kind):
             if kind == "greeting":
                 cluster.stop("phone", kill=True)
-                cluster.start("phone")  # whoever comes anew gets in
+                cluster.start("phone")  # a member can still connect
                 await_line(cluster, "phone")
             sign(cluster, kind)
             most = max(most, resident_mib(pid))

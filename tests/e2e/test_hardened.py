@@ -1,4 +1,4 @@
-"""Running processes keep their secrets: no core when they crash, nothing in a log, and nothing in any file."""
+"""Running processes leak no secrets to core dumps, logs or files."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ CORE_LIMITS = resource.getrlimit(resource.RLIMIT_CORE)
 
 @pytest.fixture
 def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
-    """Five parties with one roster, started by somebody who wants core dumps."""
+    """Five parties with one roster, started with core dumps enabled."""
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     resource.setrlimit(resource.RLIMIT_CORE, (CORE_LIMITS[1], CORE_LIMITS[1]))
@@ -37,7 +37,7 @@ def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
 
 
 def limit(pid: int, name: str) -> str:
-    """The soft limit of a process, as the system shows it."""
+    """Return a soft resource limit of a process."""
     lines = Path(f"/proc/{pid}/limits").read_text().splitlines()
     return next(line for line in lines if line.startswith(name))[len(name) :].split()[0]
 
@@ -67,7 +67,7 @@ def test_a_crash_of_a_real_process_leaves_no_core(cluster: CrashCluster, name: s
 
 
 def secrets_of(cluster: CrashCluster, name: str) -> dict[str, bytes]:
-    """Everything secret that follows from a party's seed, by what it is."""
+    """Return all secrets derived from a party's seed, by name."""
     passphrase = (cluster.root / f"{name}.passphrase").read_bytes().strip()
     seed = unseal_seed(DataDir(cluster.datadir(name), NETWORK), passphrase)
     keys = seed.keys(NETWORK)
@@ -83,7 +83,7 @@ def secrets_of(cluster: CrashCluster, name: str) -> dict[str, bytes]:
 
 
 def test_no_secret_is_in_any_file_or_word(cluster: CrashCluster) -> None:
-    """After keygen, a spend and wrong calls: every file but the passphrases, and all that was printed, is read."""
+    """Searches all output and every file but the passphrases, after keygen, a spend and invalid commands."""
     names = (*cluster.nodes, COORDINATOR, CLIENT)
     said = []
     cluster.start(COORDINATOR, *cluster.nodes)

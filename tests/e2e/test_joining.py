@@ -1,4 +1,4 @@
-"""From nothing to a first payment on three devices: typed at terminals, judged by Bitcoin Core's rules."""
+"""From set-up to a first payment on three devices, typed at terminals and validated by Bitcoin Core's rules."""
 
 from __future__ import annotations
 
@@ -61,13 +61,13 @@ def test_after_a_restart_it_pays_while_the_laptop_is_off(synced_wallet: SyncedWa
     again.answer("Passphrase: ", "the passphrase of home")
     again.see("running on this device: coordinator, node")
     synced_wallet.pays(150_000)
-    os.kill(again.pid, signal.SIGTERM)  # as a service ends
+    os.kill(again.pid, signal.SIGTERM)  # as a service manager stops it
     assert again.end() == 0
     assert "none of this device's processes is running" in devices.run("home", "stop").stderr
 
 
 def test_with_a_chain_for_trying_it_pays_an_address(synced_wallet: SyncedWallet) -> None:
-    """What the first screen of the README says."""
+    """Follows the first screen of the README."""
     devices = synced_wallet.devices
     synced_wallet.wakes("home", "phone")
     chain = devices.begin("home", "regtest", "--port", str(free_port()))
@@ -117,7 +117,7 @@ def test_the_doctor_names_what_is_left_to_do(synced_wallet: SyncedWallet) -> Non
 
 
 def test_an_unlocked_terminal_pays_without_a_passphrase(synced_wallet: SyncedWallet) -> None:
-    """One shell: unlocked it pays, locked it asks, and a new wallet wants the passphrase all the same."""
+    """An unlocked shell pays without a prompt, a locked one asks, and a new wallet always needs the passphrase."""
     devices = synced_wallet.devices
     synced_wallet.wakes("home", "phone")
     file = synced_wallet.writes(10_000)

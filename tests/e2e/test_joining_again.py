@@ -1,4 +1,4 @@
-"""The first device again: at another address, and from one sheet after a fire."""
+"""The first device moves to another address, or is restored from its seed phrase."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 
 
 def run_again(devices: Devices, port: int) -> None:
-    """The coordinator is at another address now, as each device's config.yaml says, and what was stopped runs again."""
+    """Write the coordinator's new address to each device's config.yaml, and restart the stopped processes."""
     home = root_of(devices, "home")
     moved = f"coordinators:\n  home-coordinator: tcp://127.0.0.1:{port}\n"
     added = {home.config_file: moved, home.beside("client").config_file: moved}
@@ -30,7 +30,7 @@ def run_again(devices: Devices, port: int) -> None:
 
 
 def test_the_coordinator_moves_to_another_address(synced_wallet: SyncedWallet) -> None:
-    """Homes get new addresses, and rosters do not: the key proves who answers."""
+    """The roster stays the same when the address changes, because the key authenticates the coordinator."""
     devices = synced_wallet.devices
     for name in ("home", "phone"):
         devices.run(name, "stop")
@@ -45,7 +45,7 @@ def test_the_coordinator_moves_to_another_address(synced_wallet: SyncedWallet) -
 def test_one_seed_phrase_and_another_devices_backup_bring_back_everything(
     synced_wallet: SyncedWallet,
 ) -> None:
-    """The first device burns: its paper makes node, coordinator and client again, and they pay."""
+    """One seed phrase restores the first device's node, coordinator and client, which then pay."""
     devices = synced_wallet.devices
     for name in ("home", "phone"):
         devices.run(name, "stop")

@@ -1,4 +1,4 @@
-"""A 3-of-5 with two treasurers: seven people, seven commands, one address."""
+"""Set-up of a 3-of-5 with two treasurers, in which seven people each run one command."""
 
 from __future__ import annotations
 

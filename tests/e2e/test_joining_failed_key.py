@@ -1,4 +1,4 @@
-"""Owners agreed, and the key was not made in time: the same commands make it all the same."""
+"""If key generation times out after the owners agreed, running the same commands again creates the wallet."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from e2e.terminals import Terminal
 pytestmark = pytest.mark.slow
 
 GOES = "import assent._device.joining.join as it; it.finish_wallet = lambda *_, **__: exit(9)"
-"""This device is switched off before it does its part."""
+"""Makes a device stop before its part of key generation."""
 
 HURRIES = "import assent._device.joining.finish as it; it.PROPOSAL_LIFE_S = 4"
-"""The owners have four seconds for the key, and not a day."""
+"""Shortens the key generation timeout from a day to four seconds."""
 
 
 def typed(devices: Devices, name: str, changed: str, *words: str) -> Terminal:

@@ -1,4 +1,4 @@
-"""The first device behind a router: the others dial an address that is not its own, and a port that is forwarded."""
+"""The first device is behind a router, so the others connect to a different address and a forwarded port."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`assent start` and `assent join`, ended at each step as by a power cut: the same command goes on."""
+"""`assent start` and `assent join` resume after being killed at any step."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def devices(tmp_path: Path) -> Iterator[Devices]:
 
 
 def unlocks(devices: Devices, name: str, *words: str) -> Terminal:
-    """The same command again: it asks for the passphrase, and not for what was done already."""
+    """Run the command again. It asks for the passphrase and skips the completed steps."""
     at = devices.begin(name, *words, *QUICK)
     at.answer("Passphrase: ", f"the passphrase of {name}")
     return at
@@ -37,7 +37,7 @@ def test_before_the_words_are_compared(devices: Devices) -> None:
     home.answer("A passphrase for this device: ", "the passphrase of home")
     home.answer("[Rr]epeat.*: ", "the passphrase of home")
     home.see("Press any key")
-    home.kill()  # nobody knows whether the words are on paper
+    home.kill()  # the seed phrase may not have been written down
     home = unlocks(devices, "home", "start")
     devices.people["home"].writes_down(home)
     devices.invitation = home.see(r"assent join (\S+)")[1]
@@ -52,7 +52,7 @@ def test_before_the_words_are_compared(devices: Devices) -> None:
 
     phone = devices.join("phone")
     phone.see("on every screen")
-    phone.kill()  # its opening is out, and lost
+    phone.kill()  # its opening was sent, and is lost
     phone = unlocks(devices, "phone", "join")
     phone.see("phone restarted in the middle of the pairing")
     assert phone.end() == 4
@@ -78,14 +78,14 @@ def test_after_the_yes(devices: Devices) -> None:
     phone.kill()
     home.type(own[asked["home"]])
     home.see("waiting for phone to finish pairing")
-    home.kill()  # every owner has said yes, and one device does not know
+    home.kill()  # all owners have agreed, but one device does not know yet
     assert "waiting for phone: `assent join` there" in devices.run("home", "status").stdout
     assert "`assent join` resumes" in devices.run("phone", "status").stdout
     home = unlocks(devices, "home", "start")
     home.see("waiting for phone to finish pairing")
     unlocks(devices, "phone", "join").see("generating the key")
     home.see("generating the key")
-    home.kill()  # the processes go on
+    home.kill()  # the background processes keep running
     unlocks(devices, "home", "start")
     assert len(devices.addresses()) == 1
 

@@ -1,4 +1,4 @@
-"""Two devices that meet by an onion service: the first address, and a line that stands afterwards."""
+"""Two devices pair through an onion service, create a wallet and stay connected."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`assent start` and `assent join` given twice, or one for the other: neither writes over what the first has begun."""
+"""Running `assent start` or `assent join` twice, or mixing them up, never overwrites a set-up in progress."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def devices(tmp_path: Path) -> Iterator[Devices]:
 
 
 def test_two_at_once(devices: Devices) -> None:
-    """The second would find the first one's directory half made, ask for a passphrase, and then clear it away."""
+    """Without a lock, the second command would delete the first one's unfinished directory."""
     datadir = DataDir(devices.people["home"].home / ".local/share/assent", "regtest")
     datadir.create()
     store_progress(datadir, "node", Progress(PROGRESS_VERSION))  # as an earlier interruption left it
@@ -39,7 +39,7 @@ def test_two_at_once(devices: Devices) -> None:
 
 
 def test_one_for_the_other(devices: Devices) -> None:
-    """Two owners who both begin; or one who goes on with the wrong command."""
+    """Covers two owners who both run `start`, and one who resumes with the wrong command."""
     home = devices.start()
     phone = devices.join("phone")
     phone.see("joined: ")

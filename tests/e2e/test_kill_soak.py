@@ -1,11 +1,11 @@
-"""`kill -9` at random, again and again, while one client asks for hundreds of signatures.
+"""Kill processes at random while one client requests hundreds of signatures.
 
-Every 0.7 s (on a slow machine: every 0.7 of the last restart) one of the four processes is chosen at random and killed,
-whatever it does, and started again at once; one that is still starting is spared. Each request must end signed, and
-nothing that `audit` knows may be broken. `ASSENT_KILL_REQUESTS` says how many requests; 300 unless it does.
+Every 0.7 s (on a slow machine, 0.7 times the last restart) one of the four processes is killed and restarted,
+unless it is still starting. Every request must be signed, and `audit` must pass. `ASSENT_KILL_REQUESTS` sets
+the number of requests (default 300).
 
-The whole run has no time limit, as that would measure the machine. When a request has outlived `OVERDUE` kills, the
-killing stops until it is signed: a slow cluster catches up then, and no further restart frees one that has stalled.
+The run has no time limit, which would only measure the machine. When a request outlives `OVERDUE` kills,
+killing pauses until it is signed: a slow cluster can catch up, and no restart can hide a stall.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.patient]
 REQUESTS = int(os.environ.get("ASSENT_KILL_REQUESTS", "300"))
 KILL_EVERY_S = 0.7
 AT_ONCE = 8
-"""How many requests are open together."""
+"""The number of concurrent requests."""
 
 OVERDUE = 8
 CALM_S = 120
@@ -64,11 +64,11 @@ class Killer:
 
     @property
     def every_s(self) -> float:
-        """How long after one kill the next is due."""
+        """Return the interval between kills."""
         return KILL_EVERY_S * max(1.0, self.restart_s)
 
     def turn(self, *, rests: bool) -> None:
-        """Start whoever is dead, and kill one when it is time, unless the killer rests."""
+        """Restart dead processes, and kill one if that is due and killing is not paused."""
         for name, process in tuple(self.cluster.running.items()):
             if process.poll() is not None:
                 assert process.returncode == -signal.SIGKILL, (
@@ -93,7 +93,7 @@ class Killer:
 
 @contextmanager
 def line_of(cluster: CrashCluster, wallet: str) -> Iterator[tuple[ClientConnection, Wallet]]:
-    """The client's one connection, in this process, and the wallet as it knows it."""
+    """Open the client's connection in this process, and load its wallet."""
     secret = (cluster.root / f"{CLIENT}.passphrase").read_bytes().strip()
     with opened(DataDir(cluster.datadir(CLIENT), NETWORK), "client") as party:
         keys = party.keys(unseal_seed(party.datadir, secret))
@@ -105,7 +105,7 @@ def line_of(cluster: CrashCluster, wallet: str) -> Iterator[tuple[ClientConnecti
 
 @dataclass
 class Asked:
-    """One request under way."""
+    """An open request."""
 
     psbt: Path
     view: SigningView
@@ -114,13 +114,13 @@ class Asked:
 
 
 def said(view: SigningView) -> str:
-    """How a request stands, and what each node says of it."""
+    """Describe a request's state and each node's verdict."""
     nodes = [(one.reach, one.verdict and one.verdict.codes) for one in view.nodes.values()]
     return f"{view.state} {view.codes} {nodes}"
 
 
 def restart_s(cluster: CrashCluster, name: str) -> float:
-    """What one kill and start takes until the process is ready."""
+    """Measure the time from a kill until the restarted process is ready."""
     cluster.stop(name, kill=True)
     started = time.monotonic()
     cluster.start(name)

@@ -1,4 +1,4 @@
-"""The client's disk dies: its words, the roster and the coordinator are enough to pay again."""
+"""After a client loses its disk, its seed phrase, the roster and the coordinator are enough to pay again."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 
 
 def pays(cluster: LocalCluster, wallet: Wallet, index: int) -> Done:
-    """A coin at this address pays a friend."""
+    """Pay a friend from a UTXO at this address."""
     coin = Coin(OutPoint(bytes([index]) * 32, 0), 60_000, WalletPath(0, index))
     psbt = build_psbt(
         wallet.public,
@@ -44,7 +44,8 @@ def test_a_lost_client_comes_back_from_its_words_and_pays_again(tmp_path: Path) 
         cluster.make_wallet("vault", 2)
         _, wallet = read_backup((cluster.root / "home.vault.json").read_bytes())
         pays(cluster, wallet, 6).need()
-        time.sleep(FRESH_MS / 1000)  # so long a coordinator passes on what the nodes said before the payment
+        # until then, the coordinator serves the nodes' replies from before the payment
+        time.sleep(FRESH_MS / 1000)
         before = cluster.run(CLIENT, "wallets").need()
         words = seed_phrase(cluster, CLIENT)
         shutil.rmtree(cluster.datadir(CLIENT))

@@ -1,4 +1,4 @@
-"""The proof of a swap outlives every disk: by the nodes, by a state store, and by a backup."""
+"""The proof of a swap survives disk loss, through the nodes, a state store or a backup."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""Directories with a long past: each machine puts it away by itself, starts from there, and forgets nothing."""
+"""Processes with a long record log take snapshots by themselves, start from them, and lose nothing."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ def database(cluster: CrashCluster, name: str) -> Path:
 
 
 def grow_old(cluster: CrashCluster, name: str) -> None:
-    """As if a machine had run for months."""
+    """Add the records of months of operation."""
     with Store.open(database(cluster, name)) as store:
         store.append([FILLER] * EVERY)
 
 
 def passed_over(cluster: CrashCluster, name: str) -> int:
-    """How many records a start does not read."""
+    """Return the number of records that a start skips."""
     with Store.open(database(cluster, name)) as store:
         return store.height - sum(1 for _ in store.standing())
 

@@ -34,7 +34,7 @@ tiers:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
-    """Two nodes whose owners are asked, and a coordinator that is dialled by a name."""
+    """Two nodes that ask their owners, and a coordinator addressed by host name."""
     root, endpoint = tmp_path_factory.mktemp("once") / "c", f"tcp://localhost:{free_port()}"
     profiles = dict.fromkeys(("home", "phone"), POLICY)
     with WarmCluster(root, profiles, kdf_memory_mib=19, endpoint=endpoint) as made:
@@ -53,7 +53,7 @@ def written(cluster: LocalCluster, label: str, script: bytes | None) -> str:
 
 
 def asked(cluster: LocalCluster, node: str, count: int) -> list:
-    """What waits for a node's owner, once it is so much."""
+    """Wait until this many requests are pending at a node, and return them."""
     until = time.monotonic() + 20
     while len(waiting := cluster.pending(node)) < count and time.monotonic() < until:
         time.sleep(0.1)
@@ -85,7 +85,7 @@ def test_addresses_status_and_further_requests_go_on_while_two_wait(cluster: Loc
     assert all(process.poll() is None for process in asking)
     owners_say_yes(cluster, len(labels))
     assert [cluster.finish(process).need()["state"] for process in asking] == ["final", "final"]
-    for label in labels:  # all of it is on record, whoever wrote in between
+    for label in labels:  # concurrent writers lost no record
         again = cluster.run(CLIENT, "sign", str(cluster.root / f"{label}.psbt"), passphrase=True)
         assert "this was signed before" in again.talk
         assert again.need()["psbt"] == str(cluster.root / f"{label}.signed.psbt")

@@ -1,9 +1,9 @@
-"""A network that falls apart and comes together again, once by pulled cables and once by a proxy that stalls.
+"""Network partitions, simulated both by cutting links and by a stalling proxy.
 
-After healing the next signature comes within two heartbeats, and an order that comes after an owner's no is not obeyed.
-A connection ends after 5 s of silence, with the letters in it, and no honest coordinator orders what has less than 15 s
-to live: an order that comes when its nonces, approvals or request are over needs an attacker, and has its story in
-memory (tests/cluster/stories/test_story_stale_orders.py).
+After healing, the next signature arrives within two heartbeats, and an order that arrives after an owner's
+rejection is refused. A connection and its queued messages are dropped after 5 s of silence, and an honest
+coordinator orders nothing that expires within 15 s. An order that arrives after its nonces, approvals or
+request expired therefore needs an attacker; see tests/cluster/stories/test_story_stale_orders.py.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ NODES = ("home", "phone", "offline")
 
 @dataclass
 class Parted(CrashCluster):
-    """A cluster whose nodes may each be behind a cable of their own."""
+    """A cluster whose nodes can each run in their own network namespace."""
 
     lines: Cables | None = None
 
     def words(self, name: str, *typed: str, **how) -> list[str]:
-        """A running node is behind its cable, coordinator and client at the bridge; owners need no network."""
+        """Run nodes in their namespaces, and coordinator and client at the bridge. Owners need no network."""
         inside = []
         if self.lines is not None and (name not in NODES or typed[:2] == ("node", "run")):
             inside = self.lines.inside(name if name in NODES else "")
@@ -48,7 +48,7 @@ class Parted(CrashCluster):
 
 @dataclass
 class Network:
-    """A running cluster, and what takes it apart."""
+    """A running cluster and the means to partition it."""
 
     cluster: Parted
     cut: Callable[..., None]
@@ -56,7 +56,7 @@ class Network:
     number: int = field(default=0)
 
     def ask(self) -> Callable[[], object]:
-        """Ask for one more signature; what waits for it, and verifies it."""
+        """Request a signature, and return a function that waits for it and verifies it."""
         self.number += 1
         psbt = self.cluster.payment("w", f"p{self.number}")
         asking = self.cluster.begin_sign("w", psbt)
@@ -78,7 +78,7 @@ class Network:
     ]
 )
 def network(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Network]:
-    """Everybody runs and has a wallet; offline is stopped, so that home and phone are both needed."""
+    """A running cluster with a wallet. Offline is stopped, so both home and phone must sign."""
     port, inner = free_port(), free_port()
     with ExitStack() as stack:
         if request.param == "proxy":
@@ -108,7 +108,7 @@ def network(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Network]
 
 
 def wrote(cluster: CrashCluster, name: str, what: str, kind: str) -> int:
-    """How often a party wrote a record, or said a letter, of this kind."""
+    """Count the records that a party stored, or the messages that it sent, of one kind."""
     return sum(kind in event.get(what, ()) for event in cluster.events(name))
 
 
@@ -136,14 +136,14 @@ def test_after_healing_the_next_signature_comes_within_two_heartbeats(network: N
 
 
 def heard(cluster: CrashCluster, name: str, kind: Kind) -> list[Message]:
-    """The letters of a kind that have reached a party."""
+    """Return the messages of one kind that a party received."""
     frames = read_transcript(cluster.transcript(name).read_bytes()).frames
     messages = (open_message(f.letter, f.signature, f.sender) for f in frames if f.heard)
     return [message for message in messages if message.header.kind is kind]
 
 
 def test_an_order_that_comes_after_its_owners_no_is_not_obeyed(network: Network) -> None:
-    """Phone is held up until home has given its nonces: so the order leaves when home is cut off already."""
+    """Phone is delayed until home has sent its nonces, so the order is sent after home is cut off."""
     cluster = network.cluster
     given, signed = wrote(cluster, COORDINATOR, "letter", "ORDER"), wrote(cluster, "home", "record", "signed")
     cluster.running["phone"].send_signal(signal.SIGSTOP)

@@ -1,4 +1,4 @@
-"""People of the roster with real processes: two treasurers look at a request on their own devices and say yes."""
+"""Approvers with real processes: two treasurers review and approve a request on their own devices."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ PEOPLE = {"ann": ("treasurer",), "bob": ("treasurer", "board")}
 
 
 def look(cluster: LocalCluster, name: str, words: tuple[str, ...] = ("requests",)) -> Mapping[str, object]:
-    """The one request, or change of a policy, that a person sees, once there is one."""
+    """Wait until an approver sees one request or policy change, and return it."""
     for _ in range(30):
         found = cluster.run(name, *words, passphrase=True).need()[words[-1]]
         assert isinstance(found, list)

@@ -1,4 +1,4 @@
-"""A phone joins two ordinary devices by its link, makes a wallet with them, and signs after its owner's yes."""
+"""A phone pairs with two computers through a link, creates a wallet with them, and signs when its owner approves."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_a_phone_joins_signs_and_signs_again_after_it_was_closed(tmp_path: Path)
         assert devices.run("offline", "stop").returncode == 0
         chain.mine([_paid(devices, owner, public, coin, "first")])
 
-        # The phone is closed and opened: from its journal alone, with its passkey, it signs the next one.
+        # Reopen the phone. Its journal and passkey are enough to sign the next payment.
         again = PhoneOwner(owner.closes())
         owner = again
         assert owner.phone.state()["stage"] == "member"
@@ -47,7 +47,7 @@ def test_a_phone_joins_signs_and_signs_again_after_it_was_closed(tmp_path: Path)
         owner.does(lambda: owner.phone.live(owner.secret))
         assert _paid(devices, owner, public, coin, "second")
 
-        # Nobody touches it, and it sleeps: only its wall clock goes on.
+        # The idle phone sleeps, so only its wall clock advances.
         clock = owner.world.now
         owner.world.now = lambda: Now(clock().wall_ms + OPEN_MS, clock().monotonic_ms)
         owner.until(lambda: ("locked", {}) in owner.world.events)
@@ -59,7 +59,7 @@ def test_a_phone_joins_signs_and_signs_again_after_it_was_closed(tmp_path: Path)
 
 
 def _joined(owner: PhoneOwner, link: str, home, offline) -> dict:
-    """The phone's way to the table and to the first address, words and all."""
+    """Take the phone through pairing to the first address."""
     phone = owner.phone
     found = owner.does(lambda: phone.look(link))
     assert (found["host"], found["network"], found["wanted"]) == ("home", "regtest", 3)
@@ -79,8 +79,8 @@ def _joined(owner: PhoneOwner, link: str, home, offline) -> dict:
 
 
 def _paid(devices: Devices, owner: PhoneOwner, public, coin: Coin, note: str) -> bytes:
-    """Home asks; the phone's owner looks, and says yes with the passkey."""
-    sats = 20_000 if note == "first" else 30_000  # home agrees to so little by itself
+    """Request a payment on home, and approve it on the phone with the passkey."""
+    sats = 20_000 if note == "first" else 30_000  # home approves such small amounts automatically
     psbt = build_psbt(
         public,
         coins=[coin],

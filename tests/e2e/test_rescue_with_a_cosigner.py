@@ -1,4 +1,4 @@
-"""Only two nodes and a co-signer who is no node are left of a wallet that all three must sign for."""
+"""A rescue of a wallet that needs all three of its signers: two nodes and an external cosigner."""
 
 from __future__ import annotations
 

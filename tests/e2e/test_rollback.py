@@ -1,4 +1,4 @@
-"""Real processes, real disks: an older copy of a node's whole disk, with its peers up, and with an anchor elsewhere."""
+"""A real node detects a rollback of its whole disk, through its peers or through an anchor stored elsewhere."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
 
 
 def copy(cluster: CrashCluster, name: str, to: Path) -> None:
-    """What a backup of the disk of a node that is stopped has; one of a killed node has its log too."""
+    """Copy a node's files as a disk backup would, including the write-ahead log of a killed node."""
     datadir = DataDir(cluster.datadir(name), NETWORK).path
     to.mkdir(exist_ok=True)
     for file in FILES:
@@ -63,12 +63,12 @@ def signed(cluster: CrashCluster, label: str) -> bool:
 
 
 def records(cluster: CrashCluster, name: str) -> int:
-    """How many records a node has now: after a signature reached the client, some are still to come."""
+    """Return a node's current record count, which may still grow after the client has its signature."""
     return cast("int", cluster.ask(name, {"do": "status"})["records"])
 
 
 def knows_of(cluster: CrashCluster, name: str, peer: str) -> object:
-    """How many records a node has heard that a peer has."""
+    """Return a peer's record count as a node knows it."""
     peers = cast("list[dict[str, object]]", heads(cluster, name)["peers"])
     return next(one.get("records") for one in peers if one["name"] == peer)
 

@@ -1,4 +1,4 @@
-"""Who and what a real process does not let in: strangers, a second process, files that are not as they must be."""
+"""Real processes refuse unknown peers, a second instance, and invalid or unsafe files."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
-    """Five parties with one roster; nobody runs."""
+    """Five stopped parties with one roster."""
     root = tmp_path / "c"
     shutil.copytree(enrolled, root)
     with CrashCluster(root, profiles(), kdf_memory_mib=19) as cluster:
@@ -37,7 +37,7 @@ def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
 
 
 def one_line(done: Done, code: int, *parts: str) -> None:
-    """It ended so, with one line that says this, the same in the JSON, and no traceback."""
+    """Assert that a command failed as expected, with one error line, the same error in JSON, and no traceback."""
     assert done.code == code, done
     *_, last = done.talk.splitlines()
     assert last.startswith("assent: "), done.talk
@@ -94,7 +94,7 @@ def test_an_unknown_curve_key_is_refused(cluster: CrashCluster) -> None:
 
 
 def test_a_client_of_another_roster_is_told_so(cluster: CrashCluster, tmp_path: Path) -> None:
-    """Its own roster names it; the coordinator's does not."""
+    """The client is in its own roster, but not in the coordinator's."""
     cluster.start(COORDINATOR)
     (cluster.root / "mallory.passphrase").touch(mode=0o600)
     (cluster.root / "mallory.passphrase").write_text("mallory's own\n")
@@ -111,7 +111,7 @@ def test_a_client_of_another_roster_is_told_so(cluster: CrashCluster, tmp_path: 
 
 
 def test_a_known_key_with_an_unknown_identity_changes_nothing(cluster: CrashCluster) -> None:
-    """Somebody stole a client's transport key, and not its identity key: every letter is a complaint."""
+    """An attacker with a client's transport key but not its identity key only causes complaints."""
     cluster.start(COORDINATOR, "home")
     roster = roster_of(cluster)
     coordinator = roster.coordinators[0].identity

@@ -1,4 +1,4 @@
-"""Bad days with real processes: a disk dies, a person freezes, every disk burns, and two word sheets are enough."""
+"""Disaster recovery with real processes: a lost disk, a freeze, and a rescue from two seed phrases."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ NODES = ("home", "phone", "offline")
 
 
 def read_anchor(cluster: LocalCluster, name: str, file: Path) -> tuple[int, int]:
-    """How far, and in which lineage, a node's anchor vouches for its records."""
+    """Return the height and lineage that a node's anchor vouches for."""
     seed = unseal_seed(DataDir(cluster.datadir(name), NETWORK), f"the passphrase of {name}".encode())
     found = Anchor(file, seed.keys(NETWORK).anchor_key()).read()
     assert found.head is not None, found.fault
@@ -52,7 +52,7 @@ def read_anchor(cluster: LocalCluster, name: str, file: Path) -> tuple[int, int]
 
 
 def scan(wallet_json: Path, file: Path) -> list[tuple[bytes, int]]:
-    """What Bitcoin Core's scantxoutset would print of two coins of the wallet, and what they are."""
+    """Build `scantxoutset` output for two UTXOs of the wallet, and return it with the UTXOs."""
     _, wallet = read_backup(wallet_json.read_bytes())
     coins = [
         (wallet.public.script(WalletPath(0, 3)), 250_000),
@@ -70,7 +70,7 @@ def frozen(cluster: LocalCluster, name: str) -> str:
 
 
 def approve_rescue(cluster: LocalCluster, *names: str, code: int = 0) -> None:
-    """Each owner looks at what waits, and says yes; the command ends with this code."""
+    """Make each owner review and approve the pending rescue, expecting this exit code."""
     for name in names:
         for _ in range(200):
             found = [entry for entry in cluster.pending(name) if entry["kind"] == "request"]
@@ -107,7 +107,7 @@ def test_a_person_freezes_every_disk_burns_and_two_seed_phrases_rescue_everythin
 
 
 def drilled(cluster: LocalCluster, backup_file: Path) -> None:
-    """Every share signs and the printed copy fits; then a node is away, and the drill says which."""
+    """Check that a drill passes with all shares and the printed backup, and that it names a stopped node."""
     before = cluster.run(CLIENT, "status", passphrase=True).need()["wallets"]
     assert isinstance(before, list)
     assert before[0]["drill_due"]
@@ -146,7 +146,7 @@ def person_freezes(cluster: LocalCluster, tmp_path: Path, psbt: bytes) -> None:
 
 
 def rescued_by_a_client(cluster: LocalCluster, tmp_path: Path) -> None:
-    """While all of it is frozen, the client and two owners can still send everything to the rescue, and only there."""
+    """Check that during a freeze the client and two owners can sweep to the rescue address, and nowhere else."""
     words = ("rescue", "--coins", str(tmp_path / "scan.json"), "--fee-rate", "2sat/vB")
     nowhere = cluster.run(CLIENT, *words, passphrase=True)
     assert nowhere.code == 2
@@ -162,7 +162,7 @@ def rescued_by_a_client(cluster: LocalCluster, tmp_path: Path) -> None:
 
 
 def rescued(tmp_path: Path, seed_phrases: Mapping[str, str], backup_file: Path) -> bytes:
-    """Two nodes from their sheets and the printed backup, on new machines; the finished transaction."""
+    """Restore two nodes from seed phrases and the printed backup, and return the signed rescue transaction."""
     names = tuple(seed_phrases)
     new = WarmCluster(tmp_path / "new", dict.fromkeys(names, POLICY), kdf_memory_mib=19)
     new.root.mkdir()
@@ -183,9 +183,10 @@ def rescued(tmp_path: Path, seed_phrases: Mapping[str, str], backup_file: Path) 
             profile = new.root / f"{name}.yaml"
             profile.write_text(POLICY, encoding="utf-8")
             new.run(name, "policy", "set", str(profile), passphrase=True).need()
-            # Of a 2-of-3 one peer is left, and two would have to vouch for what is lost: the owner does.
+            # Two peers would have to vouch for the lost records and only one is left, so the owner ends the
+            # quarantine.
             ended = new.run(name, "quarantine", "end", "--yes", passphrase=True)
-            # A slow machine has waited long enough by itself.
+            # On a slow machine the quarantine may have ended by itself.
             assert ended.code == 0 or "not in quarantine" in str(ended.facts)
         asking = new.begin(
             "home", "rescue", "--coins", str(tmp_path / "scan.json"), "--fee-rate", "5sat/vB",
@@ -216,7 +217,8 @@ def test_a_person_says_yes_to_a_rescue_that_a_node_gathers(tmp_path: Path) -> No
             "home", "rescue", "--coins", str(tmp_path / "scan.json"), "--fee-rate", "5sat/vB",
             "--listen", where, "--timeout", "90s",
         )  # fmt: skip
-        approve_rescue(cluster, "home", "offline", code=5)  # their yes is kept, and a treasurer's is asked
+        # their approval is stored, and a treasurer must still approve
+        approve_rescue(cluster, "home", "offline", code=5)
         there = ("--rescue", f"home={where}")
         listed = cluster.run("ann", "requests", *there, passphrase=True).need()["requests"]
         assert isinstance(listed, list)

@@ -1,4 +1,4 @@
-"""Processes that begin with the program's modules loaded: to load them is most of the work of a short command."""
+"""Warm processes, which start with the program's modules preloaded. Imports dominate the time of a short command."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ _ADDRESSES = 25
 
 
 class Warm:
-    """One such process, with what a local cluster uses of a `subprocess.Popen`."""
+    """A warm process, with the part of the `subprocess.Popen` interface that a local cluster uses."""
 
     def __init__(
         self,
@@ -61,7 +61,7 @@ class Warm:
         stderr: IO[bytes] | int = subprocess.PIPE,
         env: Mapping[str, str] | None = None,
     ) -> None:
-        """Begin the Python program that these words start; it has nothing to read."""
+        """Start the Python program with this command line and an empty stdin."""
         assert (stdin, stdout) == (subprocess.DEVNULL, subprocess.PIPE)
         if isinstance(stderr, int):
             descriptor, name = tempfile.mkstemp()
@@ -75,22 +75,22 @@ class Warm:
 
     @property
     def returncode(self) -> int | None:
-        """How it ended, if it has."""
+        """The exit code, or None while the process runs."""
         return self._process.exitcode
 
     def poll(self) -> int | None:
-        """The same."""
+        """Return the exit code, or None while the process runs."""
         return self.returncode
 
     def wait(self, timeout: float | None = None) -> int:
-        """Wait for its end."""
+        """Wait for the process to exit."""
         self._process.join(timeout)
         if self.returncode is None:
             raise subprocess.TimeoutExpired("assent", timeout or 0)
         return self.returncode
 
     def communicate(self, timeout: float = 120) -> tuple[bytes, bytes]:
-        """All that it says until its end, which comes by force when the time is over."""
+        """Collect the output until the process exits, killing it after the timeout."""
         timer = Timer(timeout, self.kill)
         timer.start()
         with self.stdout:
@@ -102,31 +102,31 @@ class Warm:
         return out, errors
 
     def send_signal(self, number: int) -> None:
-        """As the system sends one."""
+        """Send a signal to the process."""
         if self.returncode is None:
             with suppress(ProcessLookupError):  # it has just ended
                 os.kill(self._process.pid, number)
 
     def kill(self) -> None:
-        """End it by force."""
+        """Kill the process."""
         self._process.kill()
 
 
 @dataclass
 class WarmCluster(LocalCluster):
-    """A local cluster of such processes. The demo and the tutorial start theirs as people do."""
+    """A local cluster of warm processes. The demo and tutorial tests start theirs normally."""
 
     popen: Callable[..., Warm] = Warm
 
 
 def at_terminal(typed: Sequence[str], env: Mapping[str, str], terminal: int) -> BaseProcess:
-    """Begin a program in a session of its own, at this end of a pseudo terminal, which is closed here."""
+    """Start a program in a new session on this end of a pseudo terminal, and close that end here."""
     with Connection(terminal) as end:
         return _forked(_seated, typed, env, end)
 
 
 def run(typed: Sequence[str], env: Mapping[str, str] | None = None) -> subprocess.CompletedProcess[str]:
-    """One command to its end."""
+    """Run a command to completion."""
     process = Warm(typed, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, env=env)
     out, errors = process.communicate(300)
     return subprocess.CompletedProcess(typed, process.returncode, out.decode(), errors.decode())
@@ -141,7 +141,8 @@ def _forked(
             args=(partial(connect, *ends), typed, dict(env), Path(get_temp_dir()), roster.WORDS_MEMORY_BYTES),
         )
         process.start()
-        # Else each start asks how the others ended, and takes the answer from a thread that waits for it.
+        # Otherwise each start polls the other children, and steals an exit status from a thread that waits for
+        # it.
         multiprocessing.process._children.discard(process)
     return process
 
@@ -160,9 +161,9 @@ def _seated(terminal: Connection) -> None:
 
 
 def _share(folder: Path) -> None:
-    """Every party computes the same keys and 2,000 addresses, and looks through the same packages.
+    """Cache work that every party repeats: key derivation, 2,000 addresses and the scan of installed packages.
 
-    Addresses are derived when a request needs them; only processes that start from nothing work ahead.
+    Addresses are derived on demand; only normally started processes derive them in advance.
     """
     extend, look = _Derived._extend, ownership._claimed_by_another
 
@@ -187,7 +188,7 @@ def _once(folder: Path, key: object, compute: Callable[[], object]):
 def _become(
     connect: Callable[[], None], typed: Sequence[str], env: dict[str, str], shared: Path, words_bytes: int
 ) -> None:
-    """This process is the program from here on."""
+    """Run the program in this process."""
     gc.freeze()
     os.environ.clear()
     os.environ.update(env)

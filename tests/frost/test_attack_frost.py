@@ -15,7 +15,7 @@ MSG = b"a message"
 def test_a_fault_in_a_session_value_gives_no_second_signature_for_one_nonce(
     monkeypatch: pytest.MonkeyPatch, faulty: str
 ) -> None:
-    """Two partial signatures with one deterministic nonce and two challenges are the share."""
+    """Two partial signatures with one deterministic nonce and two challenges reveal the share."""
     dealt = deal(2, 3, "fault in a value")
     signers, other = dealt.key.signers([0, 1]), frost.nonce_gen(b"\x05" * 32)[1]
     right = signing.derive_values
@@ -66,7 +66,7 @@ def test_a_fault_in_the_interpolating_value_gives_no_second_signature_for_one_no
 
 
 def test_a_failed_key_generation_keeps_no_host_key_in_its_error() -> None:
-    """The state outlives the step by hours, and a kept error keeps the frames it went through."""
+    """The state lives for hours after the step, and a stored exception keeps its traceback's frames alive."""
     run = Run(2, 3, "kept error")
     _, cmsg1 = run.coordinate()
     host_key = SecretScalar.from_bytes(run.keys[0])

@@ -241,7 +241,7 @@ def test_an_investigation_message_for_one_is_that_of_all() -> None:
 
 
 def test_a_share_that_is_zero_does_no_harm() -> None:
-    """A sender knows the pad of its receiver, so it can encrypt zero, which is not a secret scalar."""
+    """A sender knows its receiver's pad, so it can encrypt zero, which is not a valid secret scalar."""
     probe = bad_share(1, 0)
     assert probe.inv_data is not None
     pad = probe.inv_data.pads[1]
@@ -290,7 +290,7 @@ def test_blame_in_step2() -> None:
 
 
 def test_a_public_share_at_infinity_is_nobodys_for_certain() -> None:
-    """Whoever knows participant 2's share can bend the sum so that it vanishes, and ours still fits."""
+    """An attacker who knows participant 2's share can cancel it while our share still verifies."""
     message = CoordinatorMsg1.from_bytes(DONE.cmsg1, t=T, n=NUM)
     share = Scalar.from_bytes(DONE.outputs[2].secshare.expose())
     slope = -share * Scalar(3).inverse()
@@ -365,7 +365,7 @@ def test_recovery_restores_everything() -> None:
 
 
 def forged_recovery_data(**changes: object) -> bytes:
-    """Recovery data that all participants together signed, although it makes no sense."""
+    """Build invalid recovery data that all participants have signed."""
     transcript = Transcript.from_bytes(DONE.recovery_data[: -64 * NUM])
     fields = {name: getattr(transcript, name) for name in Transcript.__slots__}
     signed = Transcript(**(fields | changes)).to_bytes()
@@ -434,7 +434,7 @@ GARBAGE = st.one_of(
 
 
 def hostile(honest: bytes) -> st.SearchStrategy[bytes]:
-    """Anything but the honest message: a byte changed, cut, lengthened, moved, or garbage of the right length."""
+    """Draw a corrupted message: a byte changed, cut, extended, shifted, or garbage of the right length."""
     at = st.integers(0, len(honest) - 1)
     return st.one_of(
         GARBAGE,
@@ -448,7 +448,7 @@ def hostile(honest: bytes) -> st.SearchStrategy[bytes]:
 
 
 def finish_with(cmsg1: bytes) -> frost.PublicDKGOutput | None:
-    """All participants get this cmsg1; what they finish with, if they do."""
+    """Give all participants this cmsg1, and return their outputs if they finish."""
     second = []
     for i in range(NUM):
         try:
@@ -490,7 +490,7 @@ def test_an_altered_first_message_makes_no_key_or_a_sound_one(pmsg1: bytes) -> N
         state2, pmsg2 = RUN.step2(0, cmsg1)
     except frost.ProtocolError:
         return
-    # Participant 1's share for somebody else is off: that one refuses. Whoever is content gets no certificate.
+    # Participant 1's share for another participant is wrong, so that one aborts and nobody gets a certificate.
     with pytest.raises(frost.ProtocolError):
         RUN.step2(1, cmsg1), RUN.step2(2, cmsg1)
     with pytest.raises(frost.ProtocolError):
@@ -546,7 +546,7 @@ def test_every_single_byte_of_every_message_counts() -> None:
 
 
 def test_an_altered_copy_of_the_coordinator_message_for_one_participant_changes_no_key() -> None:
-    """A proof of possession is not in the transcript: whoever gets his own one altered finishes with the same key."""
+    """Proofs of possession are not in the transcript, so a participant whose own is altered gets the same key."""
     finished = 0
     for i in range(len(DONE.cmsg1)):
         try:

@@ -1,4 +1,4 @@
-"""What FROST's sessions owe beyond every scheme's (tests/test_sessions.py): shared signer sets, public shares."""
+"""FROST-specific session tests: shared signer sets and public shares. See also tests/test_sessions.py."""
 
 import random
 from collections.abc import Mapping
@@ -146,7 +146,7 @@ def test_two_sessions_never_share_a_nonce() -> None:
 
 
 def test_a_secret_nonce_gives_its_numbers_out_once() -> None:
-    """Whoever holds it: every session stands on this."""
+    """Every session relies on this to prevent nonce reuse."""
     used, wiped = (nonce_gen(bytes([i]) * 32)[0] for i in (5, 6))
     for half in used.take():
         half.wipe()

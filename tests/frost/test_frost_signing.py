@@ -1,4 +1,4 @@
-"""BIP 445's algorithms: nonces that serve once, thresholds that hold, and blame that hits the right one."""
+"""BIP 445's algorithms: single-use nonces, the threshold, and identifying the culprit."""
 
 import copy
 import pickle
@@ -42,7 +42,7 @@ def nonces(ids: list[int], seed: object) -> list[SecNonce]:
 
 
 def run(dealt: Dealt, ids: list[int], tweaks: tuple[Tweak, ...], msg: bytes, seed: object) -> bytes:
-    """The whole protocol by honest hands; the signature is checked."""
+    """Run the protocol with honest signers and verify the signature."""
     signers = dealt.key.signers(ids)
     secnonces = nonces(ids, seed)
     aggnonce = nonce_agg([secnonce.pubnonce for secnonce in secnonces], ids)
@@ -93,7 +93,7 @@ def test_fewer_than_t_never_sign(size: tuple[int, int], seed: int, data: st.Data
     pubshares = [dealt.info.pubshares[i] or b"" for i in ids]
     with pytest.raises(ValueError, match="do not match"):
         validate_session_params(n=n, t=t - 1, ids=ids, pubshares=pubshares, thresh_pk=dealt.info.thresh_pk)
-    # Without public shares nothing can tell them; their signature is worth nothing.
+    # Without public shares the signers cannot detect this, but their signature is invalid.
     signers = validate_session_params(n=n, t=t - 1, ids=ids, pubshares=None, thresh_pk=dealt.info.thresh_pk)
     secnonces = nonces(ids, seed)
     aggnonce = nonce_agg([secnonce.pubnonce for secnonce in secnonces])

@@ -1,4 +1,4 @@
-"""Key generation as machines: order, repeats, faults, restarts."""
+"""The key generation state machines: ordering, repeats, faults and restarts."""
 
 import copy
 import pickle

@@ -1,4 +1,4 @@
-"""A phone for tests: Chromium with a passkey, driven by what people see and touch (`browser.mjs`)."""
+"""A test phone: Chromium with a virtual passkey, driven through the visible page (`browser.mjs`)."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ __all__ = ["Browser", "Phone", "missing"]
 HERE = Path(__file__).parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 PACKAGES = CACHE / "assent" / "peers" / "browser"
-"""Where `make browser` puts them."""
+"""Where `make browser` installs the browser and its driver."""
 
 
 def missing() -> str:
-    """What a browser test lacks on this machine; "" where all is there."""
+    """Describe what browser tests lack on this machine, or return ""."""
     if not shutil.which("node"):
         return "node is not installed"
     if not _chromium():
@@ -32,10 +32,10 @@ def _chromium(*, is_light: bool = False) -> str:
 
 
 class Browser:
-    """One process of Chromium for all phones of a run."""
+    """One Chromium process, shared by all phones of a run."""
 
     def __init__(self, *, is_light: bool = False) -> None:
-        """A light one draws no window around the page, and compiles WebAssembly only once: not for measuring."""
+        """Start Chromium. Light mode has no window and compiles WebAssembly only once, so do not benchmark it."""
         known = {"ASSENT_CHROMIUM": _chromium(is_light=is_light), "ASSENT_BROWSER_PACKAGES": str(PACKAGES)}
         self._process = subprocess.Popen(
             ["node", str(HERE / "browser.mjs"), *(["--js-flags=--liftoff-only"] if is_light else [])],
@@ -47,7 +47,7 @@ class Browser:
         self._count = 0
 
     def do(self, act: str, **args: object) -> object:
-        """One act, to its end; AssertionError with the browser's words when it fails."""
+        """Run one driver action. Raise AssertionError with the browser's message if it fails."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.write(json.dumps({"act": act, **args}) + "\n")
@@ -59,16 +59,16 @@ class Browser:
         return said["reply"]
 
     def fit(self, page: Path) -> None:
-        """Make a copy of the page one that this browser can run: Chromium runs it as it is."""
+        """Adapt a copy of the page to this browser. Chromium needs no changes."""
 
     def phone(self, url: str, **how: object) -> Phone:
-        """A new phone, with storage and passkeys of its own, that opens this page."""
+        """Open the page on a new phone with its own storage and passkeys."""
         self._count += 1
         self.do("open", phone=self._count, url=url, **how)
         return Phone(self, self._count)
 
     def close(self) -> None:
-        """End Chromium; a driver that lingers is killed, and Chromium ends with the pipe to it."""
+        """Stop Chromium. A driver that hangs is killed, and Chromium exits when its pipe closes."""
         assert self._process.stdin is not None
         self._process.stdin.close()
         try:
@@ -79,7 +79,7 @@ class Browser:
 
 
 class Phone:
-    """What its owner does, and sees."""
+    """One phone, with the actions available to its owner."""
 
     def __init__(self, browser: Browser, number: int) -> None:
         self._browser, self._number = browser, number
@@ -88,37 +88,37 @@ class Phone:
         return self._browser.do(act, phone=self._number, **args)
 
     def sees(self, heading: str, timeout_s: float = 90) -> None:
-        """Wait until this heading stands above the page."""
+        """Wait until the page has this heading."""
         try:
             self._do("sees", heading=heading, timeout=timeout_s * 1000)
         except AssertionError as late:
             raise AssertionError(f"not seen: {heading!r}\n{self.text}\n{self.faults()}") from late
 
     def reads(self, text: str, timeout_s: float = 90) -> None:
-        """Wait until this text stands on the page."""
+        """Wait until this text appears on the page."""
         try:
             self._do("reads", text=text, timeout=timeout_s * 1000)
         except AssertionError as late:
             raise AssertionError(f"not read: {text!r}\n{self.text}\n{self.faults()}") from late
 
     def press(self, name: str) -> None:
-        """Touch the button of this name."""
+        """Tap the button with this name."""
         self._do("press", name=name)
 
     def type(self, label: str, text: str) -> None:
-        """Fill the field of this label."""
+        """Fill in the field with this label."""
         self._do("type", label=label, text=text)
 
     def keys(self, *keys: str) -> None:
-        """Press these on a keyboard."""
+        """Press these keyboard keys."""
         self._do("keys", keys=keys)
 
     def tick(self, name: str) -> None:
-        """Touch the box of this name."""
+        """Tap the checkbox with this name."""
         self._do("press", name=name, role="checkbox")
 
     def choose(self, label: str, file: Path) -> None:
-        """Give a file to the field of this label."""
+        """Select a file in the field with this label."""
         self._do("choose", label=label, file=str(file))
 
     def reload(self) -> None:
@@ -126,56 +126,56 @@ class Phone:
         self._do("reload")
 
     def go(self, url: str) -> None:
-        """Leave the page altogether, and open this one."""
+        """Leave the current page and open this one."""
         self._do("go", url=url)
 
     def face(self, *, knows: bool) -> None:
-        """Whether the phone recognises its owner from now on."""
+        """Set whether biometric verification succeeds."""
         self._do("face", knows=knows)
 
     def offline(self, *, off: bool) -> None:
-        """Take the phone's network away, or give it back."""
+        """Disconnect or reconnect the phone's network."""
         self._do("offline", off=off)
 
     def run(self, script: str) -> object:
-        """What a script in the page answers."""
+        """Evaluate a script in the page and return its result."""
         return self._do("run", script=script)
 
     def another_window(self, url: str) -> Phone:
-        """A second window of the same phone."""
+        """Open a second window on the same phone."""
         self._browser._count += 1
         self._do("tab", url={"phone": self._browser._count, "at": url})
         return Phone(self._browser, self._browser._count)
 
     def picture(self, path: Path, *, whole: bool = True) -> None:
-        """What stands on the screen, as a PNG; `whole` with what must be scrolled to."""
+        """Take a PNG screenshot; with `whole`, of the full scrollable page."""
         self._do("picture", path=str(path), whole=whole)
 
     def resize(self, width: int, height: int, *, dark: bool = False) -> None:
-        """Another screen."""
+        """Change the screen's dimensions."""
         self._do("resize", width=width, height=height, dark=dark)
 
     @property
     def text(self) -> str:
-        """All that can be read."""
+        """Return the visible text."""
         return str(self._do("text"))
 
     def faults(self) -> tuple[list[str], list[str]]:
-        """What the console complained of since the last look, and every host that was asked for anything."""
+        """Return the console errors since the last call, and every host that was contacted."""
         found = self._do("faults")
         assert isinstance(found, Mapping)
         return found["faults"], found["hosts"]
 
     def misfits(self) -> object:
-        """What stands out of the screen, and what is too small for a finger."""
+        """List the elements that overflow the screen or are too small to tap."""
         return self._do("misfits")
 
     def unfit(self) -> list[object]:
-        """What axe-core finds serious for people who cannot see or use a screen as others do."""
+        """List the serious accessibility violations that axe-core finds."""
         found = self._do("axe")
         assert isinstance(found, list)
         return [one for one in found if one["impact"] in {"serious", "critical"}]
 
     def close(self) -> None:
-        """Throw the phone away, with all that it stored."""
+        """Discard the phone and its storage."""
         self._do("close")

@@ -1,4 +1,4 @@
-"""Three real devices of one person, of which the phone is the built page in Chromium."""
+"""One owner's three real devices, where the phone is the built page in Chromium."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from e2e.tour import free_port
 from handset.browser import Browser, Phone
 
 STARTS_S = 180.0
-"""A first start beside other work: the interpreter is compiled."""
+"""The timeout for a first start under load, which compiles the interpreter."""
 
 
 @dataclass
 class Held:
-    """`home` and `offline` sit at terminals; the phone lies in its owner's hand."""
+    """The devices: `home` and `offline` run in terminals, and the phone in the browser."""
 
     root: Path
     browser: Browser
     page: str = ""
-    """Where the page is; the door serves it unless this says so."""
+    """The page's URL. By default the gateway serves the page."""
     devices: Devices = field(init=False)
     phone: Phone = field(init=False)
     door: str = field(init=False)
@@ -32,7 +32,7 @@ class Held:
         self.door = f"localhost:{free_port()}"
 
     def join(self) -> str:
-        """From nothing to the first address, which all three show."""
+        """Pair the devices and create a wallet, until all three show the first address."""
         self.invite()
         self.devices.join("offline")
         self.compare()
@@ -44,7 +44,7 @@ class Held:
         return address
 
     def invite(self) -> None:
-        """The phone opens the link of the first device, and makes its key."""
+        """Open the first device's link on the phone, and create the phone's key."""
         home = self.devices.start(
             "--phone", "--door", self.door, *(("--page", self.page) if self.page else ())
         )
@@ -60,7 +60,7 @@ class Held:
         self.phone.sees("Waiting for the others")
 
     def compare(self) -> None:
-        """Everybody types what only the next screen shows."""
+        """Type on each device the confirmation code that the next one shows."""
         typed = {name: self.devices.typed[name] for name in ("home", "offline")}
         self.phone.sees("Approve “savings”?", STARTS_S)
         common, own = (
@@ -77,20 +77,20 @@ class Held:
         self.phone.press("Approve with face or finger")
 
     def gives(self, *words: str):
-        """A command at the first device, with its passphrase; beside whatever else runs there."""
+        """Run a command on the first device with its passphrase, alongside its other processes."""
         at = self.devices.typed[str(len(self.devices.typed))] = self.devices.people["home"].gives(*words)
         if words[0] != "regtest":
             at.answer("Passphrase: ", "the passphrase of home")
         return at
 
     def opens(self) -> None:
-        """A face or finger at the locked phone."""
+        """Unlock the phone with biometrics."""
         self.phone.sees("is locked", STARTS_S)
         self.phone.press("Open with face or finger")
         self.phone.sees("for you", STARTS_S)
 
     def close(self) -> None:
-        """End everything that runs."""
+        """Stop all processes."""
         self.devices.close()
         if hasattr(self, "phone"):
             self.phone.close()

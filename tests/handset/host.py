@@ -13,7 +13,7 @@ from assent._device.page_files import page_folder, publish_page
 
 
 class Host(ThreadingHTTPServer):
-    """While it `is_off` it hangs up on everybody."""
+    """The web server. While `is_off` is set, it drops every connection."""
 
     request_queue_size = 64
 
@@ -28,16 +28,14 @@ class Host(ThreadingHTTPServer):
         return not self.is_off
 
     def another_release(self, name: str, old: str, new: str, *, held_back: bool = False) -> str:
-        """Change one file, and list it as a build would; the new release. A worker `held_back` does not take over."""
+        """Change one file, update the manifest, and return the new release. A `held_back` worker does not activate."""
         data = (self.folder / name).read_text().replace(old, new).encode()
         (self.folder / name).write_bytes(data)
         listed = json.loads((self.folder / "files.json").read_text())
         text = json.dumps({**listed, name: {"sha256": hashlib.sha256(data).hexdigest()}})
         (self.folder / "files.json").write_text(text)
         before, self.release = self.release, hashlib.sha256(text.encode()).hexdigest()
-        beside = (
-            self.folder / "sw.new"
-        )  # a browser may look at any time, and would take half a file for a worker
+        beside = self.folder / "sw.new"  # the browser may poll at any time, and must not see a partial file
         worker = (self.folder / "sw.js").read_text().replace(before, self.release)
         beside.write_text(worker.replace("await skipWaiting();", "") if held_back else worker)
         beside.replace(self.folder / "sw.js")

@@ -1,6 +1,6 @@
-"""The page with a stand-in for its worker: each act is answered here, what a node says by a real node in a small world.
+"""The page with a stub worker. Actions are answered here, and node queries by a real node in a simulated world.
 
-So every state of a request can be looked at in seconds, also the rare ones. The tests with the built page have the real
+This shows every state of a request, even the rare ones, in seconds. The tests of the built page use the real
 worker and real processes.
 """
 
@@ -40,7 +40,7 @@ Said = dict[str, object]
 
 
 class Home(PolicedWorld):
-    """Three devices of one person, at this hour."""
+    """One owner's three devices, at the current time."""
 
     node_names = property(lambda _: ("home", "phone", "offline"), lambda _, names: None)
 
@@ -50,7 +50,7 @@ class Home(PolicedWorld):
 
 
 class Worker:
-    """Answers what the page asks of its worker; `acts` are those of joining and of a phone's life, by name."""
+    """Answers the page's calls to its worker. `acts` maps action names to their handlers."""
 
     def __init__(
         self, world: Home | None = None, acts: Mapping[str, Callable[..., object]] | None = None
@@ -70,7 +70,7 @@ class Worker:
         self._turn = threading.Lock()
 
     def answer(self, said: Said) -> Said:
-        """One act of the page: a reply, or an error as the worker puts it."""
+        """Handle one action, and return a reply or an error in the worker's format."""
         act, secret = said.pop("act"), said.get("secret")
         self.said.append({"act": act, **said})
         try:
@@ -81,7 +81,7 @@ class Worker:
             return {"error": str(error)}
 
     def ask(self, request: Said, *, proven: bool = False) -> Said:
-        """What this phone's own node says; the proof is made as the real worker makes it."""
+        """Query the phone's node, creating the proof as the real worker does."""
         if request["do"] == "others":
             return {"others": {}}
         with self._turn:
@@ -105,14 +105,14 @@ class Worker:
         return named(json.loads(reply))
 
     def goes_on(self, what: Callable[[], object]) -> None:
-        """Something happens in the world, and the page hears that there is news."""
+        """Change the world and notify the page."""
         with self._turn:
             what()
         self.events.put({"event": "step"})
 
 
 def named(found: object) -> object:
-    """The world's client under the name that `assent start` would give it."""
+    """Give the world's client the name that `assent start` would."""
     match found:
         case dict():
             return {key: named(value) for key, value in found.items()}
@@ -148,7 +148,7 @@ class Server(ThreadingHTTPServer):
 
 
 class Handler(BaseHTTPRequestHandler):
-    """One request of the browser."""
+    """Handles one browser request."""
 
     server: Server
 
@@ -181,9 +181,9 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def handle(self) -> None:
-        """A page that was closed takes no answer."""
+        """Ignore errors from a page that was closed."""
         with suppress(ConnectionError):
             super().handle()
 
     def log_message(self, *_: object) -> None:
-        """Quiet."""
+        """Suppress request logging."""

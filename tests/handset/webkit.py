@@ -1,6 +1,7 @@
-"""A phone in WebKitGTK, the engine of iPhones, by WebDriver: the acts of `browser.mjs` that it can do.
+"""A test phone in WebKitGTK, the iPhone's engine, driven by WebDriver. It supports some actions of
+`browser.mjs`.
 
-It has no passkeys and, when driven, no service worker: `fit` gives a copy of the page a script for each.
+Under WebDriver it has no passkeys and no service worker, so `fit` adds a stub for each to a copy of the page.
 """
 
 from __future__ import annotations
@@ -23,14 +24,14 @@ _NAMED = "[...document.querySelectorAll({})].find((one) => one.innerText.toLower
 
 
 def missing() -> str:
-    """What this machine lacks for it; "" where all is there."""
+    """Describe what WebKit tests lack on this machine, or return ""."""
     return (
         "" if shutil.which("WebKitWebDriver") and shutil.which("Xvfb") else "needs webkit2gtk-driver and xvfb"
     )
 
 
 class WebKit(Browser):
-    """One browser on a screen of its own, for one phone."""
+    """One browser on its own display, for one phone."""
 
     def __init__(self) -> None:
         self._count, self._port, self._session, self._windows, self._at = 0, free_port(), "", {}, None

@@ -1,7 +1,7 @@
-"""`make test-pyodide`: the same vectors and tests in the phone's Python, under Node.
+"""`make test-pyodide`: run the vectors and tests in the phone's Python, under Node.
 
-Vectors and errands run in the built page, which has only what was packed. pytest needs all of Python's library, so it
-runs over the sources that the page is packed from, with the page's C library and stand-ins.
+The vectors and `errands.py` run in the built page, which has only the packed modules. pytest needs the whole
+standard library, so it runs on the page's sources, with the page's C library and stand-ins.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Pyodide:
     beside: Path
 
     def command(self, *words: str, is_packed: bool) -> list[str]:
-        """What runs `python -m WORDS` there."""
+        """Return the command that runs `python -m WORDS` in Pyodide."""
         how = {
             "npm": self.inputs.npm,
             "library": PAGE / "libassent.wasm",
@@ -71,7 +71,7 @@ class Pyodide:
 
 
 def answers_alike(pyodide: Pyodide, module: str) -> bool:
-    """Whether a program ends well and prints the same here and in the packed page."""
+    """Return True if a program succeeds and prints the same natively and in the packed page."""
     commands = (
         [sys.executable, "-m", module, str(pyodide.vectors)],
         pyodide.command(module, "/vectors", is_packed=True),
@@ -87,7 +87,7 @@ def answers_alike(pyodide: Pyodide, module: str) -> bool:
 
 
 def tests_pass(pyodide: Pyodide, words: list[str]) -> bool:
-    """Run pytest there."""
+    """Run pytest in Pyodide."""
     lay_out(pyodide.inputs, pyodide.beside)
     install(PYTEST, wheels(("hypothesis",)), pyodide.beside)
     # The suite's conftest.py needs the command line, and its settings a thread that watches the clock.
@@ -97,7 +97,7 @@ def tests_pass(pyodide: Pyodide, words: list[str]) -> bool:
 
 
 def main() -> int:
-    """0 when all passed."""
+    """Return 0 if everything passed."""
     parser = argparse.ArgumentParser(prog="make test-pyodide", description=__doc__, allow_abbrev=False)
     parser.add_argument("vectors", type=Path)
     parser.add_argument("--fast", action="store_true", help="all vectors and errands, and some of the tests")

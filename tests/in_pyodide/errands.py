@@ -1,6 +1,6 @@
-"""What a phone's node can meet, done once each; every line must be the same natively and in the packed page.
+"""Exercises each feature of a phone's node once. The output must be the same natively and in the packed page.
 
-There an import fails that comes late and was not packed, and so does a call that a stand-in lacks.
+In the page, this catches late imports that were not packed and calls that a stand-in lacks.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ Answers = Iterator[tuple[str, object]]
 
 
 class OtherMachines:
-    """Finds in the clone the coordinator and the client that a node talks to; only while those are imported."""
+    """Imports the coordinator and the client from the source tree, since the page does not include them."""
 
     @staticmethod
     def find_spec(name: str, *_: object) -> ModuleSpec | None:

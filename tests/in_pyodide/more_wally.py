@@ -1,4 +1,4 @@
-"""What only tests ask of libwally, for a second opinion; the page's stand-in does without it."""
+"""The libwally functions that only tests use, for cross-checks. The page's stand-in omits them."""
 
 from __future__ import annotations
 

@@ -42,7 +42,7 @@ def btcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Btcd]:
         if not binary.exists():
             pytest.skip(f"needs {name} at {binary}: make peers, or name one in ASSENT_{name.upper()}")
     with Btcd(tmp_path_factory.mktemp("btcd"), FAUCET, tls=True) as node:
-        node.mine(460)  # an older btcd knows SegWit only then
+        node.mine(460)  # older btcd versions activate SegWit only by this height
         yield node
 
 
@@ -81,12 +81,12 @@ def cluster(btcd: Btcd, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lo
 
 @pytest.fixture(scope="module")
 def client_words(cluster: LocalCluster) -> Path:
-    """The client's 24 words, in a file for `--words-file` outside its data directory."""
+    """The client's seed phrase, in a file for `--words-file` outside its data directory."""
     return seed_phrase(cluster, CLIENT)
 
 
 @pytest.fixture(scope="module")
 def wallet(cluster: LocalCluster) -> PublicWallet:
-    """What a program that watches the wallet knows of it."""
+    """The wallet's public data, as a watch-only program has it."""
     _, found = read_backup((cluster.root / f"home.{WALLET}.json").read_bytes())
     return found.public

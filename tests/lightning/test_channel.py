@@ -30,7 +30,7 @@ def own(btcd: Btcd, shop: Lnd, tmp_path: Path) -> Iterator[Lnd]:
 
 
 def funding_psbt(cluster: LocalCluster, wallet: PublicWallet, address: str) -> bytes:
-    """The unsigned payment to the channel, as a program that watches the wallet makes it."""
+    """Build the unsigned funding transaction, as a watch-only program would."""
     path = WalletPath(0, 0)
     coins = cluster.run(CLIENT, "coins").need()["coins"]
     coin = next(one for one in coins if one["address"] == wallet.address(path))
@@ -44,7 +44,7 @@ def funding_psbt(cluster: LocalCluster, wallet: PublicWallet, address: str) -> b
 
 
 def open_channel(cluster: LocalCluster, wallet: PublicWallet, own: Lnd, peer: Lnd, back: str) -> str:
-    """Open a channel that closes to the address `back`; its channel point."""
+    """Open a channel that closes to the address `back`, and return its channel point."""
     pending_id, file = os.urandom(32), cluster.root / "funding.psbt"
     terms = {
         "node_pubkey": bytes.fromhex(peer.key),
@@ -64,7 +64,7 @@ def open_channel(cluster: LocalCluster, wallet: PublicWallet, own: Lnd, peer: Ln
     txid = cluster.run(CLIENT, "psbt", "show", str(file)).need()["txid"]
     assert point.startswith(f"{txid}:")
 
-    # Only now may a signature exist: the peer has signed the way out of the channel.
+    # Sign only now that the peer has signed the commitment transaction.
     signed = cluster.run(CLIENT, "sign", str(file), "--tx", passphrase=True).need()
     assert own.btcd("sendrawtransaction", signed["transaction"]) == txid
     confirm(own.btcd, txid)

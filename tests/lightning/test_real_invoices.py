@@ -19,7 +19,7 @@ def swaps(btcd):
 
 
 def locked(cluster, btcd, swaps, invoice):
-    """`assent pay`, still running, and its lockup in a block."""
+    """Start `assent pay` and confirm its lockup while the command still runs."""
     paying = cluster.begin(CLIENT, "pay", invoice, "--provider", swaps.url, "--fee", "2sat/vB")
     until("the lockup is sent", lambda: btcd("getrawmempool") or paying.poll() is not None)
     assert paying.poll() is None, cluster.finish(paying)

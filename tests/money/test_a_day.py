@@ -1,4 +1,4 @@
-"""A person's day with money, by the commands, on a real Bitcoin node: `make test-chain` runs it."""
+"""The everyday payment commands against a real Bitcoin node. `make test-chain` runs these tests."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ KINDS = {"savings": (), "tree": ("--scheme", "musig2")}
 
 
 class Day:
-    """One wallet, one node of the network."""
+    """A wallet and a Bitcoin node."""
 
     def __init__(self, cluster: LocalCluster, wallet: str, node: Btcd) -> None:
         self.cluster, self.wallet, self.node = cluster, wallet, node
@@ -74,7 +74,7 @@ def wallet() -> str:
 
 @pytest.fixture
 def day(cluster: LocalCluster, wallet: str, tmp_path: Path) -> Iterator[Day]:
-    """A chain of its own, on which this wallet owns a few coins."""
+    """A new chain on which the wallet owns a few UTXOs."""
     place = cluster.datadir(CLIENT) / "regtest"
     for known in (*place.glob("coins-*"), *place.glob("headers*")):
         known.unlink()
@@ -133,7 +133,7 @@ def test_a_reorganisation_and_a_lost_disk_change_nothing(day: Day) -> None:
     day.node.mine(6)
     before = day("history")["history"]
     day.node.undo(105)
-    time.sleep(1.1)  # btcd makes the same blocks again within one second
+    time.sleep(1.1)  # within the same second, btcd would mine identical blocks
     day.node.mine(7)
     after = {one["txid"]: one["sats"] for one in day("history")["history"]}
     assert after[str(paid["txid"])] == {one["txid"]: one["sats"] for one in before}[paid["txid"]]
@@ -146,7 +146,7 @@ def test_a_reorganisation_and_a_lost_disk_change_nothing(day: Day) -> None:
 
 
 def test_killed_at_any_moment_it_pays_once(day: Day) -> None:
-    """Killed a while after the start, ever later, until one command ends; then the payment is one."""
+    """Kills the command later each time, until one run finishes. Exactly one payment must result."""
     draw = random.Random(5)
     typed = ("pay", MINER, "0.0123btc", "--fee", "2sat/vB", "--wait", "1s", "--wallet", day.wallet)
     for number in range(10):

@@ -1,4 +1,4 @@
-"""A phone's errands at the first device's wallet: who may pay, once only, and exactly what was typed."""
+"""A phone's requests to the first device's wallet: only allowed payers pay, once, and exactly what was typed."""
 
 import os
 import time

@@ -1,4 +1,4 @@
-"""What `assent coins` and `assent history` say beside the amounts."""
+"""The details that `assent coins` and `assent history` show beside the amounts."""
 
 import pytest
 from worlds.btcd import MINER

@@ -1,4 +1,4 @@
-"""`assent pay INVOICE` and its steps, on a paper chain, with a provider that fails and lies in each way."""
+"""`assent pay INVOICE` on an in-memory chain, with a swap provider that fails or cheats in each way."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""A payment that dies at each of its steps, before or after what it writes there: there is one, or none."""
+"""A payment that is killed before or after any of its writes is made at most once."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.slow
 PAID = address_to_script(MINER, Network.REGTEST)
 PAY = ("pay", MINER, "30_000sat", "--fee", "2sat/vB")
 STEPS = 16
-"""More than a payment has: the last ones die of nothing."""
+"""More steps than a payment has, so the last runs are not killed."""
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +29,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Home:
 
 
 class Death:
-    """Ends the process at the so-manieth write or word to the network, before it or after."""
+    """Kills the process before or after its n-th write or network call."""
 
     def __init__(self, at: int, *, after: bool) -> None:
         self.left, self.after, self.died = at, after, False

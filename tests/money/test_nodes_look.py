@@ -1,4 +1,4 @@
-"""Nodes with a source of their own, on a real Bitcoin node: their rules about the chain work, and outlive a restart."""
+"""Signing nodes with their own chain backend enforce chain-based rules, also after a restart."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ tiers:
 
 
 def chain_of(cluster: LocalCluster, name: str, height: int) -> Mapping[str, object]:
-    """What a node says of the chain, once it knows that block."""
+    """Wait until a node knows the block, and return its chain status."""
     for _ in range(150):
         said = cluster.run(name, "status").need().get("chain")
         if isinstance(said, dict) and said["height"] >= height:

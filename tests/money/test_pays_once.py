@@ -1,4 +1,4 @@
-"""One intention is paid once: whatever nodes say, wherever a command ends, whichever transaction a miner takes."""
+"""A payment is made once, whatever peers report, wherever a command is killed and whichever transaction is mined."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def pocket(home: Home, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFi
 
 
 def paid(pocket: Pocket) -> list[int]:
-    """What the payee has got, once all that waits is in a block."""
+    """Mine the mempool and return what the payee has received."""
     pocket.node.confirm()
     return [
         sats for _, seen in pocket.node.made for one in seen for script, sats in one.pays if script == PAID
@@ -80,7 +80,7 @@ def test_a_node_that_refuses_and_passes_on_later(pocket: Pocket) -> None:
     [first] = pocket.node.pool.values()
     pocket.node.pool.clear()
     pocket.node.lies = False
-    pocket("pay", "--all", MINER, "--fee", "2sat/vB")  # it takes the coin of the first, too
+    pocket("pay", "--all", MINER, "--fee", "2sat/vB")  # also spends the first payment's UTXO
     assert pocket(*PAY, fails=9)["error"]["code"] == "earlier-attempt-pending"
     pocket.node.confirm(first)
     assert pocket(*PAY)["txid"] == first.txid[::-1].hex()
@@ -314,7 +314,7 @@ def test_a_rejection_ends_only_a_payment_that_no_backend_had_before(pocket: Pock
 
 
 def test_the_change_of_a_block_reward_that_left_the_chain_is_not_spent(pocket: Pocket) -> None:
-    """As after a change from one regtest chain to another."""
+    """This happens after switching from one regtest chain to another."""
     pocket.node.undo(1)
     pocket.node.confirm(pocket.node.tx([], [(pocket.own(0), 100_000)], minted=True))
     for _ in range(100):

@@ -1,7 +1,7 @@
-"""A payment that is typed on a phone is approved only in the PSBT that the phone showed.
+"""A phone approves a payment that was typed on it only in the PSBT that it showed.
 
-The first device drafts it, and may have been broken into. It is the other signer of a 2-of-3. Without the proof of a
-lockup no rule about swaps would hold at the phone, and the phone would keep no terms for a refund.
+The first device drafts the PSBT, is the other signer of a 2-of-3, and may be compromised. If it could strip a
+lockup's proof, the phone would apply no swap rules and store no terms for a refund.
 """
 
 import asyncio
@@ -37,7 +37,7 @@ from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_scr
 
 
 def anchored(world, records, things):
-    """As a phone keeps its journal, so that it need not wait for its peers."""
+    """Anchor the records as a phone's journal does, so that the node need not wait for its peers."""
     head = Head().after(records)
     return Journal(world, records, {ANCHOR: encode(AnchorRecord(0, head.height, head.hash))})
 
@@ -49,7 +49,7 @@ def _impatient_and_anchored(monkeypatch):
 
 
 def phone_with_drafts(home, *drafts):
-    """The first node as a phone that may sign, with a first device that gives these drafts in turn."""
+    """Run the first node as a signing phone, with a first device that returns these drafts in turn."""
     left = iter(drafts)
 
     async def carry(question):
@@ -99,7 +99,7 @@ def test_an_invoice_that_it_has_paid_is_not_paid_again(tmp_path):
     bare = asked(without_proof(second)).subject.request_id
 
     paying, warned = phone_with_drafts(home, second), None
-    with suppress(ClusterError):  # to refuse would do
+    with suppress(ClusterError):  # refusing is also correct
         shown = asyncio.run(paying.draft("vault", text, "", 6))
         warned = bool(shown["paid_s"] or shown["warnings"])
         asyncio.run(paying.pay(shown["spend"], seed_of(home)))

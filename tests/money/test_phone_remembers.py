@@ -1,4 +1,4 @@
-"""What a phone knows from its own records, whatever the first device says."""
+"""A phone trusts its own records over what the first device reports."""
 
 import asyncio
 
@@ -38,7 +38,7 @@ def seed_of(home):
 
 
 def as_phone(home, records=None):
-    """The first node as a phone; its wallet is sealed anew, under the seed."""
+    """Run the first node as a phone, with its wallet resealed under the seed."""
     seat, roster, world = home.world.seats["node0"], home.world.roster, SocketWorld()
     vault = Vault(locked, home.world.keys["node0"].sealing_key())
 
@@ -66,7 +66,7 @@ def rent(home, coin):
 
 
 def drafted(home, psbt):
-    """With a first device that gives this draft, and says that it was never paid."""
+    """Fake a first device that returns this draft and reports that it was never paid."""
 
     async def carry(question):
         wish = read_phone_request(question, home.world.roster)[1].wish

@@ -1,4 +1,4 @@
-"""No txid covers a witness, so a backend can change one. What a swap is called must not depend on that."""
+"""No txid covers a witness, so a backend can change one. A swap's reported state must not depend on that."""
 
 import sqlite3
 from contextlib import closing
@@ -49,7 +49,7 @@ def be_honest(pocket):
 
 
 def printed(pocket, *words):
-    """What a person reads."""
+    """Return a command's human-readable output."""
     run([*words, "--datadir", "client", *((*PASS, "--wait", "1s") if words[0] == "pay" else ())])
     return "".join(pocket.capsys.readouterr())
 

@@ -1,4 +1,4 @@
-"""`chain` in config.yaml: every form that the manual names, and one clear line for others."""
+"""The `chain` key of config.yaml accepts every documented form, and gives a clear error for others."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whom a payment goes to, and what it costs: no file, no label and no strange block decides that alone."""
+"""No file, label or unusual block can change a payment's payee or fee by itself."""
 
 from __future__ import annotations
 

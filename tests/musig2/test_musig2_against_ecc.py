@@ -16,7 +16,7 @@ from curve import SecretScalar, Tweak, schnorr_verify
 
 
 def play(seed: int) -> None:
-    """One random session by both: keys in any order, one perhaps twice, tweaks of both modes, one or two of a lie."""
+    """Run one random session in both: shuffled and repeated keys, both tweak modes, and some invalid input."""
     rng = random.Random(f"musig2 against ecc {seed}")
     count = rng.randint(1, 6)
     secrets = [bytes(1) + rng.randbytes(31) for _ in range(count)]

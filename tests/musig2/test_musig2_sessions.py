@@ -1,4 +1,4 @@
-"""What MuSig2's sessions owe beyond the other schemes': late binding, and a buffer that is zero after use."""
+"""MuSig2-specific session tests: late binding to a key, and wiping the nonce buffer after use."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_what_was_bound_signs_nothing_else(what: str) -> None:
 
 
 def test_a_faulty_partial_signature_does_not_leave(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Two different ones under one nonce give the key away, so each is verified by its maker first."""
+    """Two different partial signatures under one nonce reveal the key, so the signer verifies its own first."""
     sign = MusigSession.sign
 
     def faulty(session: MusigSession, secnonce: SecretNonce, secret: SecretScalar) -> bytes:

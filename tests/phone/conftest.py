@@ -18,7 +18,7 @@ SIZES = ((390, 844, False), (360, 640, True))
 
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Host]:
-    """The built page at a web host."""
+    """A web server with the built page."""
     try:
         found = Host(tmp_path / "page")
     except ConfigError:
@@ -39,9 +39,9 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture
 def looked(request: pytest.FixtureRequest) -> Callable[[Phone, str], None]:
-    """Look at a view on both screens: it fits, can be touched and read by everybody, and the console is silent.
+    """Check a view on both screens for overflow, tap targets, accessibility and console errors.
 
-    With ASSENT_PICTURES=DIR there is a picture of each.
+    With ASSENT_PICTURES=DIR, also save a screenshot of each.
     """
 
     def look(phone: Phone, name: str) -> None:

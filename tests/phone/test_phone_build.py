@@ -1,4 +1,4 @@
-"""What can be told of the page's build without compiling it."""
+"""Checks of the page's build that need no compiler."""
 
 from __future__ import annotations
 

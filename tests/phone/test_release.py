@@ -1,4 +1,4 @@
-"""The code on a phone stays what it was: the service worker, in Chromium."""
+"""The service worker pins the phone's code to one release, tested in Chromium."""
 
 import gzip
 from contextlib import closing
@@ -14,7 +14,7 @@ OFFERED = """import('./release.mjs').then(({ installed }) => new Promise((done) 
     setTimeout(() => done(`none; one waits: ${!!registration.waiting}`), 90000);
   });
 }))"""
-"""Looks again and again: a look joins one that Chromium has under way, which may have read the old release."""
+"""Checks for updates repeatedly, since a check may join one in progress that read the old release."""
 
 
 def test_a_release_with_one_altered_byte_does_not_start(browser, host):

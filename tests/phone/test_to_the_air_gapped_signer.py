@@ -1,4 +1,4 @@
-"""The phone carries a bundle to the safe and its answer back, in a small world with a false clock."""
+"""The phone carries a bundle to the air-gapped signer and its answer back, in a simulated world."""
 
 import asyncio
 import shutil
@@ -25,7 +25,7 @@ class Three(SafeWorld):
 
 
 class Pocket:
-    """The world as the phone meets it, with one open request."""
+    """The phone's view of the world, with one open request."""
 
     def __init__(self):
         self.world = Three(policy=needing("role2")).with_wallet()
@@ -116,7 +116,7 @@ def test_an_answer_that_comes_too_late_has_ended(pocket):
 @pytest.mark.skipif(not shutil.which("zbarimg"), reason="zbarimg is not installed")
 def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_path):
     acts = {name: partial(pocket.act, name) for name in round_trip_acts(None, {})}
-    held = {"step": 0}  # the animation stands still for each picture
+    held = {"step": 0}  # pause the animation for each screenshot
     acts["frame"] = lambda **given: pocket.act("frame", **given | held)
     acts["state"] = lambda: (
         MEMBER | {"trips": [key.removeprefix(ROUND_TRIP) for key, one in pocket.things.items() if one]}

@@ -43,7 +43,7 @@ Object.defineProperty(Notification, 'permission', { get: () => localStorage.may 
 Notification.requestPermission = async () => { localStorage.may = 'granted'; };
 PushManager.prototype.subscribe = async (wish) => wish;
 """
-"""In the place of the browser maker's push service."""
+"""A stub for the browser vendor's push service."""
 
 MAKE_PASSKEY = "import('./passkey.mjs').then(({ make }) => make('phone')).then(({ passkey }) => [...passkey])"
 
@@ -65,7 +65,7 @@ class Viewer:
     def asks(
         self, label: str = "rent", amount_sats: int = 600_000, psbt: bytes = b"", **how: object
     ) -> SigningView:
-        """Home's client asks to pay, and the phone hears of it."""
+        """Make home's client request a payment, and notify the phone."""
         views: list[SigningView] = []
 
         def ask() -> None:
@@ -82,7 +82,7 @@ class Viewer:
         return views[0]
 
     def send(self, name: str, view: SigningView, *, yes: bool = True) -> None:
-        """The owner of another device answers there."""
+        """Make the owner of another device reply."""
 
         def answer() -> None:
             self.world.answer(name, Answer(view.subject.request_id, yes))

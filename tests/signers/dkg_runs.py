@@ -9,7 +9,7 @@ from curve import tagged_hash
 
 
 def draw(*what: object) -> bytes:
-    """32 bytes that look random and are always the same."""
+    """Return 32 deterministic pseudorandom bytes."""
     return tagged_hash("assent/tests/dkg", repr(what).encode())
 
 
@@ -33,20 +33,20 @@ class Run:
         self.pmsgs1 = [pmsg1 for _, pmsg1 in first]
 
     def step1(self, i: int) -> tuple[frost.ParticipantState1, bytes]:
-        """Participant i's first step; each call makes a fresh state of the same contents."""
+        """Run participant i's first step. Each call returns a fresh but equal state."""
         return frost.participant_step1(self.keys[i], self.params, draw(self.name, "random", i))
 
     def coordinate(self) -> tuple[frost.CoordinatorState, bytes]:
-        """The coordinator's first step."""
+        """Run the coordinator's first step."""
         return frost.coordinator_step1(self.pmsgs1, self.params)
 
     def step2(self, i: int, cmsg1: bytes) -> tuple[frost.ParticipantState2, bytes]:
-        """Participant i's second step, from a fresh state."""
+        """Run participant i's second step, from a fresh state."""
         state1, _ = self.step1(i)
         return frost.participant_step2(self.keys[i], state1, cmsg1, draw(self.name, "aux", i))
 
     def finish(self) -> Finished:
-        """The whole session."""
+        """Run the whole session."""
         cstate, cmsg1 = self.coordinate()
         second = [self.step2(i, cmsg1) for i in range(self.n)]
         pmsgs2 = [pmsg2 for _, pmsg2 in second]
@@ -59,7 +59,7 @@ class Run:
 
 @dataclass(frozen=True)
 class Finished:
-    """What an honest session made."""
+    """The outputs of an honest session."""
 
     outputs: list[frost.DKGOutput]
     public: frost.PublicDKGOutput
@@ -70,5 +70,5 @@ class Finished:
 
 
 def altered(data: bytes, position: int, mask: int = 1) -> bytes:
-    """The same bytes with one changed."""
+    """Return the bytes with one of them changed."""
     return data[:position] + bytes([data[position] ^ mask]) + data[position + 1 :]

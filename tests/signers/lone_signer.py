@@ -11,7 +11,7 @@ from taproot import Coin, Network, OutPoint, PublicWallet, SigningTask, WalletPa
 
 @dataclass
 class LoneSigner:
-    """A single key in the place of the threshold key."""
+    """A single key that replaces the threshold key."""
 
     label: str = "lone"
     network: Network = Network.REGTEST
@@ -26,7 +26,7 @@ class LoneSigner:
         self.wallet = PublicWallet.of_key(self.network, thresh_pk, chain_code, self.gap_limit)
 
     def sign(self, tasks: tuple[SigningTask, ...]) -> tuple[tuple[bytes, ...], ...]:
-        """BIP 340 signatures with the same tweaks that a quorum would use."""
+        """Create BIP 340 signatures with the same tweaks that a quorum would use."""
         return tuple((self._sign(task),) for task in tasks)
 
     def _sign(self, task: SigningTask) -> bytes:
@@ -36,7 +36,7 @@ class LoneSigner:
         return schnorr_sign(secret, task.sighash, bytes(32))
 
     def coins(self, count: int, *, amount_sats: int = 100_000, with_previous: bool = True) -> list[Coin]:
-        """Made-up coins at the first addresses (again from the start where the gap ends)."""
+        """Return made-up UTXOs at the first addresses, wrapping around at the gap limit."""
         return [self._coin(i, amount_sats + i, with_previous) for i in range(count)]
 
     def _coin(self, i: int, amount_sats: int, with_previous: bool) -> Coin:
@@ -47,7 +47,7 @@ class LoneSigner:
 
 
 def funding_tx(nonce: int, amount_sats: int, script: bytes) -> bytes:
-    """A transaction without witness that pays one script, different for each nonce."""
+    """Return a transaction without witness that pays one script and differs for each nonce."""
     spent = nonce.to_bytes(32, "little") + bytes(4) + b"\x00" + b"\xff" * 4
     paid = amount_sats.to_bytes(8, "little") + bytes([len(script)]) + script
     return (2).to_bytes(4, "little") + b"\x01" + spent + b"\x01" + paid + bytes(4)

@@ -1,6 +1,6 @@
-"""`make simulate SEEDS=1-1000`: runs seeds in two processes, and stops at the first that is wrong.
+"""`make simulate SEEDS=1-1000`: run seeds in two processes and stop at the first violation.
 
-The seeds run in order, so that a range that was stopped goes on from the last number shown. `SEEDS=7` runs one.
+Seeds run in order, so an interrupted range can be resumed from the last number shown. `SEEDS=7` runs one seed.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ LINE_EVERY_S = 15.0
 
 
 def main() -> int:
-    """Run a range; 1 at the first violation."""
+    """Run a range of seeds. Return 1 at the first violation."""
     parser = argparse.ArgumentParser(prog="make simulate", description=__doc__)
     parser.add_argument("seeds", type=seeds_of, help="7 or 1-1000")
     seeds = parser.parse_args().seeds

@@ -1,7 +1,7 @@
-"""What a seed loses for good: a coordinator's database, a node's newest records, a node's whole disk.
+"""Simulated data loss: a coordinator's database, a node's newest records or a node's whole disk.
 
-The disks that nodes lose are kept for the audit, so that it sees both ends of each chain; what a coordinator loses is
-gone, now and then with its transcript, unless the seed finds it again.
+A node's lost disk is kept for the audit, so that it sees both branches of the record log. A coordinator's
+database, and sometimes its transcript, is really deleted, unless the seed brings it back.
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ from cluster.records.log import Head, Record
 from cluster.wallets.wallet import Wallet, known_keys
 
 HEARD_MS = 11_000
-"""Two heartbeats and a little: whoever lives knows by then how far the others have come."""
+"""Just over two heartbeats, after which every running node knows its peers' log heights."""
 
 NOTICED_MS = 7_000
-"""Within this, an older disk is noticed by its anchor, or by the peers, who are asked every five seconds."""
+"""The time within which the anchor or the peers (polled every five seconds) must detect a rollback."""
 
 
 def shape_of(random: Random, nodes: int) -> Shape:
-    """How the machines of a seed are set up."""
+    """Choose how the machines of a seed are set up."""
     coordinators = 2 if random.random() < 0.25 else 1
     leaves = nodes == 3 and random.random() < 0.2
     if random.random() < 0.4:
@@ -52,7 +52,7 @@ def shape_of(random: Random, nodes: int) -> Shape:
 
 
 class Losses:
-    """Takes disks away, and sees to it that owners do what the how-to says."""
+    """Injects data loss, and makes owners follow the documented recovery steps."""
 
     def __init__(
         self,
@@ -69,30 +69,30 @@ class Losses:
         self.first = {name: len(world.commits[name]) for name in world.node_names}
         self.coordinators: dict[str, bool] = {}
         self.changed: set[str] = set()
-        """The nodes of which another disk was put in: nobody else may be quarantined or doubted."""
+        """The nodes whose disk was replaced. No other node may be quarantined or distrusted."""
         self.wrong = ""
-        """What a loss showed to be wrong; "" where nothing."""
+        """The violation that a loss revealed, or ""."""
 
     def turns(self, count: int) -> frozenset[int]:
-        """In which turns of a run something is lost: mostly in one, in two or none now and then."""
+        """Choose the turns in which data is lost: usually one, sometimes two or none."""
         often = self.random.choice((0, 1, 1) if self.world.vouched else (1, 1, 2))
         return frozenset(self.random.sample(range(2, count), often if self.lies else 0))
 
     def strike(self) -> None:
-        """One loss."""
+        """Inject one loss."""
         self.world.crash, self.network.deaf = None, False
         ways = (self.coordinator, self.older, self.older_in_calm, self.older_in_calm, self.dead)
         (self.coordinator if self.world.vouched else self.random.choice(ways))()
 
-    # A coordinator.
+    # Coordinator losses.
 
     def coordinator(self) -> None:
-        """One is gone; its old disk turns up again now and then, and its transcript stays now and then."""
+        """Lose a coordinator's database. Sometimes the old disk returns, and sometimes the transcript survives."""
         random, name = self.random, self.random.choice(self.world.coordinator_names)
         self.lose_coordinator(name, found=random.random() < 0.3, transcript=random.random() < 0.5)
 
     def lose_coordinator(self, name: str, *, found: bool, transcript: bool) -> None:
-        """Another machine starts from its words, as `assent recover --role coordinator` makes it."""
+        """Replace a coordinator with an empty one, as `assent recover --role coordinator` does."""
         world, at_ms = self.world, self.world.clock(name).wall_ms
         first = (RosterRecord(at_ms, encode(world.roster)), RecoveredRecord(at_ms, confirmed=False))
         world.change_disk(name, [note(one) for one in first], keep=found)
@@ -102,17 +102,17 @@ class Losses:
         world.restart(name)
         self.faults["coordinator's database lost" + (", found later" if found else "")] += 1
 
-    # A node.
+    # Node losses.
 
     def older(self) -> None:
-        """An older copy of a node's disk is put back, whatever the weather; its anchor, too, perhaps."""
+        """Roll back a node's disk, and sometimes its anchor, under any network conditions."""
         name = self.random.choice(self._honest())
         both = name in self.world.anchors and self.random.random() < 0.5
         if self._put_back(name, both, len(self.world.seats[name].disk)):
             self.faults["older disk" + self._beside(name, both)] += 1
 
     def older_in_calm(self) -> None:
-        """The same where an honest peer knows better and letters arrive: it must be noticed then."""
+        """Roll back a node while the network works and an honest peer knows its height, so it must be detected."""
         name = self.random.choice(self._honest())
         with self._calm():
             self.world.run(ms=HEARD_MS)
@@ -123,14 +123,12 @@ class Losses:
             self.faults["older disk in calm" + self._beside(name, both)] += 1
             self.world.run(ms=NOTICED_MS)
         heads = self.world.node(name).heads
-        rebuilt = (
-            heads.lineage > lineage or not heads.speaks
-        )  # the copy was of a node just made from its words
+        rebuilt = heads.lineage > lineage or not heads.speaks  # the copy came from a freshly recovered node
         if heads.quarantine is None and not rebuilt:
             self.wrong = self.wrong or f"{name}: an older disk was not noticed"
 
     def dead(self) -> None:
-        """A node's disk is dead: it is made anew from its words and what another party has of the wallet."""
+        """Destroy a node's disk, and recover the node from its seed and another party's copy of the wallet."""
         name = self.random.choice(self._honest())
         self.changed.add(name)
         self.world.change_disk(name, self._recovered(name))
@@ -142,7 +140,7 @@ class Losses:
         self.faults["disk dead, recovered from words"] += 1
 
     def _known_of(self, name: str, lineage: int) -> int:
-        """How many records of a node some honest peer knows of."""
+        """Return the highest record count of a node that an honest peer knows."""
         identity = self.world.seats[name].identity.public
         peers = [self.world.running(other) for other in self._honest() if other != name]
         return max(
@@ -157,7 +155,7 @@ class Losses:
         )
 
     def _put_back(self, name: str, both: bool, below: int) -> bool:
-        """Go back to the end of an earlier commit; False where there is none since its policy and below this."""
+        """Truncate the log to an earlier commit. Return False if none lies between its policy and the limit."""
         world = self.world
         earlier = [height for height in world.commits[name][self.first[name] :] if height < below]
         if not earlier:
@@ -174,7 +172,7 @@ class Losses:
         return True
 
     def _recovered(self, name: str) -> list[Record]:
-        """As `assent recover` makes them, from a peer's copy."""
+        """Build the records that `assent recover` writes from a peer's copy."""
         world, seat = self.world, self.world.seats[name]
         vault, wallet = seat.vault, self._wallet_of_a_peer(name)
         assert vault is not None
@@ -192,7 +190,7 @@ class Losses:
         ]
 
     def _wallet_of_a_peer(self, name: str) -> Wallet:
-        """What another running node, or else the client, has of the wallet."""
+        """Fetch the wallet's data from another running node, or else from the client."""
         wallet_id = self.world.made.wallet.wallet_id
         for other in self.world.node_names:
             node = self.world.running(other)
@@ -208,7 +206,7 @@ class Losses:
 
     @contextlib.contextmanager
     def _calm(self) -> Iterator[None]:
-        """Everybody runs, with right clocks, and letters arrive; liars stay liars."""
+        """Restart all machines, and repair the clocks and the network. Compromised nodes stay compromised."""
         world, before = self.world, self.network.hook
         self.network.hook = honest
         world.skew_ms.clear()
@@ -221,7 +219,7 @@ class Losses:
     # Owners.
 
     def owners(self, chance: float = 1.0) -> None:
-        """Owners end the quarantine of their node, or its wait for peers, and settle what it doubts of others."""
+        """Make owners end quarantines and waits for peers, and clear their nodes' distrust of others."""
         world = self.world
         for name in world.node_names:
             node = world.running(name)
@@ -232,7 +230,8 @@ class Losses:
             quarantined = node.heads.quarantine is not None  # else its anchor may vouch for it meanwhile
             said: list[OwnerCommand] = [QuarantineEnded(peer) for peer in doubted]
             said += [QuarantineEnded()] if stopped else []
-            # Or the windows of a node made from its words do not begin to pass; nobody confirms a wrong clock.
+            # A recovered node's budget windows start only once its clock is confirmed. Owners never confirm a
+            # wrong clock.
             said += [] if world.skew_ms.get(name) else [ClockConfirmed()]
             for one in said:
                 if world.running(name) is node:  # a crash may have been planned for any of its steps
@@ -244,10 +243,10 @@ class Losses:
                 if not (begun and node.heads.settled):
                     self.wrong = self.wrong or f"{name}: a quarantine that ended began no lineage"
 
-    # What the audit may say of all that.
+    # Expected audit findings.
 
     def unfounded(self) -> str:
-        """Which honest node was quarantined, or doubted by an honest one, with a disk that nobody changed; or ""."""
+        """Describe an honest node that was quarantined or distrusted although its disk was intact, or return ""."""
         sound = {
             self.world.seats[name].identity.public: name
             for name in self._honest()
@@ -265,7 +264,7 @@ class Losses:
         return ""
 
     def check(self) -> None:
-        """Between quarantine and lineage nothing is signed, and what was spent by then counts as all there was."""
+        """Check that a quarantined node signs nothing before its new lineage, and then treats its budget as spent."""
         self.wrong = self.wrong or self.unfounded()
         for name in self.world.node_names:
             shut, exhausted = False, False
@@ -285,7 +284,7 @@ class Losses:
                         pass
 
     def explains(self, rule: str, finding: Finding) -> bool:
-        """Whether it is only that a disk was taken out: its chain goes on elsewhere, and its requests never end."""
+        """Return True if a finding is due only to a removed disk, whose log forks and whose requests never end."""
         files = [str(file) for file in self.world.left]
         forked = rule == "N5" and finding.text.startswith("its chain forked")
         if forked:
@@ -293,7 +292,7 @@ class Losses:
         return rule == "N1" and finding.file in files and finding.text.endswith("never reached an end")
 
     def expects(self, gap: str) -> bool:
-        """Whether it is what a coordinator's lost database leaves unproven, or whoever else spoke with its key."""
+        """Return True if a finding is due to a coordinator's lost database, or to an attacker with its key."""
         name = gap.partition(": ")[0]
         puppet = name in self.coordinators and self.faults["evil coordinator"] > 0
         lost = puppet or not self.coordinators.get(name, True)

@@ -1,4 +1,4 @@
-"""What came of a seed: what the audit found in its files, and what the run itself showed to be wrong."""
+"""The outcome of a seed: the audit's findings, and the violations seen during the run."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from simulator.losses import Losses
 from cluster.audit import Finding, Report
 
 REQUESTS = 20
-"""A run has at least so many requests."""
+"""The minimum number of requests in a run."""
 
 FAULTS = 5
-"""And at least so many faults."""
+"""The minimum number of faults in a run."""
 
 
 @dataclass
 class Outcome:
-    """What came of a seed."""
+    """The outcome of one seed."""
 
     seed: int
     report: Report
@@ -29,16 +29,16 @@ class Outcome:
     digest: str
     lively: bool
     unheard: str
-    """Which honest node hears which no more, once all is well again; "" for none."""
+    """An honest node that gets no heartbeats from a peer after healing, or ""."""
     unlike: str
-    """Which node's state is not what its own records say; "" for none."""
+    """A node whose state differs from its records, or ""."""
     losses: Losses
     by_leaf: int
-    """How many of the signed spends went by a recovery leaf."""
+    """The number of signed spends that used a recovery leaf."""
 
     @property
     def breaches(self) -> tuple[tuple[str, Finding], ...]:
-        """What the audit found against anybody who was not made evil."""
+        """The audit's findings against parties that were not compromised."""
         return tuple(
             (rule, finding)
             for rule, finding in self.report.findings
@@ -48,14 +48,14 @@ class Outcome:
         )
 
     def _by_puppet(self, rule: str, finding: Finding) -> bool:
-        """Whoever else has the coordinator's key speaks in a life of its own, and tells nodes false endings."""
+        """Return True for findings caused by the attacker with the coordinator's key, who sends false outcomes."""
         lies = {"N5": "spoke in a life", "N1": "told of a final transaction"}
         known = rule in lies and finding.text.startswith(lies[rule])
         return finding.party == "coord" and known and self.faults["evil coordinator"] > 0
 
     @property
     def faulty(self) -> str:
-        """What is wrong with it, in a line; "" where nothing."""
+        """A one-line description of the violation, or ""."""
         if self.breaches:
             rule, finding = self.breaches[0]
             return f"{rule}: {finding.line}"

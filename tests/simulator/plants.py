@@ -1,4 +1,4 @@
-"""Six bugs, one for each rule of the audit, put into the real code while a seed runs."""
+"""Six bugs, one for each audit rule, that are injected into the real code while a seed runs."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from cluster.records.log import NO_WALLET
 from cluster.storage.store import Store
 
 NODE = "node1"
-"""Whose program has the bug, where it is a node's."""
+"""The node that gets a single-node bug."""
 
 _ME = TestIdentity(NODE).public
 _COORDINATOR = TestIdentity("coord").public
@@ -31,7 +31,7 @@ _COORDINATOR = TestIdentity("coord").public
 
 @dataclass(frozen=True)
 class Plant:
-    """A bug: the rule that finds it, and the party that has it ("": every node)."""
+    """A bug, the rule that detects it, and the party that has it ("" for every node)."""
 
     rule: str
     party: str
@@ -39,7 +39,7 @@ class Plant:
 
 
 def _not_noting(who: bytes, *kinds: type) -> AbstractContextManager[Any]:
-    """A machine that acts on these and never writes them down."""
+    """Make a machine act on these records without storing them."""
     honest = Turn.note
 
     def note(self: Turn, body: Any, wallet_id: bytes = NO_WALLET) -> None:
@@ -52,18 +52,18 @@ def _not_noting(who: bytes, *kinds: type) -> AbstractContextManager[Any]:
 
 
 def forgets_requests() -> AbstractContextManager[Any]:
-    """A coordinator that acknowledges requests, and has them in memory only."""
+    """Make the coordinator acknowledge requests without storing them."""
     return _not_noting(_COORDINATOR, RequestRecord, FinalRecord, ClosedRecord, CosigningRecord)
 
 
 def keeps_no_psigs() -> AbstractContextManager[Any]:
-    """A node that sends partial signatures without writing them down."""
+    """Make a node send partial signatures without storing them."""
     return _not_noting(_ME, SignedRecord)
 
 
 @contextmanager
 def uses_nonces_twice() -> Iterator[None]:
-    """Nodes whose vault gives every nonce of a request as often as it is asked for."""
+    """Make the nodes' vaults reuse the nonces of a request."""
     nonces, sign, signs = Vault.nonces, Vault.sign, Orders._sign
     made: dict[tuple[int, bytes], tuple[Any, ...]] = {}
 
@@ -93,7 +93,7 @@ def uses_nonces_twice() -> Iterator[None]:
 
 
 def counts_nothing() -> AbstractContextManager[Any]:
-    """A node whose judge never enters what was signed in its book."""
+    """Make a node's judge skip booking what it signed."""
     honest = PolicyJudge.book
 
     def book(self: PolicyJudge, *args: Any) -> None:
@@ -104,7 +104,7 @@ def counts_nothing() -> AbstractContextManager[Any]:
 
 
 def forks_its_chain() -> AbstractContextManager[Any]:
-    """A node that starts from an older copy of its database."""
+    """Make a node start from an older copy of its database."""
     honest = Simulated._reopen
 
     def reopen(self: Simulated, name: str) -> None:
@@ -122,7 +122,7 @@ def forks_its_chain() -> AbstractContextManager[Any]:
 
 
 def signs_unapproved() -> AbstractContextManager[Any]:
-    """A node that takes a question to its owner for a yes."""
+    """Make a node treat a question to its owner as an approval."""
     honest = Verdicts.judge_again
 
     def judge_again(self: Verdicts, ticket: Any, turn: Turn) -> None:
@@ -141,4 +141,4 @@ PLANTS = (
     Plant("N5", NODE, forks_its_chain),
     Plant("N6", NODE, signs_unapproved),
 )
-"""One for each rule."""
+"""One bug for each rule."""

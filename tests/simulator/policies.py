@@ -1,4 +1,4 @@
-"""The policies that simulated nodes go by, and the people and payees in them."""
+"""The policies of simulated nodes, with their approvers and payees."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from random import Random
 
 PEOPLE = {"ann": ("treasurer",), "bob": ("treasurer", "board")}
 PAYEES = tuple(b"\x00\x14" + bytes([i]) * 20 for i in range(1, 5))
-"""Not Taproot, so that no node has to derive its whole gap to see that they are not its own."""
+"""Not Taproot, so that nodes need not derive a whole gap of addresses to rule out their own."""
 RESCUE = b"\x00\x14" + b"\x77" * 20
 BLOCKED = b"\x00\x14" + b"\x66" * 20
 
@@ -56,7 +56,7 @@ KINDS = tuple(_TIERS)
 
 
 def policy(kind: str, velocity: int, *, freeze: bool = False) -> str:
-    """A profile of this kind with one of the sets of limits."""
+    """Return a profile of this kind with one of the sets of limits."""
     payees = ", ".join(f'"script:{script.hex()}"' for script in PAYEES)
     head = _HEAD.format(
         name=kind,
@@ -70,7 +70,7 @@ def policy(kind: str, velocity: int, *, freeze: bool = False) -> str:
 
 
 def choose(random: Random, nodes: tuple[str, ...]) -> dict[str, str]:
-    """A policy for each node: mostly one for all, sometimes each its own."""
+    """Choose each node's policy: usually the same for all, sometimes different ones."""
     velocity = random.randrange(len(_VELOCITIES))
     common = random.choices(KINDS, (6, 2, 1, 1))[0]
     alone = random.random() < 0.25

@@ -1,4 +1,4 @@
-"""The coordinator's key in an attacker's hands for a while: old, mixed, altered and contradictory letters to nodes."""
+"""An attacker with the coordinator's key, who sends nodes old, mixed, altered and contradictory messages."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from cluster.messages.kinds import (
 
 
 class Puppet:
-    """Says whatever it likes as the coordinator."""
+    """Sends arbitrary messages as the coordinator."""
 
     def __init__(self, world: Simulated, network: Network, random: Random) -> None:
         self.world, self.network, self.random = world, network, random
@@ -32,18 +32,18 @@ class Puppet:
         )
 
     def strike(self) -> None:
-        """One attack."""
+        """Run one attack."""
         self.random.choice(
             (self.replay, self.order, self.cross, self.cross, self.nonces, self.propose, self.final)
         )()
 
     def replay(self) -> None:
-        """Letters of long ago, to whomever they were for."""
+        """Replay old messages to their original addressees."""
         for envelope in self.random.sample(self.network.kept, min(6, len(self.network.kept))):
             self.world.deliver(envelope)
 
     def order(self) -> None:
-        """Two orders with any verdicts and nonces ever said, different ones to different nodes."""
+        """Send two different orders, built from past verdicts and nonces, to different nodes."""
         for node in self.random.sample(self.world.node_names, 2):
             entries = self._entries()
             if self.random.random() < 0.3:
@@ -53,7 +53,7 @@ class Puppet:
                 self._tell(node, Kind.ORDER, Order(tuple(entries), outsiders), self._about(entries))
 
     def cross(self) -> None:
-        """The newest order once more to each of its signers, with somebody else's nonces beside theirs."""
+        """Resend the newest order to each of its signers, with different nonces for the other signers."""
         orders = kinds_of(self.network.kept, "coord").get(Kind.ORDER, [])
         if not orders:
             return
@@ -76,7 +76,7 @@ class Puppet:
             self._tell(name, Kind.ORDER, Order(tuple(entries)), request_id)
 
     def _offers(self, request_id: bytes) -> list[OrderEntry]:
-        """The newest verdict and nonces of each node for a request."""
+        """Return each node's newest verdict and nonces for a request."""
         found = []
         for name in self.world.node_names:
             said = kinds_of(self.network.kept, name)
@@ -108,13 +108,13 @@ class Puppet:
             return bytes(32)
 
     def nonces(self) -> None:
-        """Fresh nonces of everybody for everything."""
+        """Request fresh nonces from all nodes."""
         for view in self.world.views[-3:]:
             for node in self.world.node_names:
                 self._tell(node, Kind.NONCE_REQUEST, NonceRequest(7), view.subject.request_id)
 
     def propose(self) -> None:
-        """A request that a client signed, perhaps with a bit changed."""
+        """Propose a request that a client signed, sometimes with a bit flipped."""
         if not self.world.views:
             return
         view = self.random.choice(self.world.views)
@@ -125,7 +125,7 @@ class Puppet:
         self._tell(self._node(), Kind.PROPOSE, Propose(signed), view.subject.request_id)
 
     def final(self) -> None:
-        """A transaction that nobody signed."""
+        """Announce a final transaction with forged signatures."""
         if self.world.views:
             view = self.random.choice(self.world.views)
             final = Final(((self.random.randbytes(64),),), (0, 1), self.random.randbytes(100))

@@ -1,4 +1,4 @@
-"""Ranges of seeds: run in several processes, told in order, and counted."""
+"""Runs ranges of seeds in several processes, and reports and counts the results in order."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PROCESSES = 2
 
 @dataclass(frozen=True)
 class Told:
-    """What a process tells of a seed it ran."""
+    """A worker's report on one seed."""
 
     seed: int
     faulty: str
@@ -31,7 +31,7 @@ class Told:
 
 @dataclass
 class Tally:
-    """How far a range is."""
+    """The progress of a range."""
 
     seeds: int = 0
     requests: int = 0
@@ -55,7 +55,7 @@ class Tally:
 
 
 def seeds_of(text: str) -> range:
-    """`7` or `1-1000`."""
+    """Parse `7` or `1-1000` into a range of seeds."""
     first, _, last = text.partition("-")
     found = range(int(first), int(last or first) + 1)
     if not found or found.start < 0:
@@ -68,14 +68,14 @@ def tell(seed: int) -> Told:
     began = time.process_time()
     try:
         outcome = run_seed(seed)
-    except Exception as error:  # a machine that falls over is a violation like any other
+    except Exception as error:  # an exception counts as a violation
         return Told(seed, f"it fell over: {type(error).__name__}: {error}", 0, 0, Counter(), 0.0)
     spent = time.process_time() - began
     return Told(seed, outcome.faulty, outcome.requests, outcome.finals, outcome.faults, spent)
 
 
 def _share() -> None:
-    """As in the tests: pure work that all machines of a seed repeat is done once."""
+    """Install the tests' caches for pure work that all machines repeat."""
     gc.freeze()
     gc.set_threshold(50_000)
     for share in (once.addresses, once.signatures, once.texts):
@@ -83,7 +83,7 @@ def _share() -> None:
 
 
 def told_of(seeds: Iterable[int], processes: int = PROCESSES) -> Iterator[Told]:
-    """What came of each seed, in order."""
+    """Yield each seed's report, in order."""
     with ProcessPoolExecutor(processes, mp_context=get_context("forkserver"), initializer=_share) as pool:
         try:
             yield from pool.map(tell, seeds, chunksize=2)

@@ -1,7 +1,7 @@
-"""One seed: a whole run of a cluster with at least twenty requests and five faults, and the audit of what it left.
+"""Runs one seed: a cluster with at least twenty requests and five faults, followed by an audit of its files.
 
-Everything follows from the seed: wallet, policies, who is evil, what is asked, what breaks and when. The machines
-above the ports are the real ones, the databases are real files, and the judge is `cluster.audit`.
+The seed determines the wallet, the policies, the compromised parties, the requests and the faults. The state
+machines are the real ones, the databases are real files, and `cluster.audit` checks the result.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ COIN_SATS = 100_000
 HEALED_MS = 8_000
 HEARD_WITHIN_MS = 2 * HEALED_MS
 WINDOWS_MS = 2 * 3_600_000
-"""No policy here looks back further."""
+"""The longest window of any simulated policy."""
 PROBE_MS = 120_000
 LONGEST_LIFE_MS = 90_000
 
@@ -51,12 +51,12 @@ KINDS = (
     (Kind("musig2", 3, 3), 1),
     (Kind("frost", 3, 5), 2),
 )
-"""The wallets, and how often each."""
+"""The kinds of wallet and their relative frequencies."""
 
 
 @contextmanager
 def room() -> Iterator[Path]:
-    """A directory in memory, where there is such a thing."""
+    """Choose a directory on a memory file system, if there is one."""
     shared = Path("/dev/shm")
     with tempfile.TemporaryDirectory(prefix="assent-sim-", dir=shared if shared.is_dir() else None) as name:
         yield Path(name)
@@ -69,7 +69,7 @@ def run_seed(seed: int) -> Outcome:
 
 
 def run_in(seed: int, place: Path, *, lies: bool = True) -> Outcome:
-    """As `run_seed`; its files stay in `place`. Without lies nobody is evil and no disk is lost: only machines fail."""
+    """Run and audit a seed, keeping its files in `place`. Without lies there are no attackers and no data loss."""
     random = Random(f"assent/simulator/{seed}")
     kind = random.choices([kind for kind, _ in KINDS], [often for _, often in KINDS])[0]
     shape = shape_of(Random(f"assent/simulator/{seed}/shape"), kind.n) if lies else Shape()
@@ -101,13 +101,13 @@ def run_in(seed: int, place: Path, *, lies: bool = True) -> Outcome:
 
 
 def own_script(wallet: Wallet) -> bytes:
-    """One of the wallet's own addresses."""
+    """Return one of the wallet's own scripts."""
     return wallet.public.script(WalletPath(0, 1))
 
 
 @dataclass
 class Story:
-    """What happens in one seed."""
+    """The events of one seed."""
 
     seed: int
     random: Random
@@ -139,7 +139,7 @@ class Story:
         self.losses = Losses(self.world, self.network, lost, policies, self.faults, lies=self.lies)
 
     def tell(self) -> None:
-        """Everything, from the first letter to the last."""
+        """Run the whole scenario."""
         world, random = self.world, self.random
         world.run(ms=1_500)
         turns = REQUESTS + random.randrange(4)
@@ -159,7 +159,7 @@ class Story:
         self.end()
 
     def spend_time(self, ms: int) -> None:
-        """Let things happen; whoever died is started again after a while."""
+        """Run events, restarting crashed machines after a delay."""
         world = self.world
         world.run(ms=ms)
         for name in world.audited:
@@ -169,10 +169,10 @@ class Story:
             if world.seats[name].machine is not None and self.idle.random() < 0.15:
                 world.snapshot(name)
 
-    # Asking and answering.
+    # Requests and replies.
 
     def request(self) -> None:
-        """A client asks for something: mostly new coins, sometimes those of another request once more."""
+        """Make a client request a payment, usually from new UTXOs and sometimes from those of another request."""
         random = self.random
         if self.coins and random.random() < 0.15:
             first = random.randrange(max(0, self.coins - 3), self.coins)
@@ -192,7 +192,7 @@ class Story:
     def psbt(
         self, first: int, count: int, payee: bytes, amount_sats: int, *, rescue: bool = False, leaf: str = ""
     ) -> bytes:
-        """A payment from so many coins, from this one on."""
+        """Build a PSBT that spends a range of UTXOs."""
         coins = [
             Coin(OutPoint(tagged_hash("sim/coin", bytes([first + i])), 0), COIN_SATS, WalletPath(0, i))
             for i in range(count)
@@ -208,7 +208,7 @@ class Story:
         )
 
     def answer(self) -> None:
-        """Owners answer what they are asked, now and then; people look at what is open."""
+        """Make owners answer some of their questions, and approvers fetch the open requests."""
         world, random = self.world, self.random
         for name in world.node_names:
             node = world.running(name)
@@ -222,12 +222,12 @@ class Story:
             self.drill()
 
     def person(self) -> None:
-        """A person says yes or no to the newest request."""
+        """Make an approver approve or reject the newest request."""
         world, random = self.world, self.random
         name = random.choice(tuple(world.people))
         person, request_id = world.person(name), world.views[-1].subject.request_id
         world.perform(name, person.look(None, world.now, world.entropy()))
-        # Nobody reads anything while the coordinator is away, or once the request is over.
+        # The request cannot be fetched while the coordinator is down, or once it has ended.
         if world.run(lambda: request_id in person.views, ms=500):
             with contextlib.suppress(ValueError):
                 world.perform(
@@ -235,7 +235,7 @@ class Story:
                 )
 
     def drill(self) -> None:
-        """A client asks whether every share still signs."""
+        """Make a client start a drill."""
         world, wallet = self.world, self.made.wallet
         machine = world.seats[CLIENTS[0]].machine
         assert isinstance(machine, Client)
@@ -245,7 +245,7 @@ class Story:
     # Faults.
 
     def fault(self) -> None:
-        """Something goes wrong."""
+        """Inject a random fault."""
         self.random.choices(
             (
                 self.crash,
@@ -261,32 +261,32 @@ class Story:
         )[0]()
 
     def crash(self) -> None:
-        """A machine dies in one of its next steps, at one of the moments that differ on the disk."""
+        """Plan a crash for one of a machine's next steps, before or after its commit."""
         world, random = self.world, self.random
         name = random.choice(world.audited)
         moment = random.choice(("before", "committed", "sent"))
         world.crash = Crash(name, world.seats[name].steps + random.randrange(6), moment)
 
     def kill(self) -> None:
-        """A machine is gone at once, and with it what was only in its memory."""
+        """Kill a machine immediately."""
         name = self.random.choice(self.world.audited)
         self.world.stop(name)
         self.faults["kill"] += 1
 
     def jump(self) -> None:
-        """One machine's clock is wrong from now on."""
+        """Offset one machine's clock."""
         name = self.random.choice(self.world.audited)
         self.world.skew_ms[name] = self.random.choice((-3_600_000, -9_000, 0, 3_000, 8_000, 3_600_000))
         self.faults["clock"] += 1
 
     def turn_of_weather(self) -> None:
-        """The network changes."""
+        """Change the network conditions."""
         name = self.random.choice(WEATHERS)
         self.network.hook = weather(name, self.random, self.world.node_names)
         self.faults[f"network {name}"] += name != "fair"
 
     def lie(self) -> None:
-        """An evil node changes its mind; where there is none, a machine dies."""
+        """Change how a compromised node misbehaves, or inject a crash if there is none."""
         if not self.network.liars:
             self.kill()
             return
@@ -295,7 +295,7 @@ class Story:
         self.faults[f"evil node {liar.mood}"] += liar.mood != "honest"
 
     def strike(self) -> None:
-        """The coordinator's key is used by somebody else."""
+        """Run an attack with the coordinator's key."""
         if not self.lies:
             self.kill()
             return
@@ -304,14 +304,14 @@ class Story:
         self.faults["evil coordinator"] += 1
 
     def drop(self) -> None:
-        """The coordinator carries nothing to nodes for a while."""
+        """Make the coordinator drop its messages to nodes for a while."""
         self.network.deaf = True
         self.world.run(ms=600)
         self.network.deaf = False
         self.faults["coordinator drops"] += 1
 
     def owner(self) -> None:
-        """An owner freezes or thaws the wallet at a node, or tightens its policy."""
+        """Make an owner freeze or thaw the wallet, or tighten a node's policy."""
         world, random = self.world, self.random
         name, wallet_id = random.choice(world.node_names), self.made.wallet.wallet_id
         node = world.running(name)
@@ -329,10 +329,10 @@ class Story:
             world.answer(name, said)
         self.faults["owner"] += 1
 
-    # The end.
+    # Ending the run.
 
     def heal(self) -> None:
-        """Everybody runs, clocks are right, letters arrive; liars stay liars."""
+        """Restart all machines, and repair the clocks and the network. Compromised nodes stay compromised."""
         world = self.world
         world.crash, self.network.hook = None, honest
         world.skew_ms.clear()
@@ -340,14 +340,14 @@ class Story:
             if world.seats[name].machine is None:
                 world.restart(name)
         world.run(ms=HEALED_MS)
-        for _ in range(2):  # some doubts are found only once all speak again
+        for _ in range(2):  # some distrust shows only once all nodes are connected again
             self.losses.owners()
             world.run(ms=HEALED_MS)
         honest_nodes = [name for name in world.node_names if name not in self.network.liars]
         self.unheard = world.unheard(honest_nodes, HEARD_WITHIN_MS)
 
     def probe(self) -> None:
-        """Once all is well, and every window has passed, what all policies approve is signed, liars or not."""
+        """Check liveness: after healing and all budget windows, a payment that every policy approves is signed."""
         world = self.world
         world.advance(WINDOWS_MS)
         world.run(ms=1_000)
@@ -362,7 +362,7 @@ class Story:
         self.lively = world.run(lambda: view.final is not None, ms=PROBE_MS)
 
     def end(self) -> None:
-        """Wait until every request is over, and close the files."""
+        """Wait until every request has ended, and close the files."""
         world = self.world
         world.advance(PROBE_MS + 120_000)
         world.run(ms=7_000)

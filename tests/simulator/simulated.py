@@ -1,4 +1,4 @@
-"""A world whose disks are real databases, whose letters stand in transcripts, and whose clocks may differ."""
+"""A world with real databases, message transcripts, and clocks that may differ between machines."""
 
 from __future__ import annotations
 
@@ -41,14 +41,14 @@ LEAVES = (
     LeafPlan("alone", "pk", (1,), 1, older=OLDER),
     LeafPlan("some", "multi", (0, 1, 2), 2, after=AFTER),
 )
-"""The recovery leaves of the wallets that have any: one node after a while, and two with keys of their own."""
+"""The optional recovery leaves: one node after a delay, and two with separate keys."""
 KEYGEN_MS = 600_000
-"""So long before a seed begins was its wallet made."""
+"""How long before the start of a run its wallet was created."""
 
 
 @dataclass(frozen=True)
 class Kind:
-    """What kind of wallet a seed has."""
+    """The kind of wallet in a run."""
 
     scheme: str
     t: int
@@ -59,10 +59,10 @@ class Kind:
 
 @dataclass(frozen=True)
 class Shape:
-    """How a seed is set up: coordinators, recovery leaves, and what vouches for a node's disk as it starts.
+    """The set-up of a run: coordinators, recovery leaves and rollback detection.
 
-    Where nothing does (`vouched`), each node's disk is taken to be the newest; else it is asked of its anchor, if it is
-    among the `anchored`, and of its peers.
+    If `vouched` is true, starting nodes trust their disks. Otherwise they check with their peers, and those in
+    `anchored` with their anchors too.
     """
 
     coordinators: int = 1
@@ -72,14 +72,14 @@ class Shape:
 
 
 class Unwatched(Watch):
-    """Looks at nothing: here the audit judges, and only what it can see."""
+    """Disables the step-by-step invariants, so that only the audit detects violations."""
 
     def look(self, *_: object) -> None:
-        """Nothing."""
+        """Do nothing."""
 
 
 class Cluster(World):
-    """Real judges, two clients and two people."""
+    """A world with real judges, two clients and two approvers."""
 
     clients = CLIENTS
 
@@ -105,7 +105,7 @@ class Cluster(World):
 
 @dataclass(frozen=True)
 class Prepared:
-    """Everybody's disk after a key generation, so that a thousand seeds need only one."""
+    """All disks after a key generation, so that many seeds can share one."""
 
     kind: Kind
     disks: dict[str, tuple[Record, ...]]
@@ -114,21 +114,21 @@ class Prepared:
 
 @cache
 def prepared(kind: Kind) -> Prepared:
-    """The same every time."""
+    """Run a deterministic key generation and return the disks."""
     world = Cluster(kind)
     wallet = world.make_wallet()
     world.run(ms=500)
     disks = {name: tuple(seat.disk) for name, seat in world.seats.items()}
-    disks = {**disks, **dict.fromkeys(world.clients, disks["client"])}  # only that one proposed the wallet
+    disks = {**disks, **dict.fromkeys(world.clients, disks["client"])}  # only that client proposed the wallet
     return Prepared(kind, disks, wallet)
 
 
 def _nothing(head: Head) -> None:
-    """What follows a commit by itself."""
+    """Do nothing; the default callback after a commit."""
 
 
 class Disk(list[Record]):
-    """A machine's records as it reads them, the database in which they stand, and what follows a commit."""
+    """A machine's records, the database that stores them, and a callback for commits."""
 
     def __init__(self, store: Store, committed: Callable[[Head], None] = _nothing) -> None:
         super().__init__(store.read())
@@ -144,7 +144,7 @@ class Disk(list[Record]):
 
 
 class Simulated(Cluster):
-    """One run: the cluster of a prepared wallet, on real files below `place`."""
+    """One run: the cluster of a prepared wallet, with real files under `place`."""
 
     start_ms = START_MS + KEYGEN_MS
 
@@ -164,7 +164,7 @@ class Simulated(Cluster):
 
     @property
     def audited(self) -> tuple[str, ...]:
-        """Whose files the audit sees."""
+        """The parties whose files are audited."""
         return (*self.node_names, *self.coordinator_names)
 
     def database(self, name: str) -> Path:
@@ -174,14 +174,14 @@ class Simulated(Cluster):
         return self.place / f"{name}.transcript"
 
     def new_anchor(self, name: str) -> Anchor:
-        """An anchor of this node that no file backs yet."""
+        """Create an anchor for a node, without a file yet."""
         return Anchor(
             self.place / f"{name}.{len(self.left)}.anchor", tagged_hash("test/anchor", name.encode())
         )
 
     @property
     def files(self) -> tuple[Path, ...]:
-        """Everything that the audit is given: what is in use, and the disks that were taken out."""
+        """List the files to audit, including those of removed disks."""
         return (*(f(name) for name in self.audited for f in (self.database, self.transcript)), *self.left)
 
     # Disks.
@@ -219,14 +219,14 @@ class Simulated(Cluster):
         self._make(name, self.made.disks[name])
 
     def _make(self, name: str, records: Sequence[Record]) -> None:
-        """A new database with these records."""
+        """Create a database with these records."""
         store = Store.create(self.database(name))
         store.append(records)
         self.seats[name].disk = Disk(store, self._after_commit(name))
         self.commits[name] = [len(records)]
 
     def _after_commit(self, name: str) -> Callable[[Head], None]:
-        """Note where commits end, and move the anchor, as the runtime does."""
+        """Record the commit boundary and advance the anchor, as the runtime does."""
 
         def committed(head: Head) -> None:
             self.commits[name].append(head.height)
@@ -237,7 +237,7 @@ class Simulated(Cluster):
         return committed
 
     def change_disk(self, name: str, records: Sequence[Record], *, keep: bool = True) -> None:
-        """Another disk in the place of this one, which is kept for the audit, or gone."""
+        """Replace a machine's disk. The old one is either kept for the audit or deleted."""
         self.stop(name)
         disk = self.seats[name].disk
         assert isinstance(disk, Disk)
@@ -252,13 +252,13 @@ class Simulated(Cluster):
         self._make(name, records)
 
     def lose_transcript(self, name: str) -> None:
-        """What a machine wrote down of its letters is gone, too."""
+        """Delete a machine's transcript."""
         self.transcripts[name].close()
         self.transcript(name).unlink()
         self.transcripts[name] = TranscriptFile(self.transcript(name), self.seats[name].identity.public)
 
     def close(self) -> None:
-        """Let go of all files, so that they can be read."""
+        """Close all files, so that the audit can read them."""
         for name in self.audited:
             self.stop(name)
             disk = self.seats[name].disk
@@ -281,7 +281,7 @@ class Simulated(Cluster):
             self.crashed[f"crash {self.crash.moment}"] += 1
             self.crash = None
 
-    # The wire.
+    # Network.
 
     def send(self, name: str, outgoing: Outgoing) -> None:
         if name in self.transcripts:
@@ -301,7 +301,7 @@ class Simulated(Cluster):
     # Clients.
 
     def ask(self, client: str, psbt: bytes, *, life_ms: int, leaf: str = "") -> SigningView:
-        """A client asks for signatures, by the key path or by a leaf."""
+        """Make a client request signatures for the key path or a leaf."""
         machine, wallet = self.seats[client].machine, self.made.wallet
         assert isinstance(machine, Client)
         request_id, step = machine.request(
@@ -312,12 +312,12 @@ class Simulated(Cluster):
         return self.views[-1]
 
     def running(self, name: str) -> Node | None:
-        """A node, if it runs."""
+        """Return a node, or None if it is stopped."""
         machine = self.seats[name].machine
         return machine if isinstance(machine, Node) else None
 
     def unheard(self, names: Sequence[str], within_ms: int) -> str:
-        """Who of these nodes has no fresh heartbeat of whom; "" where all hear each other."""
+        """Describe a node that lacks a recent heartbeat from a peer, or return ""."""
         for name, other in permutations(names, 2):
             peer = self.node(name).beats.peers[self.seats[other].identity.public]
             if peer.fresh_ms is None or self.clock(name).monotonic_ms - peer.fresh_ms > within_ms:
@@ -325,5 +325,5 @@ class Simulated(Cluster):
         return ""
 
     def propose_policy(self, name: str, text: str) -> None:
-        """A node's owner puts a profile in force."""
+        """Make a node's owner activate a profile."""
         self.answer(name, PolicyProposed(text, NO_WALLET, ""))

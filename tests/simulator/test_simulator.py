@@ -1,4 +1,4 @@
-"""Seeds hold, repeat themselves byte for byte, and would not hold if the code were wrong."""
+"""Seeds pass, are reproducible byte for byte, and fail when bugs are injected."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ LOOK_FOR = range(1, 25)
 """A planted bug is found within these seeds."""
 
 unbroken = lru_cache(64)(run_seed)
-"""The outcome of a seed, for all tests that plant nothing."""
+"""The cached outcome of a seed, for tests that inject no bug."""
 
 
 @pytest.mark.slow
@@ -69,7 +69,7 @@ def test_a_planted_bug_is_found(plant: Plant) -> None:
         with plant.planted():
             outcome = run_seed(seed)
         if any(rule == plant.rule and plant.party in {"", f.party} for rule, f in outcome.breaches):
-            assert unbroken(seed).breaches == ()  # it was the bug, and not the seed
+            assert unbroken(seed).breaches == ()  # the seed passes without the bug
             return
     pytest.fail(f"{plant.rule} found nothing")
 
@@ -109,7 +109,7 @@ def test_seeds_lose_everything_that_can_be_lost() -> None:
 
 @pytest.mark.slow
 def test_liars_are_seen_by_name() -> None:
-    """What the audit says of an evil node is not thrown away unseen."""
+    """The audit's findings against a compromised node are reported, not discarded."""
     seen = {f.party for seed in range(1, 12) for _, f in unbroken(seed).report.findings}
     assert seen & {"node0", "node1", "node2"}
 

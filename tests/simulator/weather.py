@@ -1,4 +1,4 @@
-"""The network of a seed, and the machines that lie on it: what becomes of each letter on its way."""
+"""The simulated network conditions (the "weather"), and compromised nodes that alter their messages."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from cluster.messages.codec import open_message
 from cluster.messages.kinds import Decision, Heartbeat, Kind, Nonces, PartialSignatures, Verdict
 
 KEPT_MESSAGES = 500
-"""So many letters an eavesdropper keeps."""
+"""The number of messages that the eavesdropper keeps."""
 
 WEATHERS = ("fair", "rain", "storm", "slow", "split")
 
 
 def weather(name: str, random: Random, nodes: tuple[str, ...]) -> Hook:
-    """What the network does to letters."""
+    """Return the hook for some network conditions."""
     cut = random.choice(nodes)
 
     def split(envelope: Envelope) -> Iterable[Envelope]:
@@ -38,7 +38,7 @@ def weather(name: str, random: Random, nodes: tuple[str, ...]) -> Hook:
 
 @dataclass
 class Liar:
-    """An evil node: its own machine is honest, and what leaves it is not."""
+    """A compromised node: its state machine is honest, but its outgoing messages are altered."""
 
     name: str
     random: Random
@@ -48,7 +48,7 @@ class Liar:
     MOODS = ("honest", "silent", "slow", "psigs", "nonces", "verdicts", "mute-signer", "beats")
 
     def bend(self, world: World, envelope: Envelope) -> Iterator[Envelope]:
-        """What it makes of a letter of its own."""
+        """Alter one of the node's outgoing messages."""
         kind = envelope.kind
         body = None
         if kind in {Kind.PARTIAL_SIGNATURES, Kind.NONCES, Kind.VERDICT, Kind.HEARTBEAT}:
@@ -82,7 +82,7 @@ class Liar:
         return b"\x00" + self.random.randbytes(31)
 
     def _nonces(self, offer: Nonces) -> tuple[bytes, ...]:
-        """None at all, another time's, or no points."""
+        """Drop the nonces, or replace them with old or invalid ones."""
         self.offered.append(offer.pubnonces)
         old = self.random.choice(self.offered)
         junk = tuple(self.random.randbytes(66) for _ in offer.pubnonces)
@@ -103,7 +103,7 @@ class Liar:
 
 @dataclass
 class Network:
-    """The hook of a simulated world: liars first, then the weather; an eavesdropper keeps what passes."""
+    """The network hook: applies the liars, then the network conditions, and records the messages."""
 
     world: World
     random: Random
@@ -111,7 +111,7 @@ class Network:
     hook: Hook = honest
     kept: list[Envelope] = field(default_factory=list)
     deaf: bool = False
-    """Whether the coordinator drops whatever it should carry to nodes."""
+    """True while the coordinator drops all messages to nodes."""
 
     def __call__(self, envelope: Envelope) -> Iterator[Envelope]:
         if (
@@ -128,12 +128,12 @@ class Network:
 
 
 def msgspec_copy(envelope: Envelope) -> Envelope:
-    """An envelope that no hook changes any more."""
+    """Copy an envelope, so that later hooks cannot change it."""
     return Envelope(envelope.sender, envelope.addressee, envelope.letter, envelope.signature)
 
 
 def kinds_of(kept: Iterable[Envelope], sender: str) -> dict[Kind, list[Envelope]]:
-    """What one machine said, by kind."""
+    """Group one machine's sent messages by kind."""
     found: dict[Kind, list[Envelope]] = {}
     for envelope in kept:
         if envelope.sender == sender:

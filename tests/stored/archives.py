@@ -23,7 +23,7 @@ FILES = (
     "release-{}-names.json",
     "release-{}-formats.txt",
 )
-"""What a sample consists of."""
+"""The files of a sample."""
 
 
 def releases(name: str) -> list[Any]:

@@ -1,4 +1,4 @@
-"""Every command of the program, and what a later program took away from those who use them."""
+"""Tabulates the command line interface, and finds incompatible changes between two tables."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from typing import Any
 import click
 
 Table = dict[str, dict[str, Any]]
-"""By the words of a command: its `options`, `arguments`, `required` ones and `choices`."""
+"""Maps each command to its `options`, `arguments`, `required` parameters and `choices`."""
 
 
 def table_of(command: click.Command, words: str) -> Table:
-    """The table of a command and of all below it, in the shape of `release-*-commands.json`."""
+    """Return the table of a command and its subcommands, in the format of `release-*-commands.json`."""
     options = [one for one in command.params if isinstance(one, click.Option)]
     arguments = [one for one in command.params if isinstance(one, click.Argument)]
     table: Table = {
@@ -32,7 +32,7 @@ def table_of(command: click.Command, words: str) -> Table:
 
 
 def taken_away(before: Table, now: Table) -> list[str]:
-    """What somebody who typed or scripted the old commands misses in the new ones; what is new is fine."""
+    """List the changes that would break users of the old commands. Additions are allowed."""
     found = [f"{words} is gone" for words in before if words not in now]
     for words, old in before.items():
         if words in now:

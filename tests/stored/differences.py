@@ -1,4 +1,4 @@
-"""What a program answers today against what it answered when that was stored."""
+"""Compares the program's current JSON output with output stored by an earlier release."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ PASSING = {
     *("records", "record_head"),
     *("lines", "missing", "provider_error"),
 }
-"""Times that pass, chains that grow with each start, and sentences, which say how much time is left."""
+"""Fields that are expected to change: times, log heights, and sentences that mention the time left."""
 
 
 def differences(stored: object, today: object, place: str = "it") -> list[str]:
-    """Where something that was stored is gone or is not equal today; what today's answer adds is fine."""
+    """List the stored values that are now missing or different. New fields are allowed."""
     if isinstance(stored, dict) and isinstance(today, dict):
         kept = [name for name in stored if name not in PASSING]
         gone = [f"{place}.{name} is gone" for name in kept if name not in today]

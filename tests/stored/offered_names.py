@@ -1,4 +1,4 @@
-"""The Python names that a release offers, and what a later program took away from their users."""
+"""Tabulates a release's public Python names, and finds incompatible changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One test at a time uses a port that is written in an archive, also where several processes run tests."""
+"""A cross-process lock for the fixed ports of stored clusters."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 FREE_S = 30.0
-"""How long another program may take to leave the port."""
+"""How long to wait for another program to release the port."""
 
 
 @contextmanager
@@ -34,7 +34,7 @@ def alone_at(endpoint: str) -> Iterator[None]:
 
 
 def is_free(port: int) -> bool:
-    """Whether a program could listen at this port of the loopback address now."""
+    """Return True if this loopback port can be bound."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

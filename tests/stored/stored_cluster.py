@@ -1,4 +1,4 @@
-"""A copy of the data directories of an earlier release, opened by today's program at the hour when they were left."""
+"""Runs the current program on a copy of an earlier release's data directories, with the clock set back to then."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from curve import tagged_hash
 
 @dataclass(slots=True)
 class StoredCluster(LocalCluster):
-    """A local cluster that was made by an earlier release; `facts` says what was in it."""
+    """A local cluster that an earlier release created. `facts` describes its contents."""
 
     facts: dict[str, Any] = field(default_factory=dict)
     book: ClientWallets = field(default_factory=ClientWallets)
@@ -36,16 +36,16 @@ class StoredCluster(LocalCluster):
     shift_ns: int = 0
 
     def program(self, name: str) -> list[str]:
-        """Every process and every command runs at the archive's hour."""
+        """Return the command that runs `assent` at the archive's time."""
         del name
         return shifted_program(self.shift_ns)
 
     def told(self, name: str, *words: str, passphrase: bool = False) -> dict[str, Any]:
-        """What a command of one party answers; the error that it reported if it failed."""
+        """Run a party's command and return its result, or raise the error that it reported."""
         return dict(self.run(name, *words, passphrase=passphrase).need())
 
     def sign(self, psbt: bytes, wallet: str, note: str) -> dict[str, Any]:
-        """Ask the nodes to sign, with every input accepted by Bitcoin Core's script interpreter in the end."""
+        """Request signatures, and assert that Bitcoin Core's script interpreter accepts every input."""
         file = self.root / f"{tagged_hash('test/psbt', psbt).hex()}.psbt"
         file.write_bytes(psbt)
         words = ("--wallet", wallet, "--note", note, "--tx", "--timeout", "30s")
@@ -65,7 +65,7 @@ def opened(archive: Path, root: Path) -> Iterator[StoredCluster]:
 
 
 def unpacked(archive: Path, root: Path) -> StoredCluster:
-    """An archive's cluster below `root`, at rest, and at the hour when it was left."""
+    """Unpack an archive below `root` and return its stopped cluster."""
     folder = unpack(archive, root)
     facts = json.loads((folder / "facts.json").read_text())
     parties = {path.stem for path in folder.glob("*.passphrase")}
@@ -87,5 +87,5 @@ def unpacked(archive: Path, root: Path) -> StoredCluster:
 
 
 def records_of(root: Path, party: str) -> list[Record]:
-    """Everything that a party wrote down."""
+    """Return all records of a party."""
     return [row.record for row in read_chain(DataDir(root / party, NETWORK).database).rows]

@@ -48,7 +48,7 @@ class DeviceCluster(LocalCluster):
         return dict(self.run(name, *words, passphrase=passphrase).need())
 
     def run_devices(self, *names: str) -> None:
-        """Give `assent run` on these devices, and wait until they are ready."""
+        """Run `assent run` on these devices, and wait until they are ready."""
         for name in names:
             with (self.root / f"{name}.log").open("ab") as log:
                 self.running[name] = self._opened(self.words(name, "run", passphrase=True), log)

@@ -1,4 +1,4 @@
-"""`make sample` never damages a sample that is there."""
+"""`make sample` never damages an existing sample."""
 
 import pytest
 from stored import make_sample

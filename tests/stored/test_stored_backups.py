@@ -1,4 +1,4 @@
-"""A backup that an earlier release wrote is read today, as a file and printed."""
+"""Backups from earlier releases can still be read, both as files and in printed form."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an earlier release wrote opens today: a whole cluster goes on where it was left, and at that hour."""
+"""A cluster that an earlier release created resumes under the current program."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_what_was_stored_opens(archive, tmp_path):
 
 
 def nodes_know_the_same(cluster: StoredCluster) -> None:
-    """Wallets, policies, waiting changes, freezes, requests, budgets and grants."""
+    """Compare wallets, policies, pending changes, freezes, requests, budgets and grants."""
     for node in cluster.nodes:
         ends = time.monotonic() + SETTLED_S
         while changed := differences(cluster.facts["status"][node], cluster.told(node, "status")):
@@ -46,7 +46,7 @@ def nodes_know_the_same(cluster: StoredCluster) -> None:
 
 
 def client_knows_the_same(cluster: StoredCluster) -> None:
-    """Descriptors, addresses, and what was signed, which is given again to the letter."""
+    """Compare descriptors, addresses and signed transactions, byte for byte."""
     for name, wallet in cluster.facts["wallets"].items():
         about = ("--wallet", name)
         assert cluster.told(CLIENT, "descriptor", *about)["descriptor"] == wallet["descriptor"]
@@ -58,7 +58,7 @@ def client_knows_the_same(cluster: StoredCluster) -> None:
 
 
 def the_old_request_is_signed(cluster: StoredCluster) -> None:
-    """It was left open: people see it, as many owners as must sign say yes, and the same command has it signed."""
+    """Approve the request that was left open, and check that the original command now gets it signed."""
     [asked] = [one for one in cluster.asked if one.signed is None and not one.closed]
     request_id = asked.subject.request_id.hex()
     for person in cluster.people:
@@ -71,13 +71,13 @@ def the_old_request_is_signed(cluster: StoredCluster) -> None:
 
 
 def new_requests_are_signed(cluster: StoredCluster) -> None:
-    """Each old wallet pays a payee whom its owners know."""
+    """Check that each old wallet can pay a known payee."""
     payee = bytes.fromhex(cluster.facts["grant"]["facts"]["script"])
     for name, known in cluster.book.wallets.items():
         cluster.sign(payment(known.wallet, script=payee), name, "new")
 
 
 def ask_again(cluster: StoredCluster, asked: ClientRequest) -> dict[str, Any]:
-    """The very command that was given then."""
+    """Repeat the command that the earlier release ran."""
     about = asked.subject
     return cluster.sign(about.psbt, about.wallet.charter.name, about.note)

@@ -1,4 +1,4 @@
-"""Whoever typed or scripted the commands of an earlier release can go on doing so."""
+"""The commands and options of earlier releases still work."""
 
 import json
 

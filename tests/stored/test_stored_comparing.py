@@ -1,4 +1,4 @@
-"""The two comparisons with earlier releases find what was lost, and let pass what is new."""
+"""The comparisons with earlier releases report removals and allow additions."""
 
 import copy
 

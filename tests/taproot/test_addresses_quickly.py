@@ -1,4 +1,4 @@
-"""Two libraries read addresses: the quick one only where it says exactly what the careful one says."""
+"""The fast address parser is used only where it agrees exactly with the strict one."""
 
 from __future__ import annotations
 

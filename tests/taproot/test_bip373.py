@@ -1,4 +1,4 @@
-"""BIP 373's own PSBTs: what stands in them is found, the signatures verify and join, and malformed ones are refused."""
+"""BIP 373's PSBTs: their fields are parsed, their signatures verify and aggregate, and malformed ones are refused."""
 
 from __future__ import annotations
 

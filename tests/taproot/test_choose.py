@@ -1,4 +1,4 @@
-"""What pays, over many random wallets: never below the asked rate, whoever signs, and no satoshi lost."""
+"""Coin selection over many random wallets: the fee rate is met for any signers, and no satoshi is lost."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def a_wallet(draw: random.Random) -> tuple[list[Coin], list[Payment], int]:
 
 
 def checked(wallet: PublicWallet, draft: Draft, rate_kvb: int) -> None:
-    """By what a node reads of it."""
+    """Check the selection by parsing its PSBT as a node would."""
     spend = read_spend(draft.psbt, wallet)
     assert spend.input_sats == spend.sent_sats + spend.change_sats + spend.fee_sats
     assert (spend.fee_sats, spend.change_sats, spend.most_vsize) == (
@@ -73,7 +73,7 @@ def checked(wallet: PublicWallet, draft: Draft, rate_kvb: int) -> None:
     asked = spend.most_vsize * rate_kvb / 1000
     assert spend.fee_sats >= asked
     assert all(output.amount_sats >= DUST_SATS for output in spend.outputs)
-    # Change costs 43 bytes, and nobody makes it below dust.
+    # A change output costs 43 vbytes, and is omitted if it would be dust.
     assert spend.fee_sats <= asked + 1 + (0 if spend.change_sats else 43 * rate_kvb / 1000 + DUST_SATS)
 
 

@@ -1,4 +1,4 @@
-"""PSBTs on their way to whoever signs with us and back: fields written and read, and every way to spoil them."""
+"""PSBTs exchanged with external cosigners: writing and reading their fields, and refusing corrupt ones."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def payment(version: int, inputs: int = 2) -> bytes:
 
 
 def given_by_all(leaf: Leaf | None, spend: Spend, *, signed: bool) -> list[Contribution]:
-    """Nonces, and perhaps something in the place of partial signatures, of everybody in a key."""
+    """Return nonces, and optionally dummy partial signatures, for all participants of a key."""
     key = WALLET.key if leaf is None else leaf.keys[0]
     secrets = {secret.point().to_bytes(): secret for secret in SECRETS}
     found = []
@@ -125,7 +125,7 @@ def test_what_is_written_is_read_and_stripped_again(version: int, leaf: Leaf | N
 
 
 def test_fields_of_the_other_way_are_not_mixed_up() -> None:
-    """The same participants by the key path and by a leaf: what was given for one is nothing to the other."""
+    """With the same participants on the key path and in a leaf, the fields of one do not count for the other."""
     psbt = payment(2)
     spend = read_spend(psbt, WALLET)
     contributions = given_by_all(PAIR, spend, signed=False)
@@ -137,12 +137,12 @@ def test_fields_of_the_other_way_are_not_mixed_up() -> None:
 
 
 TREE = [aggregate([KEYS[0], *pair]) for pair in combinations(MORE, 2)]
-"""Ten quorums of six participants, of whom the first stands in all."""
+"""Ten quorums of six participants, all of which include the first."""
 
 
 @pytest.mark.parametrize("given", [0, 1, len(TREE)])
 def test_of_a_larger_tree_any_number_of_quorums_may_have_nonces(given: int) -> None:
-    """Bitcoin Core lists the participants of every aggregate, and gives a nonce for each that its key stands in."""
+    """Bitcoin Core lists the participants of every aggregate, and gives a nonce for each that includes its key."""
     leaves = tuple(Leaf(f"quorum-{i}", (key,)) for i, key in enumerate(TREE[1:]))
     tree = PublicWallet(Network.REGTEST, TREE[0], quorum_leaves=leaves)
     ways = [(TREE[0], None), *((leaf.keys[0], leaf) for leaf in leaves)]
@@ -240,7 +240,7 @@ def test_what_is_half_filled_is_refused_and_can_be_stripped(spoil: Spoil) -> Non
 @settings(max_examples=300, deadline=None)
 @given(st.integers(0, 2**32))
 def test_random_bytes_in_the_wrong_place_never_crash(seed: int) -> None:
-    """Flip, cut, double and insert: it is read, or refused by name; a part that is read stands where it was written."""
+    """A corrupted PSBT is either refused with a code, or read with every part in its original position."""
     random = Random(seed)
     psbt = payment(random.choice([0, 2]))
     leaf = random.choice([None, PAIR])
@@ -277,7 +277,7 @@ def test_random_bytes_in_the_wrong_place_never_crash(seed: int) -> None:
 
 
 def signed_by_all(tasks: tuple[SigningTask, ...]) -> list[list[bytes]]:
-    """The signature of each key of the leaf, for each input."""
+    """Return the signature of each key of the leaf, for each input."""
     rows = []
     for task in tasks:
         assert task.leaf is not None
@@ -314,7 +314,7 @@ def test_script_signatures_count_only_when_they_are_valid() -> None:
 
 
 def test_only_in_a_leaf_of_several_keys_may_somebody_have_signed_first() -> None:
-    """A signature that stands there already is policy's to know of, or nobody's: a request must not bring its end."""
+    """A request may contain only the existing signatures that the policy is told about."""
     psbt = payment(2)
     for leaf in (None, PAIR, SOME):
         spend = read_spend(psbt, WALLET, leaf=leaf)
@@ -334,14 +334,14 @@ def test_only_in_a_leaf_of_several_keys_may_somebody_have_signed_first() -> None
 
 
 def test_a_finished_witness_counts_only_as_the_leaf_has_it() -> None:
-    """What comes back from whoever signs last: the leaf's own script and proof, and one place for each of its keys."""
+    """The last signer's witness must have the leaf's script and control block, and one entry for each key."""
     psbt = payment(2)
     spend = read_spend(psbt, WALLET, leaf=SOME)
     tasks = signing_tasks(psbt, spend, WALLET, SOME)
     rows = [(row[0], row[1], b"") for row in signed_by_all(tasks)]
 
     def found(*tops: list[bytes]) -> object:
-        """What is read where the first inputs end in these witnesses, and the others in the right ones."""
+        """Read a PSBT whose first inputs have these witnesses, and whose other inputs have correct ones."""
         document = Psbt.parse(fill(psbt, WALLET, spend, SOME))
         for one, stack in zip(document.inputs, (*tops, *whole[len(tops) :]), strict=True):
             one.final_script_witness = Witness(stack)
@@ -373,7 +373,7 @@ def test_a_finished_witness_counts_only_as_the_leaf_has_it() -> None:
 
 
 def test_whatever_put_a_witness_together_it_is_looked_at_as_the_chain_would() -> None:
-    """Beside those that count signatures before: nothing leaves that only looks finished."""
+    """In addition to the earlier signature counts, the final witness is verified in full."""
     psbt = payment(2, inputs=1)
     spend = read_spend(psbt, WALLET, leaf=SOME)
     [task] = signing_tasks(psbt, spend, WALLET, SOME)
@@ -492,7 +492,7 @@ def _change_tree(document: Psbt) -> None:
 def test_what_is_said_of_leaves_must_be_what_the_wallet_registered(
     spoil: Callable[[Psbt], None], code: str
 ) -> None:
-    """Whatever a PSBT tells of roots, proofs, scripts and trees is compared, though nothing is taken from it."""
+    """Roots, proofs, scripts and trees in a PSBT are checked against the wallet, but never used."""
     psbt = payment(2)
     filled = fill(psbt, WALLET, read_spend(psbt, WALLET, leaf=PAIR), PAIR)
     read_spend(filled, WALLET, leaf=PAIR)

@@ -30,7 +30,7 @@ ORIGIN = (
     "[7b967aa8]tpubD6NzVbkrYhZ4YLQCZAoiBw2jVPGG3uXDnDgK7wtY4JkjYF"
     "pfKUfnN1Y3ZRnQoqTDaB1axojbJQhu5prvWvt9W8gWxyUrUEnwiA2gFHcrPvq"
 )
-"""A public key in whose base58 the letters `prv` stand by chance, as in one of a thousand."""
+"""A public key whose base58 contains `prv` by chance, as one in a thousand does."""
 
 
 def wallet(label: str) -> PublicWallet:
@@ -90,7 +90,7 @@ def test_the_same_wallet_in_either_form() -> None:
 
 
 def core_says(one: PublicWallet, *, active: bool = True) -> str:
-    """What `listdescriptors` prints of a wallet that has others too, in no order."""
+    """Return shuffled `listdescriptors` output that includes unrelated descriptors."""
     ours = [
         {"desc": one.descriptor(branch=branch), "active": active, "range": [0, 999], "next": 0}
         | ({"internal": branch == 1} if active else {})
@@ -160,7 +160,7 @@ XPUB = ORIGIN.partition("]")[2]
 
 
 def placed(depth: int, network: Network = Network.REGTEST) -> str:
-    """A key that says how deep it stands, and of which network it is."""
+    """Return an extended key with a chosen depth and network."""
     one = wallet("placed").key.key
     return ExtendedKey(one.public_key, one.chain_code, depth=depth).xpub(network)
 

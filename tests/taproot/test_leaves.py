@@ -34,7 +34,7 @@ def key(label: str, branches: tuple[int, int] = (0, 1)) -> WalletKey:
 
 
 def leaf(random: Random, number: int) -> Leaf:
-    """Any leaf there is, all its keys its own."""
+    """Draw a leaf of any kind, with keys of its own."""
     count = random.choice([1, 1, 2, 3, 16])
     lock = random.choice(["", "older", "time", "after", "moment"])
     older = {"older": random.randint(1, 65_535), "time": OLDER_IS_TIME | random.randint(1, 65_535)}.get(

@@ -1,4 +1,4 @@
-"""Previous transactions in a PSBT: they prove the coins and go, unless they lie."""
+"""Previous transactions in a PSBT are checked against the inputs and then stripped. Mismatches are refused."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ NON_WITNESS, WITNESS = b"\x00", b"\x01"
 
 
 def made_by(path: WalletPath, *, others: int, segwit: bool) -> Coin:
-    """A coin that is the last output of a transaction with many."""
+    """Return a UTXO that is the last of a transaction's many outputs."""
     spent = b"\x01" + path.index.to_bytes(32, "big") + bytes(4) + b"\x00" + b"\xff" * 4
     outputs = [(1_000 + i, b"\x00\x14" + bytes(20)) for i in range(others)] + [(70_000, WALLET.script(path))]
     count = len(outputs)

@@ -1,4 +1,4 @@
-"""A PSBT that was broken or lies meets a typed refusal, fast, whatever was done to it."""
+"""Any corrupt or dishonest PSBT is refused quickly, with a typed error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a good PSBT says is read rightly, from either version, with and without hints."""
+"""Valid PSBTs of either version are read correctly, with and without hints."""
 
 from __future__ import annotations
 

@@ -118,7 +118,7 @@ def test_whoever_moves_the_gap_ahead_costs_neither_memory_nor_time() -> None:
 
 @pytest.mark.slow
 def test_a_search_answers_alike_whatever_was_searched_before() -> None:
-    """A node that starts again reads its old requests anew, and must understand them as it did."""
+    """A restarted node parses its old requests again, and must get the same results."""
     used, fresh = LoneSigner("alike", gap_limit=1_000).wallet, LoneSigner("alike", gap_limit=1_000).wallet
     for next_change in (0, 3_000, 4_001, 9_000):
         used.find(output_script(bytes(32)), next_change=next_change)
