@@ -33,7 +33,7 @@ class PsbtFile:
             psbt, form = _decoded(data)
             return cls(path, without_previous(psbt), form)
         except StateError as error:
-            raise UsageError(str(error)) from None
+            raise UsageError(str(error), code=error.code) from None
         except (ValueError, PsbtRefused) as error:
             raise UsageError(f"{path}: {error}", code="invalid-psbt") from None
 

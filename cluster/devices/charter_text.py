@@ -108,7 +108,7 @@ class Shape:
 def _outsider(text: str, option: str, *, cosigns: bool) -> Outsider:
     name, equals, key = text.partition("=")
     if not equals or not NAME.fullmatch(name):
-        raise UsageError(f"{option}: write NAME=[fingerprint/path]xpub")
+        raise UsageError(f"{option}: write NAME=[fingerprint/path]xpub", code="invalid-charter")
     return Outsider(name, key.strip(), cosigns)
 
 
@@ -129,7 +129,7 @@ def _leaf(text: str, names: Sequence[str], wallets: Mapping[str, Proposed]) -> L
     name, equals, script = text.partition("=")
     script = "".join(script.split())
     if not equals or not NAME.fullmatch(name):
-        raise UsageError(f"--leaf: {_HELP}")
+        raise UsageError(f"--leaf: {_HELP}", code="invalid-charter")
     timed = _TIMED.fullmatch(script)
     inner, older, after = script, 0, 0
     if timed:
@@ -159,7 +159,7 @@ def _leaf(text: str, names: Sequence[str], wallets: Mapping[str, Proposed]) -> L
         return LeafPlan(
             name, "pk", _participant_indexes(matched["key"], names, f"--leaf {name}"), 1, older, after
         )
-    raise UsageError(f"--leaf {name}: {_HELP}")
+    raise UsageError(f"--leaf {name}: {_HELP}", code="invalid-charter")
 
 
 def _older(text: str) -> int:
@@ -170,7 +170,8 @@ def _older(text: str) -> int:
     units = -(-seconds // _UNIT_S)
     if not 0 < units <= 0xFFFF:
         raise UsageError(
-            "--leaf: older() takes 1 to 65535 blocks (455 days), or a time up to 388d, such as older(365d)"
+            "--leaf: older() takes 1 to 65535 blocks (455 days), or a time up to 388d, such as older(365d)",
+            code="invalid-charter",
         )
     return OLDER_IS_TIME | units
 
@@ -185,5 +186,7 @@ def _after(text: str) -> int:
     except ValueError:
         moment = 0
     if not 0 < moment < 1 << 31:
-        raise UsageError("--leaf: after() takes a block height, or a day such as after(2030-01-31)")
+        raise UsageError(
+            "--leaf: after() takes a block height, or a day such as after(2030-01-31)", code="invalid-charter"
+        )
     return moment

@@ -72,7 +72,10 @@ def _ask(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
     answer = owner.confirms(ticket)
     if ticket.state is State.MAY_BE_SIGNED:
         if not answer.yes:
-            raise Refused("nothing more was signed; any earlier answer from this device remains valid")
+            raise Refused(
+                "nothing more was signed; any earlier answer from this device remains valid",
+                code="offline-refused",
+            )
         return
     try:
         run.apply_owner_command(answer)

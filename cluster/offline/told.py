@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
+
 from cluster.errors import ClusterError, NonceError, NoQuorum, PeerError, Refused, UsageError, Waiting
 from cluster.messages.offline import BundleReply, Outcome
 from cluster.roster.roster import Roster
 
-_ERRORS: dict[Outcome, tuple[type[ClusterError], str]] = {
+_ERRORS: dict[Outcome, tuple[Callable[[str], ClusterError], str]] = {
     Outcome.REFUSED: (Refused, "{who} did not sign; the reason is on that device's screen"),
     Outcome.ENDED: (NoQuorum, "this request has expired or was refused; make a new request and export that"),
     Outcome.NONCES_LOST: (
@@ -14,20 +17,23 @@ _ERRORS: dict[Outcome, tuple[type[ClusterError], str]] = {
         "the online nodes lost their nonces for this bundle after a restart or sleep; export it again",
     ),
     Outcome.POOL_SHORT: (
-        NonceError,
+        partial(NonceError, code="pool-missing"),
         "signing with two offline devices needs nonce pools and cannot use a recovery leaf; "
         "too few pool nonces are known for: {who} (see `assent pages howto/air-gapped-signer`)",
     ),
     Outcome.TOO_LARGE: (UsageError, "the request is too large for one bundle; spend fewer coins at once"),
-    Outcome.WHICH_NODE: (UsageError, "choose the device with --to: {who}"),
-    Outcome.UNKNOWN: (UsageError, "the coordinator has no such open request{open}"),
+    Outcome.WHICH_NODE: (partial(UsageError, code="missing-option"), "choose the device with --to: {who}"),
+    Outcome.UNKNOWN: (
+        partial(UsageError, code="unknown-id"),
+        "the coordinator has no such open request{open}",
+    ),
     Outcome.SENSELESS: (
         UsageError,
         "the answer does not match the coordinator's request; export again",
     ),
 }
 _NOT_YET = (
-    Waiting,
+    partial(Waiting, code="awaiting-approval"),
     "too few approvals to export a bundle; waiting for the approval of one or more of: {who}",
 )
 _HALF_SIGNED = (

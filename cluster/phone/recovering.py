@@ -29,7 +29,7 @@ def papers_of(file: str) -> Papers:
     try:
         return Papers(read_backup(file.encode())[0].roster, (file,))
     except BackupError as error:
-        raise ConfigError(f"this backup cannot be used: {error}") from None
+        raise ConfigError(f"this backup cannot be used: {error}", code="invalid-backup") from None
 
 
 def again(

@@ -34,7 +34,10 @@ def check_new_anchor(path: Path) -> None:
     try:
         mode = os.stat(path.parent).st_mode
     except OSError as error:
-        raise StateError(f"{path.parent}: {(error.strerror or 'cannot be read').lower()}") from None
+        text = f"{path.parent}: {(error.strerror or 'cannot be read').lower()}"
+        if isinstance(error, FileNotFoundError):
+            raise StateError(text, code="file-not-found") from None
+        raise StateError(text, code="file-unreadable") from None
     if not stat.S_ISDIR(mode):
         raise StateError(f"{path.parent}: not a directory", code="not-a-directory")
     if mode & 0o022:

@@ -107,8 +107,10 @@ def _read(path: Path, max_bytes: int, *, private: bool) -> bytes:
     try:
         # O_NONBLOCK keeps a FIFO at this path from blocking the process.
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+    except FileNotFoundError as error:
+        raise StateError(f"{path}: {_reason(error)}", code="file-not-found") from None
     except OSError as error:
-        raise StateError(f"{path}: {_reason(error)}") from None
+        raise StateError(f"{path}: {_reason(error)}", code="file-unreadable") from None
     try:
         status = os.fstat(descriptor)
         if not stat.S_ISREG(status.st_mode):
@@ -147,7 +149,7 @@ def _write(path: Path, data: bytes, mode: int, *, replace: bool) -> None:
             code="file-exists",
         ) from None
     except OSError as error:
-        raise StateError(f"{path}: {_reason(error)}") from None
+        raise StateError(f"{path}: {_reason(error)}", code="write-failed") from None
 
 
 def sync(descriptor: int) -> None:

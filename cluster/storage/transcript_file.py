@@ -33,7 +33,7 @@ class TranscriptFile:
             flags = os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK
             self._descriptor = os.open(path, flags, 0o600)
         except OSError as error:
-            raise StateError(f"{path}: {(error.strerror or '').lower()}") from None
+            raise StateError(f"{path}: {(error.strerror or '').lower()}", code="write-failed") from None
         try:
             check_private_file(path)
             self._size = self._begin()
