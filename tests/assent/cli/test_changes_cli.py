@@ -144,7 +144,9 @@ def test_a_tighter_profile_holds_at_once_and_a_looser_one_says_what_it_waits_for
         assert shown["since_ms"]
 
 
-def test_the_owner_sees_and_cancels_a_change(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_owner_sees_and_cancels_a_change(
+    home: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     assert init() == 0
     with running(DataDir(home / "home", "regtest")) as world:
         assert run(["policy", "changes", *AT]) == 0
@@ -162,6 +164,7 @@ def test_the_owner_sees_and_cancels_a_change(home: Path, capsys: pytest.CaptureF
         assert "in force, version 1" in status
         assert "looser policies that wait: 1" in status
         assert run(["policy", "consent", found[:16], *AT, *PASS]) == 3
+        assert last_error() == "command-not-applicable"
         assert "own change" in said(capsys)
         for bad in ("zz", found[:4], "ff" * 32):
             assert run(["policy", "cancel", bad, *AT]) == 2
@@ -207,7 +210,9 @@ def test_approve_and_refuse_answer_a_change_too(home: Path, capsys: pytest.Captu
         capsys.readouterr()
 
 
-def test_one_wallet_may_have_a_profile_of_its_own(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_one_wallet_may_have_a_profile_of_its_own(
+    home: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     assert init() == 0
     with running(DataDir(home / "home", "regtest")) as world:
         wallet = world.make_wallet()
@@ -215,7 +220,8 @@ def test_one_wallet_may_have_a_profile_of_its_own(home: Path, capsys: pytest.Cap
         assert run(["policy", "set", "tight.yaml", "--wallet", "vault", *AT, *PASS]) == 0
         assert (world.limit("node0", wallet.wallet_id), world.limit()) == ("40_000sat", "50_000sat")
         assert run(["policy", "set", "tight.yaml", "--wallet", "none", *AT, *PASS]) == 3
-        assert "no wallet none" in said(capsys)
+        assert last_error() == "unknown-wallet"
+        assert "none" in said(capsys)
         assert run(["policy", "show", "--wallet", "vault", *AT, "--json"]) == 0
         assert given(capsys)["wallet"] == "vault"
         assert run(["policy", "show", *AT, "--json"]) == 0
@@ -224,7 +230,7 @@ def test_one_wallet_may_have_a_profile_of_its_own(home: Path, capsys: pytest.Cap
         assert given(capsys)["direction"] == "same"
 
 
-def test_an_overlay_is_sent_with_its_base(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_overlay_is_sent_with_its_base(home: Path, capsys: pytest.CaptureFixture[str], last_error) -> None:
     assert init() == 0
     with running(DataDir(home / "home", "regtest")) as world:
         capsys.readouterr()
@@ -235,7 +241,7 @@ def test_an_overlay_is_sent_with_its_base(home: Path, capsys: pytest.CaptureFixt
         assert given(capsys)["base"] == WITH_NODES
         assert run(["policy", "set", "over.yaml", "--base", "alone.yaml", *AT, *PASS]) == 5
         assert run(["policy", "set", "tight.yaml", "--base", "loose.yaml", *AT, *PASS]) == 2
-        assert "has no `extends`" in said(capsys)
+        assert last_error() == "unused-base"
         (home / "changing.yaml").unlink()
         assert run(["policy", "set", "over.yaml", *AT, *PASS]) == 3
         assert "changing.yaml" in said(capsys)
@@ -244,11 +250,13 @@ def test_an_overlay_is_sent_with_its_base(home: Path, capsys: pytest.CaptureFixt
 # With a stopped node.
 
 
-def test_at_rest_only_what_tightens_is_taken(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_at_rest_only_what_tightens_is_taken(
+    home: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     assert init("--policy", "changing.yaml") == 0
     capsys.readouterr()
     assert run(["policy", "set", "loose.yaml", *AT, *PASS]) == 3
-    assert "start it" in said(capsys)
+    assert last_error() == "not-running"
     assert run(["policy", "set", "tight.yaml", *AT, *PASS, "--json"]) == 0
     facts = given(capsys)
     assert (facts["version"], facts["direction"]) == (2, "tighter")

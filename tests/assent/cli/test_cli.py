@@ -72,17 +72,20 @@ def test_init_makes_a_private_directory_and_shows_the_words_once(
         unseal_seed(datadir, b"wrong")
 
 
-def test_init_touches_nothing_that_is_there(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_init_touches_nothing_that_is_there(
+    home: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     assert init("home") == 0
     before = {path: path.read_bytes() for path in home.rglob("*") if path.is_file()}
     capsys.readouterr()
     assert init("home") == 3
-    assert "nothing was changed" in error_of(capsys)
+    assert last_error() == "datadir-exists"
+    assert error_of(capsys)
     assert {path: path.read_bytes() for path in home.rglob("*") if path.is_file()} == before
 
 
 def test_an_anchor_is_made_with_the_node_and_stands_in_its_config(
-    home: Path, capsys: pytest.CaptureFixture[str]
+    home: Path, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
     other = home / 'the "other" disk'
     other.mkdir(mode=0o755)
@@ -97,15 +100,17 @@ def test_an_anchor_is_made_with_the_node_and_stands_in_its_config(
         keys = party.keys(unseal_seed(datadir, b"correct horse"))
         assert Anchor(file, keys.anchor_key()).read() == Anchored(Head(), 0, "")
     assert init("phone", "node", "--anchor", str(file)) == 3  # another node's
-    assert "its own anchor file" in error_of(capsys)
+    assert last_error() == "file-exists"
+    assert "anchor" in error_of(capsys)
     assert not (home / "phone").exists()
 
 
 def test_an_anchor_is_not_inside_its_node_and_goes_when_the_node_is_not_made(
-    home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, last_error
 ) -> None:
     assert init("home", "node", "--anchor", str(home / "home" / "regtest" / "a")) == 2
-    assert "outside the data directory" in error_of(capsys)
+    assert last_error() == "invalid-anchor-path"
+    assert error_of(capsys)
     (home / "other").mkdir(mode=0o700)
 
     def full(*_: object, **__: object) -> None:
@@ -125,58 +130,116 @@ def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest
 
 
 @pytest.mark.parametrize(
-    ("arguments", "code", "said"),
+    ("arguments", "exit_code", "code", "named"),
     [
-        (["init", "--role", "node", "--name", "Home"], 2, "invalid name"),
-        (["init", "--role", "node", "--name", "n\x1b[2J"], 2, "\\x1b[2J"),
-        (["init", "--role", "king", "--name", "home"], 2, "--role"),
-        (["init", "--role", "coordinator", "--name", "relay"], 2, "--listen"),
-        (["init", "--role", "coordinator", "--name", "relay", "--listen", "relay:1"], 3, "tcp://"),
+        (["init", "--role", "node", "--name", "Home"], 2, "invalid-name", "'Home'"),
+        (["init", "--role", "node", "--name", "n\x1b[2J"], 2, "invalid-name", "\\x1b[2J"),
+        (["init", "--role", "king", "--name", "home"], 2, "usage", "--role"),
+        (["init", "--role", "coordinator", "--name", "relay"], 2, "missing-option", "--listen"),
+        (
+            ["init", "--role", "coordinator", "--name", "relay", "--listen", "relay:1"],
+            3,
+            "invalid-endpoint",
+            "tcp://",
+        ),
         (
             ["init", "--role", "client", "--name", "c", "--listen", "tcp://127.0.0.1:1"],
             2,
-            "--listen is only for --role coordinator",
+            "conflicting-options",
+            "--role coordinator",
         ),
-        (["init", "--role", "client", "--name", "c", "--policy", "p"], 2, "--policy is only for --role node"),
+        (["init", "--role", "client", "--name", "c", "--policy", "p"], 2, "conflicting-options", "--policy"),
         (
             ["init", "--role", "client", "--name", "c", "--quorum-role", "p"],
             2,
-            "--quorum-role is only for --role node",
+            "conflicting-options",
+            "--quorum-role",
         ),
-        (["init", "--role", "person", "--name", "c", "--quorum-role", "p"], 2, "--person-role"),
-        (["init", "--role", "node", "--name", "c", "--person-role", "p"], 2, "--role person"),
-        (["init", "--role", "person", "--name", "c", "--person-role", "P"], 2, "invalid name"),
-        (["init", "--role", "person", "--name", "c", *["--person-role", "p"] * 2], 2, "each only once"),
-        (["init", "--role", "person", "--name", "c", "--person", "ann"], 2, "--role client"),
-        (["init", "--role", "client", "--name", "c", "--person", "Ann"], 2, "invalid name"),
-        (["init", "--role", "node", "--name", "c", "--kdf-memory", "18"], 2, "between 19"),
-        (["init", "--role", "node", "--name", "c", "--policy", "missing.yaml"], 3, "missing.yaml"),
-        (["init", "--role", "node", "--name", "c"], 2, "--passphrase-file"),
-        (["init", "--role", "node", "--name", "c", "--passphrase-file", "none"], 3, "none"),
+        (
+            ["init", "--role", "person", "--name", "c", "--quorum-role", "p"],
+            2,
+            "conflicting-options",
+            "--person-role",
+        ),
+        (
+            ["init", "--role", "node", "--name", "c", "--person-role", "p"],
+            2,
+            "conflicting-options",
+            "--role person",
+        ),
+        (["init", "--role", "person", "--name", "c", "--person-role", "P"], 2, "invalid-name", "'P'"),
+        (
+            ["init", "--role", "person", "--name", "c", *["--person-role", "p"] * 2],
+            2,
+            "invalid-roles",
+            "--person-role",
+        ),
+        (
+            ["init", "--role", "person", "--name", "c", "--person", "ann"],
+            2,
+            "conflicting-options",
+            "--role client",
+        ),
+        (["init", "--role", "client", "--name", "c", "--person", "Ann"], 2, "invalid-name", "'Ann'"),
+        (["init", "--role", "node", "--name", "c", "--kdf-memory", "18"], 2, "kdf-memory-out-of-range", "19"),
+        (["init", "--role", "node", "--name", "c", "--policy", "missing.yaml"], 3, "config", "missing.yaml"),
+        (["init", "--role", "node", "--name", "c"], 2, "usage", "--passphrase-file"),
+        (["init", "--role", "node", "--name", "c", "--passphrase-file", "none"], 3, "file-not-found", "none"),
         (
             ["init", "--role", "node", "--name", "c", "--passphrase-fd", CLOSED],
             2,
+            "usage",
             f"--passphrase-fd {CLOSED}",
         ),
-        (["init", "--role", "client", "--name", "c", "--anchor", "/a/b"], 2, "--role node"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "a/b"], 2, "absolute file path"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "/a\n/b"], 2, "absolute file path"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "/absent/c.anchor"], 3, "/absent: no such"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "/dev/null/c.anchor"], 3, "not a directory"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "/dev/null"], 3, "its own anchor file"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "/tmp/no-such.anchor"], 3, "chmod go-w"),
-        (["init", "--role", "node", "--name", "c", "--anchor", "/proc/c.anchor", *PASS], 3, "/proc"),
-        (["frobnicate"], 2, "frobnicate"),
-        (["status"], 3, "assent init"),
-        (["status", "--frob"], 2, "--frob"),
-        (["roster", "build", "--out", "r", "pass"], 3, "not a public part"),
-        (["roster", "show", "pass"], 3, "not a roster"),
-        (["roster", "show", "absent"], 3, "absent"),
-        (["sign", "absent.psbt"], 2, "absent.psbt"),
-        (["sign", "pass"], 2, "not a PSBT"),
-        (["sign", "pass", "--timeout", "10"], 2, "--timeout"),
-        (["sign", "pass", "--expires", "0h"], 2, "--expires"),
-        (["recover", "--backup", "pass", "--name", "home"], 3, "not a backup"),
+        (
+            ["init", "--role", "client", "--name", "c", "--anchor", "/a/b"],
+            2,
+            "conflicting-options",
+            "--role node",
+        ),
+        (["init", "--role", "node", "--name", "c", "--anchor", "a/b"], 2, "invalid-anchor-path", "--anchor"),
+        (
+            ["init", "--role", "node", "--name", "c", "--anchor", "/a\n/b"],
+            2,
+            "invalid-anchor-path",
+            "--anchor",
+        ),
+        (
+            ["init", "--role", "node", "--name", "c", "--anchor", "/absent/c.anchor"],
+            3,
+            "file-not-found",
+            "/absent",
+        ),
+        (
+            ["init", "--role", "node", "--name", "c", "--anchor", "/dev/null/c.anchor"],
+            3,
+            "not-a-directory",
+            "/dev/null",
+        ),
+        (["init", "--role", "node", "--name", "c", "--anchor", "/dev/null"], 3, "file-exists", "/dev/null"),
+        (
+            ["init", "--role", "node", "--name", "c", "--anchor", "/tmp/no-such.anchor"],
+            3,
+            "insecure-permissions",
+            "chmod go-w",
+        ),
+        (
+            ["init", "--role", "node", "--name", "c", "--anchor", "/proc/c.anchor", *PASS],
+            3,
+            "write-failed",
+            "/proc",
+        ),
+        (["frobnicate"], 2, "unknown-command", "frobnicate"),
+        (["status"], 3, "state", "assent init"),
+        (["status", "--frob"], 2, "usage", "--frob"),
+        (["roster", "build", "--out", "r", "pass"], 3, "invalid-public-part", "pass"),
+        (["roster", "show", "pass"], 3, "invalid-roster", "pass"),
+        (["roster", "show", "absent"], 3, "file-not-found", "absent"),
+        (["sign", "absent.psbt"], 2, "file-not-found", "absent.psbt"),
+        (["sign", "pass"], 2, "invalid-psbt", "pass"),
+        (["sign", "pass", "--timeout", "10"], 2, "invalid-duration", "--timeout"),
+        (["sign", "pass", "--expires", "0h"], 2, "invalid-duration", "--expires"),
+        (["recover", "--backup", "pass", "--name", "home"], 3, "invalid-backup", "pass"),
     ],
 )
 def test_bad_input_is_one_line_and_leaves_nothing(
@@ -184,18 +247,19 @@ def test_bad_input_is_one_line_and_leaves_nothing(
     capsys: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
     arguments: list[str],
-    code: int,
-    said: str,
+    exit_code: int,
+    code: str,
+    named: str,
 ) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(home / "xdg"))
     monkeypatch.setattr("sys.stdin", open(os.devnull))  # noqa: SIM115
     before = sorted(home.rglob("*"))
-    assert run(arguments) == code
-    assert said in error_of(capsys)
+    assert run(arguments) == exit_code
+    assert named in error_of(capsys)
     assert sorted(home.rglob("*")) == before
-    assert run([*arguments, "--json"]) == code
-    out = capsys.readouterr().out
-    assert json.loads(out)["error"]["exit_code"] == code
+    assert run([*arguments, "--json"]) == exit_code
+    error = json.loads(capsys.readouterr().out)["error"]
+    assert (error["exit_code"], error["code"]) == (exit_code, code)
     assert sorted(home.rglob("*")) == before
 
 
@@ -209,7 +273,7 @@ def three(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_a_roster_is_built_shown_accepted_once_and_never_changed(
-    home: Path, capsys: pytest.CaptureFixture[str]
+    home: Path, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
     three(home, capsys)
     assert run(["roster", "show", "roster.json", "--json"]) == 0
@@ -227,14 +291,15 @@ def test_a_roster_is_built_shown_accepted_once_and_never_changed(
     assert run(["roster", "accept", "other.json", "--yes", "--datadir", "one", "--json"]) == 3
     assert json.loads(capsys.readouterr().out)["error"]["code"] == "roster-already-accepted"
     assert run(["roster", "build", "--out", "roster.json", *parts]) == 3
-    assert "not overwritten" in error_of(capsys)
+    assert last_error() == "file-exists"
+    assert "roster.json" in error_of(capsys)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("typed", "code"), [("yes", 0), ("y", 0), (" Y ", 0), ("", 3), ("no", 3), ("yeah", 3)]
 )
-def test_a_yes_may_be_short(
+def test_a_confirmation_may_be_short(
     home: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, typed: str, code: int
 ) -> None:
     three(home, capsys)
@@ -242,59 +307,69 @@ def test_a_yes_may_be_short(
     assert run(["roster", "accept", "roster.json", "--datadir", "one"]) == code
 
 
-def test_a_roster_without_this_party_is_refused(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_roster_without_this_party_is_refused(
+    home: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     three(home, capsys)
     assert init("stranger") == 0
     capsys.readouterr()
     assert run(["roster", "accept", "roster.json", "--yes", "--datadir", "stranger"]) == 3
-    assert "stranger is not in the roster" in error_of(capsys)
+    assert last_error() == "not-in-roster"
+    assert "stranger" in error_of(capsys)
 
 
-def test_what_needs_something_first_says_what(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_what_needs_something_first_says_what(
+    home: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     three(home, capsys)
     cases = [
-        (["node", "run", "--datadir", "one", *PASS], 3, "assent roster accept"),
-        (["node", "run", "--datadir", "laptop", *PASS], 3, "a client's data directory"),
-        (["coordinator", "run", "--datadir", "one", *PASS], 3, "a node's data directory"),
-        (["keygen", "--name", "w", "--threshold", "1", "--datadir", "one", *PASS], 3, "for a client"),
+        (["node", "run", "--datadir", "one", *PASS], 3, "no-roster", "assent roster accept"),
+        (["node", "run", "--datadir", "laptop", *PASS], 3, "wrong-role", "client's"),
+        (["coordinator", "run", "--datadir", "one", *PASS], 3, "wrong-role", "node's"),
+        (["keygen", "--name", "w", "--threshold", "1", "--datadir", "one", *PASS], 3, "wrong-role", "client"),
         (
             ["keygen", "--name", "w", "--threshold", "1", "--datadir", "laptop", *PASS],
             3,
+            "no-roster",
             "assent roster accept",
         ),
-        (["pending", "--datadir", "one"], 3, "`assent node run`"),
-        (["approve", "0123456789", "--datadir", "one", *PASS], 3, "`assent node run`"),
-        (["refuse", "0123456789", "--datadir", "one"], 3, "`assent node run`"),
-        (["pending", "--datadir", "laptop"], 3, "a client's data directory"),
-        (["address", "--datadir", "laptop"], 3, "no finished wallet"),
-        (["descriptor", "--wallet", "w", "--datadir", "laptop"], 3, "no wallet w on this client"),
-        (["backup", "show", "--datadir", "laptop"], 3, "no finished wallet"),
-        (["policy", "show", "--datadir", "one"], 3, "`assent policy set FILE`"),
+        (["pending", "--datadir", "one"], 3, "not-running", "`assent node run`"),
+        (["approve", "0123456789", "--datadir", "one", *PASS], 3, "not-running", "`assent node run`"),
+        (["refuse", "0123456789", "--datadir", "one"], 3, "not-running", "`assent node run`"),
+        (["pending", "--datadir", "laptop"], 3, "wrong-role", "client's"),
+        (["address", "--datadir", "laptop"], 3, "no-wallet", "wallet"),
+        (["descriptor", "--wallet", "w", "--datadir", "laptop"], 3, "unknown-wallet", "wallet w"),
+        (["backup", "show", "--datadir", "laptop"], 3, "no-wallet", "wallet"),
+        (["policy", "show", "--datadir", "one"], 3, "no-policy", "`assent policy set FILE`"),
     ]
-    for arguments, code, said in cases:
-        assert run(arguments) == code, arguments
-        assert said in error_of(capsys), arguments
+    for arguments, exit_code, code, named in cases:
+        assert (run(arguments), last_error()) == (exit_code, code), arguments
+        assert named in error_of(capsys), arguments
     assert run(["roster", "accept", "roster.json", "--yes", "--datadir", "laptop"]) == 0
     capsys.readouterr()
     assert run(["status", "--datadir", "laptop", "--passphrase-file", "bad"]) == 7
-    assert "wrong passphrase" in error_of(capsys)
+    assert last_error() == "wrong-passphrase"
+    assert error_of(capsys)
 
 
-def test_a_directory_in_use_is_left_alone(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_directory_in_use_is_left_alone(home: Path, capsys: pytest.CaptureFixture[str], last_error) -> None:
     three(home, capsys)
     with DataDir(home / "one", "regtest").lock():
         assert run(["roster", "accept", "roster.json", "--yes", "--datadir", "one"]) == 3
-    assert "another Assent process" in error_of(capsys)
+    assert last_error() == "datadir-in-use"
+    assert error_of(capsys)
 
 
-def test_mainnet_waits_for_the_config(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_mainnet_waits_for_the_config(home: Path, capsys: pytest.CaptureFixture[str], last_error) -> None:
     assert init("home", "node", "--network", "mainnet") == 0
     capsys.readouterr()
     assert run(["policy", "show", "--datadir", "home"]) == 3
+    assert last_error() == "mainnet-not-allowed"
     assert "allow_mainnet: true" in error_of(capsys)
     config = home / "home" / "mainnet" / "config.yaml"
     config.write_text(config.read_text().replace("allow_mainnet: false", "allow_mainnet: true"))
     assert run(["policy", "show", "--datadir", "home"]) == 3
+    assert last_error() == "no-policy"
     assert "`assent policy set FILE`" in error_of(capsys)
 
 

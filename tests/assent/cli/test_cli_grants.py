@@ -83,11 +83,12 @@ def said(capsys: pytest.CaptureFixture[str]) -> str:
     return line
 
 
-def test_at_a_running_node(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
+def test_at_a_running_node(home: Home, capsys: pytest.CaptureFixture[str], last_error) -> None:
     capsys.readouterr()
     with home.running():
         assert run([*MAKE, *AT_NODE, "--passphrase-file", "bad"]) == 7
-        assert "wrong passphrase" in said(capsys)
+        assert last_error() == "wrong-passphrase"
+        assert said(capsys)
         assert run([*MAKE, "--wallet", "vault", "--must-sign", "node0", *AT_NODE, *PASS, "--json"]) == 0
         made = given(capsys)
         assert (made["sum_sats"], made["payments"], made["must_sign"]) == (100_000, 12, "node0")
@@ -122,7 +123,7 @@ def test_a_part_of_nothing_is_said_at_once(home: Home, capsys: pytest.CaptureFix
         assert "rounds down to nothing; name a node with --must-sign" in capsys.readouterr().err
 
 
-def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
+def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[str], last_error) -> None:
     capsys.readouterr()
     assert run(["grant", "list", *AT_NODE]) == 0
     assert capsys.readouterr().out == "nothing is granted here\n"
@@ -137,6 +138,7 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
     assert run(["grant", "list", *AT_NODE]) == 0
     assert "  100_000sat in 12 payments granted in all" in capsys.readouterr().out
     assert run(["grant", "revoke", "0" * 8, *AT_NODE]) == 2
+    assert last_error() == "unknown-id"
     assert "00000000; `assent grant list`" in said(capsys)
     assert run(["grant", "revoke", "xy", *AT_NODE]) == 2
     assert run(["grant", "revoke", str(made["id"]), *AT_NODE]) == 0
@@ -188,7 +190,9 @@ INTEND = ("intent", "make", "--to", TO, "--amount", "40_000sat", "--max-fee", "5
 
 
 @pytest.mark.slow
-def test_an_intent_is_made_shown_and_carried(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_intent_is_made_shown_and_carried(
+    home: Home, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     capsys.readouterr()
     assert run([*INTEND, "--coin", COIN, *AT_CLIENT, *PASS, "--json"]) == 0
     out, err = capsys.readouterr()
@@ -203,11 +207,13 @@ def test_an_intent_is_made_shown_and_carried(home: Home, capsys: pytest.CaptureF
     assert run(["intent", "show", "i.txt", *AT_CLIENT]) == 0
     assert "  fee at most 500sat" in capsys.readouterr().out
     assert run([*INTEND, "--coin", COIN, *AT_CLIENT, *PASS]) == 2
-    assert "i.txt already exists" in said(capsys)
+    assert last_error() == "file-exists"
+    assert "i.txt" in said(capsys)
     # The intent is sent with the request, so an unusable intent is reported before anything is sent.
     Path("spend.psbt").write_bytes(payment(home.wallet, script=STRANGER))
     assert run(["sign", "spend.psbt", "--intent", "pass", *AT_CLIENT, *PASS]) == 2
-    assert "pass is not an intent file" in said(capsys)
+    assert last_error() == "invalid-intent"
+    assert "assent: pass " in said(capsys)
     assert run(["sign", "spend.psbt", "--intent", "i.txt", "--timeout", "1s", *AT_CLIENT, *PASS]) != 0
     with opened(DataDir(Path("client").absolute(), "regtest")) as party:
         [entry] = [read(record) for record in party.records if record.kind == "request"]
@@ -240,7 +246,7 @@ def test_bad_input_makes_no_intent(
     assert not Path("i.txt").exists()
 
 
-def test_a_file_that_is_none_is_named(home: Home, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_file_that_is_none_is_named(home: Home, capsys: pytest.CaptureFixture[str], last_error) -> None:
     capsys.readouterr()
     assert run([*INTEND, "--coin", COIN, *AT_CLIENT, *PASS]) == 0
     good = Path("i.txt").read_text()
@@ -248,7 +254,8 @@ def test_a_file_that_is_none_is_named(home: Home, capsys: pytest.CaptureFixture[
     for text in ("", "assent-intent 1\n", "assent-intent 2\n" + good.partition("\n")[2], good[:-8], "\xff"):
         Path("bad.txt").write_text(text, encoding="latin-1")
         assert run(["intent", "show", "bad.txt", *AT_CLIENT]) == 2
-        assert "bad.txt is not an intent file" in said(capsys)
+        assert last_error() == "invalid-intent"
+        assert "bad.txt" in said(capsys)
     head, body = good.split("\n", 1)
     swapped = body[:-8] + ("AAAA" if body[-8:-4] != "AAAA" else "BBBB") + body[-4:]
     Path("bad.txt").write_text(f"{head}\n{swapped}")

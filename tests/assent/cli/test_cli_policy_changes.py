@@ -66,7 +66,7 @@ def test_without_a_data_directory_each_says_so(
 
 @pytest.mark.parametrize("word", ["abcd", "zz" * 8, "ab" * 33])
 def test_a_person_gives_an_id_that_is_none(
-    word: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    word: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
     monkeypatch.chdir(tmp_path)
     Path("pass").write_text("correct horse\n")
@@ -77,6 +77,8 @@ def test_a_person_gives_an_id_that_is_none(
     capsys.readouterr()
     for command in ("consent", "cancel"):
         assert run(["policy", command, word, *ready]) == 2
-        assert "at least 8 hex digits" in capsys.readouterr().err
+        assert last_error() == "invalid-id"
+        assert "8 hex digits" in capsys.readouterr().err
         assert run(["policy", command, "ab" * 8, *ready]) == 3
+        assert last_error() == "no-roster"
         assert "roster accept" in capsys.readouterr().err

@@ -60,7 +60,9 @@ def test_errors_exit_with_3_and_say_how_to_mend(tmp_path: Path, capsys: pytest.C
     assert json.loads(out)["errors"] == 1
 
 
-def test_names_are_looked_up_in_a_roster(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_names_are_looked_up_in_a_roster(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     roster = tmp_path / "roster.json"
     roster.write_bytes(write_roster_file(World().roster))
     text = BROKEN.replace(
@@ -74,7 +76,7 @@ def test_names_are_looked_up_in_a_roster(tmp_path: Path, capsys: pytest.CaptureF
     assert {path.partition("[")[0] for path in known - alone} == {"tiers", "change.nodes"}
     assert run(["policy", "lint", file, "--roster", str(tmp_path / "none")]) == 3
     assert run(["policy", "lint", file, "--roster", file]) == 3
-    assert "not a roster" in capsys.readouterr().err
+    assert last_error() == "invalid-roster"
 
 
 def test_a_set_is_looked_at_together(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -6,6 +6,7 @@ import time
 
 import pytest
 from msgspec.structs import replace
+from worlds.codes import has_code
 from worlds.older_disks import lived, put_back, quarantine
 
 from assent._client.cluster_status import node_report
@@ -64,9 +65,9 @@ def test_only_the_owner_ends_a_quarantine() -> None:
         return facts.lineage
 
     for wrong, said in (("", "not in quarantine"), ("node1", "not marked as untrusted")):
-        with pytest.raises(StateError, match=said):
+        with pytest.raises(StateError, match=said, check=has_code("command-not-applicable")):
             end(wrong)
-    with pytest.raises(UsageError, match="no node nobody"):
+    with pytest.raises(UsageError, match="nobody", check=has_code("unknown-node")):
         end("nobody")
     put_back(world, "node0", disk[:-4])
     world.run(ms=2_000)  # until both peers have answered

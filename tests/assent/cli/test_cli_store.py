@@ -287,25 +287,36 @@ def test_a_node_comes_back_only_into_an_empty_place_and_under_its_own_name(owner
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "says"),
+    ("words", "exit_code", "code", "named"),
     [
-        (["store", "show", "--datadir", "other"], 3, "no `state_store:` section"),
-        (["store", "show", "--datadir", "relay"], 3, "no `state_store:` section"),
-        (["recover", "--name", "x"], 2, "--from-store"),
-        (["recover", "--from-store", "s", "--backup", "b"], 2, "either"),
-        (["recover", "--backup", "b"], 2, "--name"),
-        (["recover", "--backup", "b", "--name", "x", "--anchor", "a"], 2, "absolute file path"),
-        (["recover", "--role", "coordinator", "--name", "x", "--from-store", "s"], 2, "no state store"),
-        (["recover", "--from-store", "http://store.example/vss"], 2, "use https://"),
-        (["recover", "--from-store", "s", "--store-id", "a/b"], 2, "--store-id"),
-        (["recover", "--from-store", "s", "--store-token-file", "t"], 2, "for a server"),
-        (["recover", "--from-store", "absent", "--words-file", "words"], 7, "mounted"),
+        (["store", "show", "--datadir", "other"], 3, "no-state-store", "`state_store:`"),
+        (["store", "show", "--datadir", "relay"], 3, "no-state-store", "`state_store:`"),
+        (["recover", "--name", "x"], 2, "conflicting-options", "--from-store"),
+        (["recover", "--from-store", "s", "--backup", "b"], 2, "conflicting-options", "--backup"),
+        (["recover", "--backup", "b"], 2, "missing-option", "--name"),
+        (["recover", "--backup", "b", "--name", "x", "--anchor", "a"], 2, "invalid-anchor-path", "--anchor"),
+        (
+            ["recover", "--role", "coordinator", "--name", "x", "--from-store", "s"],
+            2,
+            "conflicting-options",
+            "coordinator",
+        ),
+        (["recover", "--from-store", "http://store.example/vss"], 2, "invalid-url", "https://"),
+        (["recover", "--from-store", "s", "--store-id", "a/b"], 2, "invalid-store-id", "--store-id"),
+        (
+            ["recover", "--from-store", "s", "--store-token-file", "t"],
+            2,
+            "conflicting-options",
+            "--store-token-file",
+        ),
+        (["recover", "--from-store", "absent", "--words-file", "words"], 7, "peer", "mounted"),
         (
             ["recover", "--from-store", "http://127.0.0.1:1/vss", "--words-file", "words"],
             7,
+            "peer",
             "connection refused",
         ),
-        (["recover", "--from-store", "store", "--words-file", "pass"], 2, "needs 24 words"),
+        (["recover", "--from-store", "store", "--words-file", "pass"], 2, "seed-phrase-length", "24"),
     ],
 )
 def test_bad_input_is_one_line_and_leaves_nothing(
@@ -313,16 +324,18 @@ def test_bad_input_is_one_line_and_leaves_nothing(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     words: list[str],
-    code: int,
-    says: str,
+    exit_code: int,
+    code: str,
+    named: str,
+    last_error,
 ) -> None:
     monkeypatch.chdir(prepared)
     monkeypatch.setenv("XDG_DATA_HOME", str(prepared / "xdg"))
     before = sorted(prepared.rglob("*"))
     capsys.readouterr()
-    assert run([*words, *PASS]) == code
+    assert (run([*words, *PASS]), last_error()) == (exit_code, code)
     err = capsys.readouterr().err
-    assert says in err
+    assert named in err
     assert sum(line.startswith("assent: ") for line in err.splitlines()) == 1
     assert sorted(prepared.rglob("*")) == before
 

@@ -163,7 +163,7 @@ def test_a_wait_names_who_must_run_which_command(world: World, asked: SigningVie
     assert verdicts.missing_nodes(view) == []
 
 
-def test_a_yes_that_is_not_enough_says_what_is_missing() -> None:
+def test_an_approval_that_is_not_enough_says_what_is_missing() -> None:
     assert "again with --number" in str(not_yet_approved("ask", [ASK_NUMBER]))
     assert "`assent status` names" in str(not_yet_approved("wait", [UNPROVEN]))
     refused = not_yet_approved("refuse", ["policy-frozen"])

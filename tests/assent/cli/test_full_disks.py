@@ -37,7 +37,7 @@ def test_what_is_printed_may_meet_a_full_disk(words: list[str], tmp_path: Path) 
 
 
 @pytest.mark.parametrize("blocks", [0, 1, 8])
-def test_an_init_that_found_no_room_can_be_given_again(blocks: int, tmp_path: Path) -> None:
+def test_init_can_be_repeated_after_a_full_disk(blocks: int, tmp_path: Path) -> None:
     (tmp_path / "pass").write_text("correct horse\n")
     (tmp_path / "pass").chmod(0o600)
     words = [*ASSENT, *INIT, "--passphrase-file", "pass"]

@@ -66,14 +66,14 @@ def test_the_new_one_opens_all_parties_and_the_old_one_none(node: DataDir) -> No
 
 
 def test_a_wrong_old_one_or_the_same_again_changes_nothing(
-    node: DataDir, capsys: pytest.CaptureFixture[str]
+    node: DataDir, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
     before = [one.seed_file.read_bytes() for one in parties(node)]
     assert changed("bad") == 7
-    assert "wrong passphrase" in capsys.readouterr().err
+    assert last_error() == "wrong-passphrase"
     write_private(Path("new"), OLD)
     assert changed() == 2
-    assert "nothing was changed" in capsys.readouterr().err
+    assert last_error() == "same-passphrase"
     assert [one.seed_file.read_bytes() for one in parties(node)] == before
 
 

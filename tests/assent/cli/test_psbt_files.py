@@ -78,10 +78,11 @@ def test_a_psbt_is_read_as_it_was_saved(name: str, tmp_path: Path) -> None:
     ids=["nothing", "a text", "another JSON", "no JSON", "half", "more"],
 )
 def test_what_is_none_is_named(
-    data: bytes, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    data: bytes, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
     (tmp_path / "pay.psbt").write_bytes(data)
     assert run(["psbt", "show", str(tmp_path / "pay.psbt")]) == 2
+    assert last_error() == "invalid-psbt"
     assert said in capsys.readouterr().err
 
 
@@ -137,7 +138,7 @@ def signed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., int
 
 @pytest.mark.slow
 def test_what_was_signed_is_given_again_and_said_where(
-    signed: Callable[..., int], capsys: pytest.CaptureFixture[str]
+    signed: Callable[..., int], capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
     capsys.readouterr()
     for _ in range(3):
@@ -147,7 +148,8 @@ def test_what_was_signed_is_given_again_and_said_where(
         assert "signed PSBT: pay.signed.psbt" in err
     Path("pay.signed.psbt").write_bytes(b"something else")
     assert signed() == 2
-    assert "pay.signed.psbt already exists" in capsys.readouterr().err
+    assert last_error() == "file-exists"
+    assert "pay.signed.psbt" in capsys.readouterr().err
     assert Path("pay.signed.psbt").read_bytes() == b"something else"
     assert signed("--out", "other.psbt") == 0
 

@@ -64,11 +64,11 @@ def test_what_cannot_go_stays_and_is_named(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("coins", "more", "says"),
+    ("coins", "more", "code", "named"),
     [
-        ([], {}, "Bitcoin Core found no coin of this wallet up to block 301"),
-        ([], {"success": False}, "scan was aborted"),
-        ([("50.00000000", 300, True)], {}, "none of these coins can be sent now"),
+        ([], {}, "no-coins", "block 301"),
+        ([], {"success": False}, "scan-aborted", "scan"),
+        ([("50.00000000", 300, True)], {}, "coins-unspendable", "coins"),
     ],
 )
 def test_a_list_of_which_nothing_can_go_says_why(
@@ -77,11 +77,14 @@ def test_a_list_of_which_nothing_can_go_says_why(
     capsys: pytest.CaptureFixture[str],
     coins: list[tuple[str, int, bool]],
     more: dict[str, object],
-    says: str,
+    code: str,
+    named: str,
+    last_error,
 ) -> None:
     scan(home, tmp_path / "coins.json", *coins, **more)
-    code, _, said = rescue(capsys, "--coins", "coins.json", *RATE)
-    assert (code, says in said) == (2, True), said
+    exit_code, _, err = rescue(capsys, "--coins", "coins.json", *RATE)
+    assert (exit_code, last_error()) == (2, code), err
+    assert named in err
 
 
 def test_the_scan_goes_as_far_as_addresses_were_handed_out(

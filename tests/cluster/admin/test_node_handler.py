@@ -9,6 +9,7 @@ import pytest
 from msgspec import convert
 from msgspec.json import decode
 from msgspec.json import encode as encode_json
+from worlds.codes import has_code
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
@@ -134,7 +135,7 @@ def test_challenges_are_bounded(world: World) -> None:
         table.send(request)
 
 
-def test_a_no_needs_no_proof(world: World) -> None:
+def test_a_rejection_needs_no_proof(world: World) -> None:
     subject = proposed(world)
     about = Table(world, "node0").send({"do": "answer", "id": subject.hex(), "yes": False})["about"]
     assert isinstance(about, dict)
@@ -172,7 +173,9 @@ def test_the_copy_is_checked_and_the_backup_shown(world: World) -> None:
         "acknowledgement": wallet.acknowledgement.hex(),
     }
     assert table.send(copy)["stage"] == "complete"
-    with pytest.raises(StateError, match="does not match this wallet"):
+    with pytest.raises(
+        StateError, match="does not match this wallet", check=has_code("command-not-applicable")
+    ):
         table.send({**copy, "acknowledgement": wallet.recovery_data.hex()})
     [one] = listed(table.send({"do": "wallets"}), "wallets")
     assert one["descriptor"] == wallet.public.descriptor()
@@ -218,9 +221,7 @@ def test_each_handler_asks_for_the_name_of_one_of_several_wallets(world: World) 
     world.make_wallet(1, "savings")
     assert told("savings") == {"savings"}
     for handler in (Table(world, "node0").handler, CoordinatorHandler(world.coordinator, identity, exact)):
-        with pytest.raises(
-            UsageError, match="vault, savings", check=lambda error: error.code == "ambiguous-wallet"
-        ):
+        with pytest.raises(UsageError, match="vault, savings", check=has_code("ambiguous-wallet")):
             handler.handle({"do": "backup", "wallet": ""}, world.now, world.entropy())
 
 

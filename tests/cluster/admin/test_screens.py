@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from worlds.codes import has_code
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.world import World
@@ -54,13 +55,13 @@ def test_an_address_is_the_next_unused_one_or_that_of_an_index() -> None:
     assert {len(row) for row in first.qr} == {len(first.qr)}
     assert send(world, do="receive", index=3).address == wallet.public.address(WalletPath(RECEIVE, 3))
     for index in (-1, "3", 10**9):
-        with pytest.raises(UsageError, match="index"):
+        with pytest.raises(UsageError, match="index", check=has_code("invalid-field")):
             send(world, do="receive", index=index)
 
 
 def test_no_address_is_shown_before_all_have_the_backup() -> None:
     world = PolicedWorld(FRIENDS)
-    with pytest.raises(StateError, match="no wallet"):
+    with pytest.raises(StateError, check=has_code("no-wallet")):
         send(world, do="receive")
 
 
@@ -86,6 +87,6 @@ def test_the_policy_in_force_in_words_and_what_another_would_change() -> None:
     looser = send(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "6_000sat"))
     assert (looser.direction, looser.waits) == ("looser", True)
     assert not send(world, do="weigh-policy", text=FRIENDS.replace("5_000sat", "4_000sat")).waits
-    with pytest.raises(StateError, match="unknown key"):
+    with pytest.raises(StateError, check=has_code("invalid-policy")):
         send(world, do="weigh-policy", text="colour: blue")
     assert send(world, do="policy-words") == words, "nothing was changed"

@@ -79,7 +79,7 @@ def decision(world: PolicedWorld, view: SigningView) -> Decision:
     return ticket.judgement.decision
 
 
-def test_a_small_payment_is_signed_by_a_yes_without_the_passphrase(world: PolicedWorld) -> None:
+def test_a_small_payment_is_approved_without_the_passphrase(world: PolicedWorld) -> None:
     wallet = world.make_wallet()
     handler, view = Terminal(world), asked(world, wallet, 40_000)
     handler.yes(view.subject.request_id)
@@ -99,7 +99,7 @@ def test_a_larger_payment_wants_the_passphrase(world: PolicedWorld) -> None:
     assert decision(world, view) is Decision.ASK
 
 
-def test_a_stricter_policy_asks_again_after_a_yes_without_the_passphrase(world: PolicedWorld) -> None:
+def test_a_stricter_policy_asks_again_after_an_approval_without_the_passphrase(world: PolicedWorld) -> None:
     wallet = world.make_wallet()
     handler, view = Terminal(world), asked(world, wallet, 40_000)
     handler.yes(view.subject.request_id)

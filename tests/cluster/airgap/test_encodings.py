@@ -10,6 +10,7 @@ from contextlib import suppress
 import pytest
 from segno import consts
 from worlds.carrier import bundle_of
+from worlds.codes import has_code
 
 from cluster.airgap import armour, bbqr, bytewords, qr, ur
 from cluster.airgap.collector import Collector, Progress
@@ -72,7 +73,9 @@ def test_progress_counts_what_is_new_and_survives_a_refusal(form):
     assert collector.add(made[1]) == collector.add(made[1]) == Progress(1, len(made))
     with pytest.raises(Mixed):
         collector.add(frames(form, OTHER)[1])
-    with pytest.raises(UsageError, match=f"only 1 of {len(made)} frames"):
+    with pytest.raises(
+        UsageError, match=f"only 1 of {len(made)} frames", check=has_code("bundle-incomplete")
+    ):
         collector.bundle()
     assert collector.add(" ".join(made)).is_complete
     assert collector.bundle() == BUNDLE

@@ -125,7 +125,9 @@ def test_nobodys_transcript_says_when_another_spoke_last() -> None:
     assert messages.last_said_ms == {(coordinator.public, b"boot" * 4): 5_000}
 
 
-def test_nobody_brings_a_roster_of_their_own(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_nobody_brings_a_roster_of_their_own(
+    place: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     def newer(records: list[Record]) -> list[Record]:
         kept = next(body for body in map(read, records) if isinstance(body, RosterRecord))
         roster = decode(kept.roster, Roster)
@@ -134,7 +136,8 @@ def test_nobody_brings_a_roster_of_their_own(place: Path, capsys: pytest.Capture
 
     rewritten(place, "node0", newer)
     assert run(["audit", *files(place)]) == 3
-    assert "hold two rosters of one cluster" in capsys.readouterr().err
+    assert last_error() == "audit-unreadable"
+    assert "two rosters" in capsys.readouterr().err
 
 
 def test_a_nonce_of_a_drill_under_the_record_of_another(
@@ -210,7 +213,7 @@ def sent(world: PolicedWorld, wallet: Wallet, *labels: str) -> list[SigningView]
     return views
 
 
-def test_what_goes_to_the_rescue_without_a_yes_counts() -> None:
+def test_an_unapproved_spend_to_the_rescue_address_counts() -> None:
     world = PolicedWorld(POLICY + RULE)
     wallet = world.make_wallet()
     sent(world, wallet, "one")

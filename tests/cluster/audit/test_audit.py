@@ -79,7 +79,7 @@ def test_altered_without_a_new_hash_is_found(place: Path, capsys: pytest.Capture
 
 
 def test_a_file_whose_records_are_a_query_without_end_is_named_and_not_read(
-    place: Path, capsys: pytest.CaptureFixture[str]
+    place: Path, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
     """Otherwise a crafted file could exhaust the auditor's memory."""
     (place / "node1.sqlite3").unlink()
@@ -98,7 +98,8 @@ def test_a_file_whose_records_are_a_query_without_end_is_named_and_not_read(
     assert (stored.rows, stored.layout_is_ours) == ((), False)
     capsys.readouterr()
     assert run(["audit", *files(place)]) == 3
-    assert "cannot determine whose database this is" in capsys.readouterr().err
+    assert last_error() == "audit-unreadable"
+    assert "whose database" in capsys.readouterr().err
 
 
 def test_an_older_copy_alone_is_found_and_beside_the_newer_only_named(
@@ -150,19 +151,21 @@ def test_what_is_missing_is_not_proven(place: Path, capsys: pytest.CaptureFixtur
 
 
 def test_without_a_public_part_or_a_transcript_nobody_knows_whose_it_is(
-    good: Path, capsys: pytest.CaptureFixture[str]
+    good: Path, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
     assert run(["audit", *files(good, ".sqlite3")]) == 3
-    assert (
-        "cannot determine whose database this is; keep its public.json beside it" in capsys.readouterr().err
-    )
+    assert last_error() == "audit-unreadable"
+    assert "public.json" in capsys.readouterr().err
 
 
-def test_a_public_part_of_somebody_else_is_noticed(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_public_part_of_somebody_else_is_noticed(
+    place: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     names = datadirs(place)
     shutil.copy(Path(names[1]) / "public.json", Path(names[2]) / "public.json")
     assert run(["audit", *names, *files(place, ".transcript")]) == 3
-    assert "sent messages with this database's boot ids" in capsys.readouterr().err
+    assert last_error() == "audit-unreadable"
+    assert "boot ids" in capsys.readouterr().err
 
 
 def test_a_wallet_that_is_not_proven_accuses_nobody_while_files_are_missing(
@@ -183,7 +186,9 @@ def test_a_wallet_that_is_not_proven_accuses_nobody_while_files_are_missing(
         assert ("a request that no client signed" in said) is (outcome == "violated")
 
 
-def test_bad_files_are_one_line(place: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_bad_files_are_one_line(
+    place: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], last_error
+) -> None:
     stranger = tmp_path / "stranger"
     stranger.write_bytes(b"SQLite format 3\0" + bytes(2000))
     stranger.chmod(0o600)
@@ -196,11 +201,12 @@ def test_bad_files_are_one_line(place: Path, tmp_path: Path, capsys: pytest.Capt
         assert err.count("\n") == 1 and err.startswith("assent: "), err
     assert run(["audit"]) == 2
     assert run(["audit", *files(place, ".transcript")]) == 3
+    assert last_error() == "audit-unreadable"
     assert "no roster" in capsys.readouterr().err
 
 
 def test_a_data_directory_stands_for_its_one_network(
-    place: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    place: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], last_error
 ) -> None:
     for network in ("regtest", "signet"):
         (tmp_path / "party" / network).mkdir(parents=True)
@@ -213,7 +219,8 @@ def test_a_data_directory_stands_for_its_one_network(
     assert str(tmp_path / "party" / "regtest" / "records.sqlite3") in said[0][1].out
     shutil.copy(files(place, ".sqlite3")[0], tmp_path / "party" / "signet" / "records.sqlite3")
     assert run(["audit", str(tmp_path / "party")]) == 3
-    assert "give the directory of one network" in capsys.readouterr().err
+    assert last_error() == "audit-unreadable"
+    assert "one network" in capsys.readouterr().err
 
 
 def test_reading_changes_nothing(good: Path, capsys: pytest.CaptureFixture[str]) -> None:

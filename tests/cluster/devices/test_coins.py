@@ -6,6 +6,7 @@ import json
 
 import pytest
 from worlds.bitcoin_rules import prevouts
+from worlds.codes import has_code
 from worlds.spends import RESCUE
 from worlds.world import World
 
@@ -73,7 +74,7 @@ def test_the_sweep_has_one_output_and_pays_the_rate_that_was_said(wallet: Wallet
     ],
 )  # fmt: skip
 def test_any_other_list_is_refused_in_one_line(data: bytes) -> None:
-    with pytest.raises(UsageError, match="scantxoutset"):
+    with pytest.raises(UsageError, match="scantxoutset", check=has_code("invalid-scan")):
         read_scan(data)
 
 
@@ -91,10 +92,10 @@ def test_a_coin_that_is_written_otherwise_is_refused(text: str) -> None:
 
 
 def test_there_is_something_to_sweep(wallet: Wallet) -> None:
-    with pytest.raises(UsageError, match="no coin"):
+    with pytest.raises(UsageError, check=has_code("no-coins")):
         sweep(wallet, (), RESCUE, 1_000)
     small, _ = own_coins(wallet, read_scan(scan((wallet.public.script(WalletPath(0, 0)), "0.000005"))).coins)
-    with pytest.raises(UsageError, match="more than the coins are worth"):
+    with pytest.raises(UsageError, check=has_code("fee-exceeds-value")):
         sweep(wallet, small, RESCUE, 100_000)
 
 
@@ -107,5 +108,5 @@ def test_there_is_something_to_sweep(wallet: Wallet) -> None:
     ],
 )
 def test_a_slip_in_an_edited_list_is_named_with_its_place(data: bytes, says: str) -> None:
-    with pytest.raises(UsageError, match=says):
+    with pytest.raises(UsageError, match=says, check=has_code("invalid-scan")):
         read_scan(data)

@@ -109,7 +109,7 @@ def test_a_yes_of_before_a_freeze_that_was_held_back_until_after_it_does_not_cou
     assert company.signed()
 
 
-def test_a_no_refuses_and_the_request_ends() -> None:
+def test_a_rejection_refuses_and_the_request_ends() -> None:
     company = Company()
     company.says("ann")
     company.says("bob", yes=False)
@@ -119,7 +119,7 @@ def test_a_no_refuses_and_the_request_ends() -> None:
     assert not company.signed()
 
 
-def test_a_no_stands_for_the_spend_until_the_same_person_says_yes() -> None:
+def test_a_rejection_holds_for_the_spend_until_the_same_person_approves() -> None:
     company = Company()
     company.says("bob", yes=False)
     company.view = company.ask(note="please")
@@ -143,7 +143,7 @@ def test_a_cancel_right_ends_a_wait() -> None:
     assert not company.signed()
 
 
-def test_a_no_takes_a_standing_approval_back() -> None:
+def test_a_rejection_takes_a_standing_approval_back() -> None:
     company = Company()
     company.world.hook = lambda envelope: [] if envelope.kind is Kind.NONCES else [envelope]
     company.says("ann")
@@ -165,7 +165,7 @@ def envelope_kind(outgoing: Outgoing) -> Kind:
 # Time.
 
 
-def test_a_yes_is_good_for_so_long_as_the_tier_says() -> None:
+def test_an_approval_is_good_for_so_long_as_the_tier_says() -> None:
     company = Company(life_ms=3 * DAY_MS)
     company.says("ann")
     company.world.advance(25 * 3_600_000)
@@ -176,7 +176,7 @@ def test_a_yes_is_good_for_so_long_as_the_tier_says() -> None:
     assert company.signed()
 
 
-def test_a_yes_does_not_outlive_its_request() -> None:
+def test_an_approval_does_not_outlive_its_request() -> None:
     company = Company(TWO.replace(", within: 24h", ""), life_ms=3_600_000)
     company.says("ann")
     company.says("tom", yes=False)
@@ -450,7 +450,7 @@ def test_the_same_word_again_is_answered_and_changes_nothing() -> None:
     assert liar.world.node("node0").head.height == height
 
 
-def test_a_flood_of_words_is_bounded_and_a_no_is_still_heard() -> None:
+def test_a_flood_of_replies_is_bounded_and_a_rejection_is_still_heard() -> None:
     liar = Liar(TWO.replace("treasurer: 2", "board: 1").replace("distinct: 2", "distinct: 1"))
     for _ in range(MAX_REPLIES + 20):
         liar.relay(liar.word("ann"))
@@ -487,7 +487,7 @@ def test_a_word_after_the_end_is_nothing() -> None:
     assert len(liar.world.node("node0").complaints.counts) == before
 
 
-def test_a_no_that_comes_too_late_stops_what_is_not_signed_yet() -> None:
+def test_a_rejection_that_comes_too_late_stops_what_is_not_signed_yet() -> None:
     company = Company()
     company.world.hook = lambda e: [] if e.kind is Kind.PARTIAL_SIGNATURES else [e]
     company.says("ann")

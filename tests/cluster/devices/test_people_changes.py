@@ -110,7 +110,7 @@ def test_where_the_owner_alone_decides_a_person_only_looks() -> None:
     assert world.kept("ann", ChangeAnswered) == []
 
 
-def test_what_was_said_is_a_record_and_a_no_is_for_good() -> None:
+def test_what_was_said_is_a_record_and_a_rejection_is_for_good() -> None:
     world = ChangingWorld(WITH_PEOPLE)
     pending = world.loosen(policy=WITH_PEOPLE)
     says(world, pending, True)

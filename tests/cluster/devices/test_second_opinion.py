@@ -91,7 +91,11 @@ def test_what_the_second_reading_contradicts_is_over(second: SecondReader) -> No
 
 
 def test_the_command_ends_as_if_it_had_been_read_twice_at_first(
-    second: SecondReader, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    second: SecondReader,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    last_error,
 ) -> None:
     monkeypatch.chdir(tmp_path)
     home = Home.make(tmp_path, FRIENDS)
@@ -107,7 +111,8 @@ def test_the_command_ends_as_if_it_had_been_read_twice_at_first(
     assert (
         run(["sign", "spend.psbt", "--timeout", "1s", "--datadir", "client", *PASS]) == UsageError.exit_code
     )
-    assert "spend.psbt: input 0: two libraries differ on what is to be signed" in capsys.readouterr().err
+    assert last_error() == "invalid-psbt"
+    assert "spend.psbt: input 0: two libraries" in capsys.readouterr().err
     with opened(datadir) as party:
         asked, closed = [read(record) for record in party.records][-2:]
     assert isinstance(asked, RequestRecord)

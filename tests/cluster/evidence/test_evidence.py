@@ -303,7 +303,7 @@ def test_no_file_crashes_the_reader(other: Trial, data: st.DataObject) -> None:
     assert convicts(read_back) in {"", "node2"}
 
 
-def test_verify_at_the_command_line(other: Trial, tmp_path, monkeypatch, capsys) -> None:  # type: ignore[no-untyped-def]
+def test_verify_at_the_command_line(other: Trial, tmp_path, monkeypatch, capsys, last_error) -> None:  # type: ignore[no-untyped-def]
     monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
     [evidence] = other.exported()
     file = tmp_path / "proof.json"
@@ -320,7 +320,8 @@ def test_verify_at_the_command_line(other: Trial, tmp_path, monkeypatch, capsys)
     assert run(["evidence", "verify", str(file), "--roster", str(roster)]) == 7
     file.write_bytes(write_evidence(replace(evidence, kind="psig-count"), "node2"))
     assert run(["evidence", "verify", str(file)]) == 7
-    assert "not proven" in capsys.readouterr().err
+    assert last_error() == "evidence-not-proven"
+    capsys.readouterr()
     for bad in (b"", b"{}", b"[" * 100_000, b"\xff" * 100, json.dumps({"format": "x"}).encode()):
         file.write_bytes(bad)
         assert run(["evidence", "verify", str(file)]) == 2

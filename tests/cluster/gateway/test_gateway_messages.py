@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 from websockets.exceptions import ConnectionClosed, InvalidMessage, InvalidStatus
+from worlds.codes import has_code
 from worlds.phones import COORDINATOR, HOME, PHONE, SIGNATURE, STRANGER, enter, open_gateway, until
 
 from cluster.errors import ConfigError
@@ -302,5 +303,9 @@ def test_nobody_speaks_elsewhere(gateway: Open) -> None:
 
 
 def test_a_port_that_is_taken_is_said(gateway: Open) -> None:
-    with pytest.raises(ConfigError, match=r"cannot listen on 127\.0\.0\.1:\d+: address already in use"):
+    with pytest.raises(
+        ConfigError,
+        match=r"cannot listen on 127\.0\.0\.1:\d+: address already in use",
+        check=has_code("cannot-listen"),
+    ):
         GatewayServer("127.0.0.1", gateway.port, handlers={})

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 from websockets.sync.client import connect
 from worlds.certificates import certificate
+from worlds.codes import has_code
 
 from assent._device.gateway import gateway_address
 from assent._device.page_files import page_folder, publish_page
@@ -107,7 +108,7 @@ def test_it_is_written_for_a_web_host_and_again_over_an_older_one(page: Path, tm
 
 
 def test_the_page_is_found_where_it_was_built(page: Path, tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match="make phone"):
+    with pytest.raises(ConfigError, match="make phone", check=has_code("phone-app-missing")):
         page_folder(tmp_path)
     (tmp_path / "build").mkdir()
     page.rename(tmp_path / "build" / "phone")
@@ -117,14 +118,14 @@ def test_the_page_is_found_where_it_was_built(page: Path, tmp_path: Path) -> Non
 def test_an_altered_page_is_not_written(page: Path, tmp_path: Path) -> None:
     altered = page / "lib.wasm"
     altered.write_bytes(bytes(4999) + b"x")
-    with pytest.raises(ConfigError, match=r"lib\.wasm has changed"):
+    with pytest.raises(ConfigError, match=r"lib\.wasm", check=has_code("phone-app-damaged")):
         publish_page(page, tmp_path / "host")
     altered.write_bytes(bytes(5000))
     (page / "sw.js").write_text("const RELEASE = 'another';\n")
-    with pytest.raises(ConfigError, match="is from another release"):
+    with pytest.raises(ConfigError, match="another release", check=has_code("phone-app-damaged")):
         publish_page(page, tmp_path / "host")
     (page / "files.json").unlink()
-    with pytest.raises(ConfigError, match="is incomplete"):
+    with pytest.raises(ConfigError, match="incomplete", check=has_code("phone-app-damaged")):
         publish_page(page, tmp_path / "host")
     assert not (tmp_path / "host").exists()
 
@@ -168,9 +169,7 @@ def test_a_renewed_certificate_is_taken_up(page: Path, tmp_path: Path) -> None:
 def test_a_certificate_that_is_none_is_said(tmp_path: Path) -> None:
     file = tmp_path / "cert.pem"
     for _ in range(2):
-        with pytest.raises(
-            ConfigError, match=r"cert\.pem", check=lambda error: error.code == "invalid-certificate"
-        ):
+        with pytest.raises(ConfigError, match=r"cert\.pem", check=has_code("invalid-certificate")):
             Tls(file, file)
         file.write_text("no certificate")
 

@@ -162,7 +162,7 @@ def test_a_device_that_dies_after_its_yes_only_waits_for_the_others(invitation):
     assert not again.missing
 
 
-def test_a_table_that_dies_after_a_yes_is_the_same_again(invitation):
+def test_a_server_that_dies_after_an_approval_resumes(invitation):
     home, offline, phone = three(invitation)
     at = table(invitation, home)
     assert at.to_keep is None
@@ -191,7 +191,7 @@ def test_a_table_that_begins_anew_says_so(invitation):
         phone.receive(anew.receive(phone.send(), 0))
 
 
-def test_a_no_ends_it_for_all_but_not_once_all_have_said_yes(invitation):
+def test_a_rejection_ends_it_for_all_but_not_once_all_have_approved(invitation):
     seats = three(invitation)
     at = table(invitation, seats[0])
     meet(at, *seats)

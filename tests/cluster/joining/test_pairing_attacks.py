@@ -4,6 +4,7 @@ import os
 
 import msgspec
 import pytest
+from worlds.codes import has_code
 from worlds.pairings import READY, fresh_invitation, meet, party, raises_code, seat, table, three, treasurer
 
 from cluster.errors import Misbehaviour, PeerError, Refused
@@ -199,7 +200,7 @@ def test_nor_one_without_one_of_the_devices(invitation):
     seats, at = planned(invitation)
     members = decode(decode(at.plan, Plan).charter, Charter).members
     refused(invitation, "invalid plan", charter={"members": members[:2]})
-    with pytest.raises(Misbehaviour, match="not every device"):
+    with pytest.raises(Misbehaviour, match="not every device", check=has_code("invalid-plan")):
         seats[2].receive(heard(changed(at.plan, charter={"members": members[1:]})))
 
 

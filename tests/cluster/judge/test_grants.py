@@ -8,6 +8,7 @@ from typing import cast
 import msgspec
 import pytest
 from msgspec import json
+from worlds.codes import has_code
 from worlds.evil import signed_by
 from worlds.quorums import DAY_MS, HOUR_MS, Quorums
 from worlds.spends import STRANGER
@@ -377,7 +378,7 @@ class TestHandler:
         ended = self.send(q, handler, {"do": "end-grant", "id": given["id"]})
         assert ended == {"id": given["id"], "ended": True}
         assert self.send(q, handler, {"do": "grants"}) == {"grants": []}
-        with pytest.raises(StateError, match="already been revoked"):
+        with pytest.raises(StateError, match="revoked", check=has_code("command-not-applicable")):
             self.send(q, handler, {"do": "end-grant", "id": given["id"]})
         with pytest.raises(UsageError):
             self.send(q, handler, {"do": "end-grant", "id": "12"})

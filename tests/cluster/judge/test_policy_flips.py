@@ -396,7 +396,7 @@ def test_the_zone_changes_the_verdict(handler: Judging) -> None:
     [("ask: {within: 4h}", "ask: {within: 1h}"), ("ask: owner", "ask: {match: true}")],
     ids=["within", "match"],
 )
-def test_what_becomes_of_a_yes(mild: str, strict: str, handler: Judging) -> None:
+def test_the_outcome_of_an_approval(mild: str, strict: str, handler: Judging) -> None:
     for action, expected in ((mild, Decision.APPROVE), (strict, Decision.ASK)):
         asked = handler.ask(then(f"{{{action}}}"))
         assert asked.verdict.decision is Decision.ASK

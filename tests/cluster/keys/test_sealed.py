@@ -3,6 +3,7 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from worlds.codes import has_code
 
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError, WrongPassphrase
 from cluster.keys import sealed
@@ -43,7 +44,7 @@ def test_goes_round(blob: bytes) -> None:
 
 
 def test_wrong_passphrase_says_so(blob: bytes) -> None:
-    with pytest.raises(WrongPassphrase, match=r"^wrong passphrase$"):
+    with pytest.raises(WrongPassphrase, match=r"^wrong passphrase$", check=has_code("wrong-passphrase")):
         unseal(blob, b"correct horsf", purpose="seed")
 
 
@@ -95,17 +96,17 @@ def test_cost_out_of_bounds_is_neither_made_nor_opened(
     with pytest.raises(ValueError, match=says):
         sealed_seed(KdfCost(memory_kib, passes))
     forged = blob[:30] + memory_kib.to_bytes(4, "big") + passes.to_bytes(4, "big") + blob[38:-8]
-    with pytest.raises(StateError, match=says):
+    with pytest.raises(StateError, match=says, check=has_code("kdf-cost-out-of-range")):
         unseal(with_checksum(forged), b"correct horse", purpose="seed")
 
 
 def test_newer_version_names_both(blob: bytes) -> None:
-    with pytest.raises(StateError, match="version 2; this program reads version 1"):
+    with pytest.raises(StateError, match=r"version 2.*version 1", check=has_code("unsupported-version")):
         unseal(blob[:13] + b"\2" + blob[14:], b"correct horse", purpose="seed")
 
 
 def test_purpose_is_bound(blob: bytes) -> None:
-    with pytest.raises(StateError, match="contains 'seed', expected 'roster'"):
+    with pytest.raises(StateError, match=r"'seed'.*'roster'", check=has_code("sealed-file-purpose")):
         unseal(blob, b"correct horse", purpose="roster")
     forged = blob[:14] + b"roster".ljust(16, b"\0") + blob[30:-8]
     with pytest.raises(WrongPassphrase):
@@ -117,7 +118,7 @@ def test_too_little_memory_is_one_line(monkeypatch: pytest.MonkeyPatch) -> None:
         raise MemoryError
 
     monkeypatch.setattr("cluster.keys.sealed.argon2id.kdf", refuse)
-    with pytest.raises(ConfigError, match="19 MiB"):
+    with pytest.raises(ConfigError, match="19 MiB", check=has_code("out-of-memory")):
         sealed_seed()
 
 

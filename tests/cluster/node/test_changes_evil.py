@@ -224,7 +224,7 @@ def test_a_consent_given_is_repeated_and_kept_over_a_restart() -> None:
 
 
 @pytest.mark.slow
-def test_a_yes_may_become_a_no_and_never_the_other_way() -> None:
+def test_an_approval_may_become_a_rejection_and_never_the_other_way() -> None:
     world = ChangingWorld(WITH_NODES)
     pending = world.loosen(policy=WITH_NODES)
     world.decide("node1", pending.terms.id, True)

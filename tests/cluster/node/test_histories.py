@@ -51,7 +51,7 @@ def reopened() -> tuple[World, bytes]:
     return world, again
 
 
-def test_a_no_that_was_taken_back_twice_lets_a_node_start() -> None:
+def test_a_rejection_that_was_taken_back_twice_lets_a_node_start() -> None:
     world, again = reopened()
     world.answer("node0", Answer(again, False))
     wallet = next(iter(world.node("node0").keygen.wallets.values()))

@@ -57,7 +57,7 @@ def test_only_the_newest_of_each_person_counts_in_whatever_order_they_come(data:
 
 
 @given(st.data(), st.integers(0, 600))
-def test_time_takes_a_yes_away_and_never_a_no(data: st.DataObject, wall_ms: int) -> None:
+def test_approvals_expire_and_rejections_do_not(data: st.DataObject, wall_ms: int) -> None:
     memory = kept(data.draw(WORDS))
     for spend in SPENDS:
         early, late = (memory.of(spend, PSBT_ID, at, begun=False, freezes=0) for at in (0, wall_ms))
@@ -66,7 +66,7 @@ def test_time_takes_a_yes_away_and_never_a_no(data: st.DataObject, wall_ms: int)
         assert memory.of(spend, PSBT_ID, wall_ms, begun=True, freezes=0) == early
 
 
-def test_a_yes_ends_with_its_message_or_its_request() -> None:
+def test_an_approval_ends_with_its_message_or_its_request() -> None:
     for said_at_ms, until_ms in ((100, 600), (900, UNTIL_MS)):
         memory = kept([(0, 0, said_at_ms, True)])
         assert memory.of(SPENDS[0], PSBT_ID, until_ms, begun=False, freezes=0)

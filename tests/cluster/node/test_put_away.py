@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
+from worlds.codes import has_code
 from worlds.company import HEAD, PEOPLE
 from worlds.policed import PolicedWorld
 from worlds.quorums import HOUR_MS, Quorums
@@ -143,7 +144,7 @@ def test_a_persons_no_outlives_a_snapshot_though_the_request_was_never_judged(sn
 @pytest.mark.slow
 @pytest.mark.parametrize("who", ["owner", "bob"])
 @pytest.mark.parametrize("is_asked_again", [False, True])
-def test_a_yes_to_a_request_never_judged_goes_with_its_spend(who: str, is_asked_again: bool) -> None:
+def test_an_approval_to_a_request_never_judged_goes_with_its_spend(who: str, is_asked_again: bool) -> None:
     world, request_id, wallet = unjudged(HEAD + "    then: {wait: {delay: 9h, cancel: [board]}}\n")
     if who == "owner":
         world.answer("node0", Answer(request_id, True))
@@ -316,7 +317,7 @@ def test_an_index_that_cannot_grow_stops_the_process_and_is_made_again(tmp_path:
     on_disk(path, days=30)
     with contextlib.closing(Index(path)) as index:
         index._connection.execute("PRAGMA max_page_count = 1")  # as a full disk
-        with pytest.raises(StorageFault, match="full"):
+        with pytest.raises(StorageFault, match="full", check=has_code("index-unwritable")):
             index.add([(bytes([i]) * 17, i) for i in range(250)], Head(250, bytes(32)))
     with contextlib.closing(Index(path)) as index:
         assert index.upto == Head()

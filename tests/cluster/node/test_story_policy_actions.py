@@ -152,7 +152,7 @@ def test_the_owner_s_no_ends_a_wait() -> None:
 
 
 @pytest.mark.slow
-def test_a_yes_and_a_delay_are_both_needed() -> None:
+def test_an_approval_and_a_delay_are_both_needed() -> None:
     world, wallet = made(ASKS_AND_WAITS)
     view = ask(world, wallet)
     request_id = view.subject.request_id

@@ -7,6 +7,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 from worlds.air_gapped import DAY_MS, SafeWorld, body, forged, needing
+from worlds.codes import has_code
 
 from cluster.errors import ClusterError, UsageError
 from cluster.messages.codec import SIGNATURE_DOMAIN, seal_message, stored_message
@@ -113,7 +114,7 @@ def test_a_date_far_ahead_does_not_shut_the_device(world):
     empty = unwrap(world.export(None, "node2")).bundle
     world.visit(wrap(BundleEnvelope(forged(world, empty, made_at_ms=2**43, letters=()))))
     view = world.asks()
-    with pytest.raises(UsageError, match="--older"):
+    with pytest.raises(UsageError, match="--older", check=has_code("bundle-outdated")):
         world.round_trip(view)
     assert world.round_trip(view, older=True).outcome is Outcome.FINAL
     assert world.round_trip(world.asks(label="next")).outcome is Outcome.FINAL
@@ -176,7 +177,7 @@ def test_a_rescuer_names_no_other_request_than_it_brings(world):
         lie = forged(
             world, good, by="client", letters=(forged(world, propose, by="client", request=harmless),)
         )
-        with pytest.raises(UsageError, match="several bundles"):
+        with pytest.raises(UsageError, match="several bundles", check=has_code("invalid-bundle")):
             world.visit(wrap(BundleEnvelope(lie)))
 
 

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 from worlds.air_gapped import DAY_MS, SafeWorld, body, forged, needing
+from worlds.codes import has_code
 from worlds.policed import FRIENDS
 
 from cluster.errors import NonceError, Refused, UsageError
@@ -16,11 +17,11 @@ def world():
     return SafeWorld(policy=needing("role2")).with_wallet()
 
 
-def test_a_no_stops_what_was_signed_before(world):
+def test_a_rejection_stops_what_was_signed_before(world):
     bundle = world.export(world.asks())
     world.visit(bundle)
     world.keepers["node2"].yes = False
-    with pytest.raises(Refused, match="nothing more"):
+    with pytest.raises(Refused, match="nothing more", check=has_code("offline-refused")):
         world.visit(bundle)
 
 
@@ -34,13 +35,15 @@ def test_nonces_count_only_with_their_maker_s_word_about_this_device(world):
         (forged(world, first, entry=used), second),
         (forged(world, first, node=world.key("node1"), statement=None), second),
     ]:
-        with pytest.raises(UsageError, match=r"not reserved|another bundle"):
+        with pytest.raises(
+            UsageError, match=r"not reserved|another bundle", check=has_code("invalid-bundle")
+        ):
             world.visit(wrap(BundleEnvelope(forged(world, good, reserved=reserved))))
 
 
 def test_only_a_coordinator_brings_a_bundle_without_payment(world):
     lie = forged(world, unwrap(world.export()).bundle, by="client", letters=())
-    with pytest.raises(UsageError, match="a rescue"):
+    with pytest.raises(UsageError, match="a rescue", check=has_code("invalid-bundle")):
         world.visit(wrap(BundleEnvelope(lie)))
 
 

@@ -138,7 +138,7 @@ def test_a_flood_of_answers_pushes_out_only_its_maker_s():
     assert world.is_paid(view)
 
 
-def test_long_announcements_leave_room_for_all_else():
+def test_long_announcements_leave_space_for_all_else():
     world = SafeWorld().with_wallet()
     text = "#" * 255_000
     change = PolicyChange(2, NO_ID, NO_ID, 0, NO_ID, text, "", text, "", 0, in_doubt=False)
@@ -165,7 +165,7 @@ def test_pools_fill_no_coordinator_s_disk():
 
 
 @pytest.mark.slow
-def test_one_client_takes_no_other_s_room_for_nonces():
+def test_one_client_cannot_use_up_the_nonce_slots_of_another():
     class Two(SafeWorld):
         clients = ("client", "till")
 

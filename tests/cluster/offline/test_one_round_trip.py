@@ -2,6 +2,7 @@
 
 import pytest
 from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, needing
+from worlds.codes import has_code
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER
 
@@ -109,11 +110,11 @@ def test_the_online_nodes_judge_again_when_the_answer_comes(world):
     assert not world.signed("node0") + world.signed("node1")
 
 
-def test_no_round_trip_before_a_yes_and_no_second_one_when_it_has_grown_old():
+def test_no_round_trip_before_an_approval_and_no_second_one_when_it_is_old():
     world = SafeWorld(policy=FRIENDS.replace("then: approve", "then: {ask: {within: 1h}}")).with_wallet()
     world.answer("node0", ClockConfirmed())
     view = world.asks()
-    with pytest.raises(Waiting, match="node0, node1"):
+    with pytest.raises(Waiting, match="node0, node1", check=has_code("awaiting-approval")):
         world.export(view)
     world.answer("node0", Answer(view.subject.request_id, True))
     answer = world.visit(world.export(view))
@@ -123,7 +124,7 @@ def test_no_round_trip_before_a_yes_and_no_second_one_when_it_has_grown_old():
     assert world.is_paid(view)
 
 
-def test_the_owner_is_always_asked_and_may_take_a_no_back(world):
+def test_the_owner_is_always_asked_and_may_take_a_rejection_back(world):
     view, keeper = world.asks(), world.keepers["node2"]
     bundle, keeper.yes = world.export(view), False
     assert world.hand_in(world.visit(bundle)).outcome is Outcome.REFUSED
@@ -139,7 +140,7 @@ def test_it_signs_only_in_the_company_that_its_policy_wants():
     assert world.is_paid(view)
     assert (view.signed.signers, len(world.signed("node2"))) == ((1, 2), 1)
     world.switch_off("node1")
-    with pytest.raises(UsageError, match="none of its quorums"):
+    with pytest.raises(UsageError, match="none of its quorums", check=has_code("invalid-bundle")):
         world.round_trip(world.asks(label="another"))
 
 
@@ -218,7 +219,7 @@ def test_a_restored_disk_repeats_no_nonce_and_is_found_out(world):
 
 def test_without_its_anchor_it_signs_nothing(world):
     world.seats["node2"].anchor = Anchored(fault="/media/key/anchor is missing")
-    with pytest.raises(StateError, match="is missing"):
+    with pytest.raises(StateError, check=has_code("rollback")):
         world.round_trip(world.asks())
 
 
@@ -234,5 +235,5 @@ def test_a_client_gets_no_bundle_of_another_s_request():
         clients = ("client", "other")
 
     world = Two(policy=WITH_SAFE).with_wallet()
-    with pytest.raises(UsageError, match=r"no such open request$"):
+    with pytest.raises(UsageError, match=r"request$", check=has_code("unknown-id")):
         world.export(world.asks(), at="other")

@@ -4,6 +4,7 @@ from contextlib import nullcontext
 
 import pytest
 from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, needing
+from worlds.codes import has_code
 
 from cluster.errors import NonceError, StateError, UsageError
 from cluster.messages.codec import decode
@@ -56,7 +57,7 @@ def test_all_devices_offline_from_the_key_to_a_payment():
 @pytest.mark.parametrize("size", [0, 1])
 def test_without_enough_in_the_pools_there_is_no_bundle(size):
     world = pooled(size)
-    with pytest.raises(NonceError, match="node3, node4"):
+    with pytest.raises(NonceError, match="node3, node4", check=has_code("pool-missing")):
         world.export(world.asks(coins=2), *BOTH)
     assert bool(world.keepers["node3"].pools) == bool(size), "there is none unless it is asked for"
 
@@ -74,7 +75,7 @@ def test_a_number_serves_one_session_and_that_one_again():
     first, second = with_the_same_numbers(world)
     for _ in range(2):
         world.visit(first, "node3")
-    with pytest.raises(NonceError, match="used up"):
+    with pytest.raises(NonceError, check=has_code("pool-exhausted")):
         world.visit(second, "node3")
     assert len(world.signed("node3")) == pool_of(world).used == 3
 
@@ -94,7 +95,7 @@ def test_a_restored_backup_burns_the_pool(restored):
         keeper.pools = pools
     if restored == "pool":
         keeper.paper = paper  # the records alone must detect the reuse
-    with pytest.raises(NonceError, match="create a new pool"):
+    with pytest.raises(NonceError, match="--pool 256", check=has_code("pool-destroyed")):
         world.visit(second, "node3")
     assert not any(keeper.pools.values())
 

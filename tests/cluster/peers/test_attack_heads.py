@@ -383,7 +383,7 @@ def test_a_node_that_is_recovered_again_within_seconds_begins_no_lineage_twice(b
 
 
 @pytest.mark.parametrize("year", [1970, 2099, 9999])
-def test_a_lineage_that_begins_by_an_absurd_clock_fits_a_message_and_leaves_room(year: int) -> None:
+def test_a_lineage_that_begins_by_an_absurd_clock_fits_a_message_with_a_margin(year: int) -> None:
     world, _, disk = lived(1)
     kept = [record for record in disk if record.kind in {"wallet", "copy-confirmed", "wallet-complete"}]
     world.advance((year - 1970) * 365 * 24 * 60 * MINUTE_MS + MINUTE_MS - world.now.wall_ms)

@@ -6,6 +6,7 @@ import asyncio
 import os
 
 import pytest
+from worlds.codes import has_code
 from worlds.pairings import raises_code
 from worlds.phone_owner import READY, SocketWorld
 
@@ -103,7 +104,7 @@ def test_nothing_leaves_before_it_is_on_the_disk_and_nothing_after_that_failed()
         with pytest.raises(StorageFault):
             await running.do(machine.tick)
         world.is_broken = False
-        with pytest.raises(StorageFault, match="open it again"):
+        with pytest.raises(StorageFault, check=has_code("storage-fault")):
             await running.do(machine.tick)
 
     asyncio.run(go())
@@ -127,5 +128,5 @@ def test_the_page_gets_one_line_for_what_it_does_wrong() -> None:
 
 def test_a_lost_phone_comes_back_only_with_words_of_that_wallet() -> None:
     phone = phone_of(SocketWorld())
-    with pytest.raises(selfcheck.ConfigError, match="cannot be used"):
+    with pytest.raises(selfcheck.ConfigError, check=has_code("invalid-backup")):
         asyncio.run(phone.recover("", "{}", "abandon " * 24, PASSKEY, SECRET))

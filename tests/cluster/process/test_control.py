@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 import zmq
+from worlds.codes import has_code
 
 from cluster.errors import (
     ClusterError,
@@ -248,7 +249,7 @@ def test_a_storage_fault_is_not_answered_but_ends_the_process(path: Path) -> Non
 
 def test_a_living_process_is_not_pushed_aside(path: Path) -> None:
     with serving(path, echo):
-        with pytest.raises(StateError, match="already running"):
+        with pytest.raises(StateError, check=has_code("datadir-in-use")):
             ControlServer(path, echo)
         assert control_call(path, {}) == {"got": {}}
 
@@ -264,7 +265,7 @@ def test_a_dead_socket_is_replaced(path: Path) -> None:
 
 def test_a_file_in_its_place_is_kept(path: Path) -> None:
     path.write_text("mine")
-    with pytest.raises(StateError, match="not a socket"):
+    with pytest.raises(StateError, check=has_code("not-a-socket")):
         ControlServer(path, echo)
     assert path.read_text() == "mine"
 
@@ -272,7 +273,7 @@ def test_a_file_in_its_place_is_kept(path: Path) -> None:
 def test_nobody_there(path: Path) -> None:
     with pytest.raises(StateError, check=lambda error: error.code == "not-running"):
         control_call(path, {})
-    with pytest.raises(StateError, match="cannot listen"):
+    with pytest.raises(StateError, check=has_code("cannot-listen")):
         ControlServer(path.parent / "missing" / "control.sock", echo)
 
 
@@ -282,7 +283,7 @@ def test_another_user_is_not_heard(path: Path, monkeypatch: pytest.MonkeyPatch) 
         monkeypatch.setattr("cluster.process.unix_sockets.uid_of", module.uid_of)
         with pytest.raises(PeerError, check=lambda error: error.code == "foreign-socket"):
             control_call(path, {})
-    with pytest.raises(ConfigError, match="which user"):
+    with pytest.raises(ConfigError, check=has_code("no-peer-credentials")):
         ControlServer(path, echo)
 
 

@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from worlds.codes import has_code
 
 from assent.cli.seed_phrase import read_words
 from cluster.errors import StateError
@@ -171,7 +172,7 @@ def test_words_that_others_could_read_are_refused(tmp_path: Path) -> None:
     file.write_text("abandon " * 23 + "art\n")
     for mode in (0o640, 0o604, 0o620, 0o602):
         file.chmod(mode)
-        with pytest.raises(StateError, match=r"words: is accessible to other users .* run `chmod 600`"):
+        with pytest.raises(StateError, match=r"words: .*`chmod 600`", check=has_code("insecure-permissions")):
             read_words(file)
     file.chmod(0o600)
     assert read_words(file).words()[-1] == "art"

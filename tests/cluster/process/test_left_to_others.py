@@ -9,6 +9,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from worlds.codes import has_code
 
 from assent.cli.commands import run
 from cluster.errors import StateError, StorageFault
@@ -56,14 +57,14 @@ def test_a_command_waits_for_another_and_says_so_when_that_stays(
     monkeypatch.setattr(parties, "DEVICE_LOCK_TIMEOUT_S", 0.2)
     with opened(place, "client") as waiting:
         with (
-            pytest.raises(StateError, match="in use by another Assent process; wait"),
+            pytest.raises(StateError, match="; wait", check=has_code("datadir-in-use")),
             opened(place, "client"),
         ):
             pass
         waiting.leave()
         with (
             opened(place, "client"),
-            pytest.raises(StateError, match="in use by another Assent process; wait"),
+            pytest.raises(StateError, match="; wait", check=has_code("datadir-in-use")),
         ):
             waiting.append_records(UsedRecord(1, 1, 0))
 
@@ -121,7 +122,9 @@ def test_what_was_altered_while_a_command_waited_is_never_read(place, reading):
         waiting.leave()
         alter(place, first)
         waiting.enter()
-        with pytest.raises(StateError, match=f"record {first} does not follow"):
+        with pytest.raises(
+            StateError, match=f"record {first} does not follow", check=has_code("database-altered")
+        ):
             reading(waiting)
         with pytest.raises(StorageFault):
             reading(waiting)
@@ -139,7 +142,7 @@ def test_a_hash_that_is_none_is_damage_like_any_other(place, monkeypatch, damage
         waiting.append_records(UsedRecord(2, 2, 0))
         assert waiting.store.snapshot.height
         alter(place, waiting.left.height - 1, "hash", damage)
-        with pytest.raises(StateError, match="does not follow"):
+        with pytest.raises(StateError, check=has_code("database-altered")):
             waiting.enter()
 
 
@@ -151,7 +154,9 @@ def test_nothing_is_written_after_an_altered_record_of_another_command(place):
             other.append_records(UsedRecord(2, 2, 0))
             added = other.store.height - 1
         alter(place, added)
-        with pytest.raises(StateError, match=f"record {added} does not follow"):
+        with pytest.raises(
+            StateError, match=f"record {added} does not follow", check=has_code("database-altered")
+        ):
             waiting.append_records(UsedRecord(3, 3, 0))
 
 
@@ -166,7 +171,7 @@ def test_a_command_that_writes_all_the_time_opens_its_records_once_a_second(
         for number in range(1, 81):
             records.append([note(UsedRecord(number, number, 0))])
             if number == 25:
-                with pytest.raises(StateError, match="another Assent process"):
+                with pytest.raises(StateError, check=has_code("datadir-in-use")):
                     place.lock(0.3)
             records.leave(device_line.LOCK_HOLD_S)
             if party.left is not None:

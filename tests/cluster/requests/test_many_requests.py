@@ -193,7 +193,7 @@ def test_a_start_keeps_answers_budgets_and_what_is_open() -> None:
     assert all(isinstance(kept, SignedRecord) and kept.leaving_sats > 0 and kept.outpoints for kept in signed)
 
 
-def test_only_a_no_that_can_be_taken_back_is_kept_whole() -> None:
+def test_only_a_rejection_that_can_be_taken_back_is_kept_whole() -> None:
     """The owner's rejection is kept until the request expires, across restarts. Requests that it refuses are
     kept for an hour.
     """

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 import pytest
+from worlds.codes import has_code
 
 from cluster.errors import StateError
 from cluster.settings.brought import STANDARD_INPUT, read_user_file, unwrapped
@@ -66,7 +67,7 @@ def test_a_dash_is_standard_input() -> None:
             if fits:
                 assert read_user_file(STANDARD_INPUT, max_bytes=100) == b"x" * size
             else:
-                with pytest.raises(StateError, match="larger than"):
+                with pytest.raises(StateError, check=has_code("file-too-large")):
                     read_user_file(STANDARD_INPUT, max_bytes=100)
     finally:
         os.dup2(kept, 0)

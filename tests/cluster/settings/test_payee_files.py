@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from worlds.codes import has_code
 
 from cluster.errors import ConfigError
 from cluster.settings.files import profile_of_texts
@@ -74,7 +75,7 @@ def test_the_text_that_is_sent_on_says_exactly_whom_it_means(tmp_path: Path) -> 
     (tmp_path / "staff.csv").write_text(f"# the other way round\n{BOB}\n{ANN}\n")
     assert with_payee_lists(POLICY, tmp_path, NET) == (text, lists)
     (tmp_path / "staff.csv").write_text(f"{ANN}\n")
-    with pytest.raises(ConfigError, match=r"does not match the digest on line 5"):
+    with pytest.raises(ConfigError, match="line 5", check=has_code("payee-list-changed")):
         with_payee_lists(text, tmp_path, NET)
     (tmp_path / "staff.csv").unlink()
     assert with_payee_lists(text, tmp_path, NET) == (text, ())

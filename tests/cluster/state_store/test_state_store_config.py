@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from worlds.codes import has_code
 
 from cluster.errors import ConfigError, StateError
 from cluster.keys.seed import Seed
@@ -137,5 +138,5 @@ def test_a_token_file_that_is_none(tmp_path: Path, text: str, mode: int, says: s
 
 def test_without_protobuf_a_vss_store_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "cluster.state_store.vss", None)
-    with pytest.raises(ConfigError, match=r"assent\[vss\]"):
+    with pytest.raises(ConfigError, match=r"assent\[vss\]", check=has_code("missing-dependency")):
         open_store(VssLocation("https://h.example/vss"), KEYS)

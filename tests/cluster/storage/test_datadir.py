@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from worlds.codes import has_code
 
 from cluster.errors import ConfigError, StateError
 from cluster.storage.datadir import DataDir
@@ -36,7 +37,7 @@ def test_where_it_is(datadir: Path | None, environ: dict[str, str], expected: st
 
 @pytest.mark.parametrize("name", ["HOME", "XDG_DATA_HOME"])
 def test_a_relative_environment_is_refused(name: str) -> None:
-    with pytest.raises(ConfigError, match=name):
+    with pytest.raises(ConfigError, match=name, check=has_code("relative-path")):
         DataDir.locate(None, "regtest", {"HOME": "/h", name: "relative"})
 
 
@@ -56,14 +57,14 @@ def test_create_is_private(datadir: DataDir) -> None:
 def test_create_changes_nothing_that_is_there(datadir: DataDir) -> None:
     datadir.create()  # an empty one may be made again
     write_private(datadir.seed_file, b"sealed")
-    with pytest.raises(StateError, match="already exists"):
+    with pytest.raises(StateError, check=has_code("datadir-exists")):
         datadir.create()
     assert read_private(datadir.seed_file) == b"sealed"
 
 
 def test_only_create_creates(tmp_path: Path) -> None:
     missing = DataDir.locate(tmp_path / "x", "regtest")
-    with pytest.raises(StateError, match="assent init"):
+    with pytest.raises(StateError, match="assent init", check=has_code("no-datadir")):
         missing.open()
     with pytest.raises(StateError):
         missing.lock()
@@ -79,18 +80,18 @@ def test_create_where_nobody_may_write(tmp_path: Path) -> None:
 @pytest.mark.parametrize("mode", [0o750, 0o705, 0o777, 0o701])
 def test_others_in_the_directory_are_refused(datadir: DataDir, mode: int) -> None:
     datadir.path.chmod(mode)
-    with pytest.raises(StateError, match="chmod 700"):
+    with pytest.raises(StateError, match="chmod 700", check=has_code("insecure-permissions")):
         datadir.open()
 
 
 def test_another_owner_is_refused(datadir: DataDir, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("cluster.storage.files.os.geteuid", lambda: os.getuid() + 1)
-    with pytest.raises(StateError, match="another user"):
+    with pytest.raises(StateError, check=has_code("wrong-owner")):
         datadir.open()
 
 
 def test_second_lock_is_refused_and_the_first_can_be_let_go(datadir: DataDir) -> None:
-    with datadir.lock(), pytest.raises(StateError, match="another Assent process"):
+    with datadir.lock(), pytest.raises(StateError, check=has_code("datadir-in-use")):
         datadir.lock()
     with datadir.lock() as lock:
         lock.release()
@@ -117,7 +118,7 @@ def test_a_second_process_is_refused_until_the_first_is_killed(datadir: DataDir)
     )
     assert holder.stdout is not None
     assert holder.stdout.readline() == b"held\n"
-    with pytest.raises(StateError, match="another Assent process"):
+    with pytest.raises(StateError, check=has_code("datadir-in-use")):
         datadir.lock()
     holder.kill()
     holder.wait()
@@ -128,7 +129,7 @@ def test_a_second_process_is_refused_until_the_first_is_killed(datadir: DataDir)
 def test_a_secret_that_others_can_open_is_refused(datadir: DataDir, mode: int) -> None:
     write_private(datadir.seed_file, b"x")
     datadir.seed_file.chmod(mode)
-    with pytest.raises(StateError, match="chmod 600"):
+    with pytest.raises(StateError, match="chmod 600", check=has_code("insecure-permissions")):
         read_private(datadir.seed_file)
     assert read_file(datadir.seed_file) == b"x"
 
@@ -145,7 +146,7 @@ def test_writing(tmp_path: Path) -> None:
     assert public.stat().st_mode & 0o777 == 0o644
     write_private(secret, b"three")
     assert read_private(secret) == b"three"
-    with pytest.raises(StateError, match="already exists"):
+    with pytest.raises(StateError, check=has_code("file-exists")):
         write_private(secret, b"four", replace=False)
     assert read_private(secret) == b"three"
     assert sorted(p.name for p in tmp_path.iterdir()) == ["p", "s"]
@@ -159,7 +160,7 @@ def test_a_failed_write_leaves_the_old_file(tmp_path: Path, monkeypatch: pytest.
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr("cluster.storage.files.os.fsync", full)
-    with pytest.raises(StateError, match="no space left"):
+    with pytest.raises(StateError, match="no space left", check=has_code("write-failed")):
         write_private(path, b"new")
     assert path.read_bytes() == b"old"
     assert [p.name for p in tmp_path.iterdir()] == ["s"]
@@ -176,5 +177,5 @@ def test_reading_what_is_no_file(tmp_path: Path) -> None:
     ):
         with pytest.raises(StateError, match=says):
             read_private(path)
-    with pytest.raises(StateError, match="larger than 10"):
+    with pytest.raises(StateError, match="larger than 10", check=has_code("file-too-large")):
         read_private(tmp_path / "large", max_bytes=10)

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from worlds.codes import has_code
 
 from cluster.errors import StateError, StorageFault
 from cluster.records.log import GENESIS, Head, Record
@@ -137,7 +138,7 @@ def test_open_to_others_is_refused(filled: Path) -> None:
 
 
 def test_a_second_opener_is_refused(filled: Path) -> None:
-    with Store.open(filled), pytest.raises(StateError, match="another process"):
+    with Store.open(filled), pytest.raises(StateError, check=has_code("datadir-in-use")):
         Store.open(filled)
 
 

@@ -6,6 +6,7 @@ import resource
 from pathlib import Path
 
 import pytest
+from worlds.codes import has_code
 
 from cluster.errors import StateError
 from cluster.messages.transcripts import TRANSCRIPT_HEAD, Frame, frame_bytes, read_transcript
@@ -98,7 +99,7 @@ def test_another_file_is_not_written_to(tmp_path: Path, content: bytes) -> None:
     path.touch(0o600)
     path.write_bytes(content)
     if content:
-        with pytest.raises(StateError, match="not a transcript"):
+        with pytest.raises(StateError, check=has_code("invalid-transcript")):
             TranscriptFile(path, ME)
         assert path.read_bytes() == content
     else:
@@ -110,9 +111,9 @@ def test_a_transcript_that_others_could_read_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "transcript"
     path.write_bytes(TRANSCRIPT_HEAD)
     path.chmod(0o644)
-    with pytest.raises(StateError, match="chmod 600"):
+    with pytest.raises(StateError, match="chmod 600", check=has_code("insecure-permissions")):
         TranscriptFile(path, ME)
-    with pytest.raises(StateError, match="no such file"):
+    with pytest.raises(StateError, match="no such file", check=has_code("write-failed")):
         TranscriptFile(tmp_path / "nowhere" / "transcript", ME)
 
 

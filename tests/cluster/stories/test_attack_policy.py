@@ -153,7 +153,7 @@ def test_what_may_be_signed_is_finished_under_the_yes_it_began_with() -> None:
     assert verdict.decision is Decision.APPROVE
 
 
-def test_a_no_stays_and_does_not_hide_what_the_policy_has_against_it() -> None:
+def test_a_rejection_stays_and_does_not_hide_what_the_policy_has_against_it() -> None:
     thief = Thief(ASKS)
     psbt = thief.psbt(pay(40_000), coin=1)
     subject, _ = thief.ask("node0", psbt)

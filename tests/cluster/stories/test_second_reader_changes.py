@@ -84,7 +84,7 @@ def told(company: Company, kind: Kind, body: Status | Hello) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("yes", [True, False])
-def test_that_it_is_signed_already_excuses_no_coordinator_that_held_a_no_back(yes: bool) -> None:
+def test_that_it_is_signed_already_excuses_no_coordinator_that_held_a_rejection_back(yes: bool) -> None:
     """The approver must not be told of success when no node has the rejection."""
     company = Company()
     world = company.world
@@ -100,7 +100,7 @@ def test_that_it_is_signed_already_excuses_no_coordinator_that_held_a_no_back(ye
     assert view.is_delivered is yes
 
 
-def test_a_no_that_two_of_three_nodes_have_stops_it() -> None:
+def test_a_rejection_that_two_of_three_nodes_have_stops_it() -> None:
     company = Company()
     company.says("ann", False)
     assert company.world.person("ann").views[company.request_id].is_delivered

@@ -10,6 +10,7 @@ from functools import partial
 import pytest
 import zmq
 from nacl.bindings import crypto_scalarmult_base as public_of
+from worlds.codes import has_code
 
 from cluster.errors import ConfigError
 from cluster.transport import (
@@ -240,7 +241,7 @@ def test_self_check_finds_a_socket_that_lets_strangers_in(net: Net, monkeypatch:
     weak = {k: v for k, v in ROUTER_OPTIONS.items() if k not in (zmq.ZAP_DOMAIN, zmq.ZAP_ENFORCE_DOMAIN)}
     monkeypatch.setattr(listener, "ROUTER_OPTIONS", weak)
     monkeypatch.setattr(listener, "ZapHandler", _NoHandler)
-    with pytest.raises(ConfigError, match="admitted an unknown key"):
+    with pytest.raises(ConfigError, match="unknown key", check=has_code("self-check-failed")):
         net.coordinator()
 
 
@@ -255,13 +256,13 @@ class _NoHandler:
 def test_self_check_finds_a_missing_handler(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listener, "ZapHandler", _NoHandler)
     monkeypatch.setattr("cluster.transport.selfcheck.PATIENCE_S", 0.3)
-    with pytest.raises(ConfigError, match="self-check failed"):
+    with pytest.raises(ConfigError, check=has_code("self-check-failed")):
         net.coordinator()
 
 
 def test_self_check_finds_a_forgotten_check_per_message(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(AllowSet, "discard", lambda self, key: None)
-    with pytest.raises(ConfigError, match="revoked key"):
+    with pytest.raises(ConfigError, match="revoked key", check=has_code("self-check-failed")):
         net.coordinator()
 
 
@@ -553,14 +554,14 @@ def test_an_option_that_libzmq_does_not_keep_is_found() -> None:
         def getsockopt(self, option: int) -> int:
             return 7
 
-    with pytest.raises(ConfigError, match="MAXMSGSIZE"):
+    with pytest.raises(ConfigError, match="MAXMSGSIZE", check=has_code("libzmq-unsupported")):
         profile.prepare(Forgetful(), ROUTER_OPTIONS, LOOPBACK)  # type: ignore[arg-type]
 
 
 def test_old_libzmq_is_refused() -> None:
     check_libzmq()
     for version in ((4, 3, 4), (4, 2, 9), (3, 2, 5)):
-        with pytest.raises(ConfigError, match="too old"):
+        with pytest.raises(ConfigError, match="too old", check=has_code("libzmq-unsupported")):
             check_libzmq(version)
 
 
@@ -614,11 +615,11 @@ def test_bad_endpoints(text: str) -> None:
 
 def test_listening_takes_numbers_only_and_says_what_is_in_use(net: Net) -> None:
     for text in ("tcp://home.example:7000", "tcp://localhost:*", "tcp://*:7000"):
-        with pytest.raises(ConfigError, match="not an endpoint"):
+        with pytest.raises(ConfigError, check=has_code("invalid-endpoint")):
             check_endpoint(text, listen=True)
     assert check_endpoint("tcp://0.0.0.0:*", listen=True)
     first = net.coordinator()
-    with pytest.raises(ConfigError, match="address already in use"):
+    with pytest.raises(ConfigError, match="address already in use", check=has_code("cannot-listen")):
         net.coordinator(first.address)
 
 

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
+from worlds.codes import has_code
 from worlds.outside import Outsiderly
 from worlds.world import World
 
@@ -199,26 +200,26 @@ def test_a_leaf_in_words(text: str, plan: LeafPlan) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "what"),
+    ("text", "code", "named"),
     [
-        ("pk(home)", "write `NAME=MINISCRIPT`"),
-        ("a=pk(home", "write `NAME=MINISCRIPT`"),
-        ("A=pk(home)", "write `NAME=MINISCRIPT`"),
-        ("a=", "write `NAME=MINISCRIPT`"),
-        ("a=or_d(pk(home),pk(phone))", "write `NAME=MINISCRIPT`"),
-        ("a=pk(bob)", "bob is not a participant"),
-        ("a=multi_a(2,home,home)", "duplicate name"),
-        ("a=and_v(v:pk(home),older(0))", "older"),
-        ("a=and_v(v:pk(home),older(65536))", "older"),
-        ("a=and_v(v:pk(home),older(400d))", "older"),
-        ("a=and_v(v:pk(home),after(0))", "after"),
-        ("a=and_v(v:pk(home),after(2030-02-30))", "after"),
-        ("a=and_v(v:pk(home),after(2147483648))", "after"),
-        ("a=pk(frost(spare))", "spare"),
+        ("pk(home)", "invalid-charter", "`NAME=MINISCRIPT`"),
+        ("a=pk(home", "invalid-charter", "`NAME=MINISCRIPT`"),
+        ("A=pk(home)", "invalid-charter", "`NAME=MINISCRIPT`"),
+        ("a=", "invalid-charter", "`NAME=MINISCRIPT`"),
+        ("a=or_d(pk(home),pk(phone))", "invalid-charter", "`NAME=MINISCRIPT`"),
+        ("a=pk(bob)", "unknown-participant", "bob"),
+        ("a=multi_a(2,home,home)", "duplicate-name", "--leaf"),
+        ("a=and_v(v:pk(home),older(0))", "invalid-charter", "older"),
+        ("a=and_v(v:pk(home),older(65536))", "invalid-charter", "older"),
+        ("a=and_v(v:pk(home),older(400d))", "invalid-charter", "older"),
+        ("a=and_v(v:pk(home),after(0))", "invalid-charter", "after"),
+        ("a=and_v(v:pk(home),after(2030-02-30))", "invalid-charter", "after"),
+        ("a=and_v(v:pk(home),after(2147483648))", "invalid-charter", "after"),
+        ("a=pk(frost(spare))", "unknown-wallet", "spare"),
     ],
 )
-def test_a_leaf_in_other_words(text: str, what: str) -> None:
-    with pytest.raises(UsageError, match=what):
+def test_a_leaf_in_other_words(text: str, code: str, named: str) -> None:
+    with pytest.raises(UsageError, match=named, check=has_code(code)):
         parts(text)
 
 
@@ -238,7 +239,7 @@ def test_a_cosigner_counts_and_an_heir_does_not() -> None:
     assert (found.cosigning, found.favourite) == (1, (0, 3))
     assert [outsider.cosigns for outsider in found.outsiders] == [True, False]
     for wrong in ("core", "=x", "CORE=x"):
-        with pytest.raises(UsageError, match="--cosigner: write NAME="):
+        with pytest.raises(UsageError, match=r"--cosigner.*NAME=", check=has_code("invalid-charter")):
             parts(cosigners=(wrong,))
 
 

@@ -8,6 +8,7 @@ from typing import cast
 
 import pytest
 from btclib_wallet.psbt import Psbt
+from worlds.codes import has_code
 from worlds.outside import Outsiderly
 from worlds.world import World
 
@@ -107,11 +108,11 @@ def test_heirs_alone_spend_at_their_time_and_not_before(
 
 def test_what_is_not_signed_by_all_or_by_others_is_not_finished(wallet: Wallet) -> None:
     psbt = spend_of(wallet, OutPoint(b"\x07" * 32, 0), 100_000)
-    with pytest.raises(NoQuorum, match="1 of 2 signatures"):
+    with pytest.raises(NoQuorum, match="1 of 2", check=has_code("signatures-missing")):
         imported(wallet, signed(wallet, psbt, "both", "ann"), "both")
-    with pytest.raises(NoQuorum, match="0 of 1 signatures"):
+    with pytest.raises(NoQuorum, match="0 of 1", check=has_code("signatures-missing")):
         imported(wallet, signed(wallet, psbt, "ann", "bob"), "ann")
-    with pytest.raises(NoQuorum, match="0 of 1 signatures"):
+    with pytest.raises(NoQuorum, match="0 of 1", check=has_code("signatures-missing")):
         imported(wallet, psbt, "ann")
     document = Psbt.parse(signed(wallet, psbt, "ann", "ann"))
     [(key, signature)] = document.inputs[0].taproot_script_spend_signatures.items()

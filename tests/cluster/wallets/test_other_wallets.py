@@ -8,6 +8,7 @@ from itertools import permutations
 
 import pytest
 from msgspec.structs import replace
+from worlds.codes import has_code
 from worlds.evil import EvilCoordinator
 from worlds.wire import Envelope, honest
 from worlds.world import World
@@ -144,7 +145,7 @@ def test_a_late_print_counts_more_than_what_another_holds_of_its_wallet(chain: C
 def test_prints_that_disagree_about_a_wallet_are_refused(chain: Chain) -> None:
     other = replace(chain.wallets[0].charter, name="false")
     false = replace(chain.backup(0), charter=encode(other))
-    with pytest.raises(ConfigError, match="disagree about wallet spare: leave one of them out"):
+    with pytest.raises(ConfigError, match="disagree about wallet spare", check=has_code("invalid-backup")):
         recovered(chain, false, chain.backup(1))
 
 
