@@ -8,7 +8,7 @@ from typing import ClassVar
 from assent.events import Event, Level
 from cluster.errors import one_line
 from cluster.machine.clocks_apart import format_skew
-from cluster.requests.confirmation_code import request_words
+from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
@@ -95,13 +95,13 @@ class RequestResumed(Event, frozen=True):
 
 
 class RequestIdentified(Event, frozen=True):
-    """A node did not approve at once, so people need the request's id and confirmation code to check it."""
+    """A node did not approve at once, so people need the request's id and match words to check it."""
 
     request_id: bytes
 
     def describe(self) -> str:
-        """Return the id and the confirmation code."""
-        return f"request {_short(self.request_id)}\n  confirmation code: {request_words(self.request_id)}"
+        """Return the id and the match words."""
+        return f"request {_short(self.request_id)}\n  match words: {request_words(self.request_id)}"
 
 
 class RequestSigned(Event, frozen=True):

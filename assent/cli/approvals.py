@@ -11,7 +11,6 @@ from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Output, foreign, words_table
 from assent.cli.owner import confirm, hex_prefix, owner_signer
 from assent.cli.prompts import confirmed_by_user
-from assent.cli.terminal import confirmation_code_label
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import DecisionResult, Matter, RequestShown, WalletProposed
@@ -163,11 +162,7 @@ def _rows(matter: Matter) -> list[tuple[str, Level]]:
             1, (f"  wallet {matter.wallet}, from client {matter.client}, state {matter.state}", Level.INFO)
         )
         rows += [(f"  note {foreign(matter.note)}", Level.INFO)] if matter.note else []
-        rows += (
-            [(f"  {confirmation_code_label()}: {matter.match_words}", Level.INFO)]
-            if matter.match_words
-            else []
-        )
+        rows += [(f"  match words: {matter.match_words}", Level.INFO)] if matter.match_words else []
         level = Level.REFUSAL if matter.decision == "refuse" else Level.WARNING
         rows += [(f"  why: {one_line(reason)}", level) for reason in matter.reasons]
     if isinstance(matter, WalletProposed) and matter.words:

@@ -14,12 +14,11 @@ from assent._client.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Facts, Output, foreign, words_table
 from assent.cli.prompts import confirmed_by_user
-from assent.cli.terminal import confirmation_code_label
 from assent.events import Event, Level
 from cluster.devices.person_requests import RequestView
 from cluster.errors import Refused, one_line
 from cluster.process.device_connection import PersonConnection
-from cluster.requests.confirmation_code import request_words
+from cluster.requests.match_words import request_words
 from cluster.roster.roster import Roster
 from policy.profile.spend_words import Unusual, describe
 
@@ -43,8 +42,7 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
     """
     with as_person(call, gatherer) as (connection, roster):
         listed = approver.list_requests(connection, call.output.report, include_ended=include_ended)
-    code_label = confirmation_code_label()
-    paragraphs = [call.output.amounts(_text(request, roster, code_label)) for request in listed.readable]
+    paragraphs = [call.output.amounts(_text(request, roster)) for request in listed.readable]
     for request_id, code in listed.unreadable.items():
         warning = f"request {request_id.hex()} CANNOT BE READ ({code}): do not approve it"
         paragraphs.append(call.output.styled(warning, Level.WARNING))
@@ -109,7 +107,7 @@ def _print_reply(
     )
 
 
-def _text(request: OpenRequest, roster: Roster, code_label: str = "confirmation code") -> str:
+def _text(request: OpenRequest, roster: Roster) -> str:
     view, subject = request.view, request.view.subject
     person = roster.person_of(subject.client)
     whose = f", {person.name}'s device" if person is not None else ""
@@ -121,7 +119,7 @@ def _text(request: OpenRequest, roster: Roster, code_label: str = "confirmation 
     ]
     rows += [f"  {one_line(row)}" for row in describe(subject.spend, request.replaces)]
     rows += [f"  note {foreign(subject.note)}"] if subject.note else []
-    rows.append(f"  {code_label}: {request_words(subject.request_id)}")
+    rows.append(f"  match words: {request_words(subject.request_id)}")
     return "\n".join([*rows, f"  state {view.state}, as the coordinator says"])
 
 

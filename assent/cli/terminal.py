@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 from typing import TextIO
 
 from assent.events import Level
 
-__all__ = ["btc_and_sat", "coloured", "confirmation_code_label", "with_btc"]
+__all__ = ["btc_and_sat", "coloured", "with_btc"]
 
 _SATS_PER_BTC = 100_000_000
 _ANSI_COLOURS = {Level.APPROVAL: 32, Level.WARNING: 33, Level.REFUSAL: 31}
@@ -36,11 +35,6 @@ def with_btc(text: str, stream: TextIO) -> str:
 
 def _rewrite(match: re.Match[str]) -> str:
     return match[0] if match["sats"] is None else match["sign"] + btc_and_sat(int(match["sats"]))
-
-
-def confirmation_code_label() -> str:
-    """Return the label of a request's confirmation code on stdout. Scripts may parse the older one from a pipe."""
-    return "confirmation code" if sys.stdout.isatty() else "match words"
 
 
 def coloured(text: str, level: Level, stream: TextIO) -> str:

@@ -39,7 +39,7 @@ from cluster.node.node import Node
 from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket, TicketTrace
 from cluster.records.log import Record
-from cluster.requests.confirmation_code import request_words
+from cluster.requests.match_words import request_words
 from policy.profile.spend_words import Unusual, describe
 
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ from cluster.node.vault import Vault
 from cluster.records.offline import PoolMoved
 from cluster.records.past import RecordLog
 from cluster.requests.bundles import pool_digest
-from cluster.requests.confirmation_code import request_words
+from cluster.requests.match_words import request_words
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 

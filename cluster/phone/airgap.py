@@ -25,7 +25,7 @@ from cluster.offline.told import bundle_error, names
 from cluster.phone.node import PhoneNode
 from cluster.phone.world import ROUND_TRIP, Journal, World
 from cluster.requests.bundles import read_answer, read_bundle
-from cluster.requests.confirmation_code import request_words
+from cluster.requests.match_words import request_words
 
 __all__ = ["Carrying"]
 

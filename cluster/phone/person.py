@@ -20,7 +20,7 @@ from cluster.messages.kinds import Decision
 from cluster.phone.parcel import Papers
 from cluster.phone.running import Running
 from cluster.phone.world import Journal, World
-from cluster.requests.confirmation_code import request_words
+from cluster.requests.match_words import request_words
 from cluster.roster.roster import Roster, digest
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet

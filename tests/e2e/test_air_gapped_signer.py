@@ -42,7 +42,7 @@ def pays(safe):
     exported = safe.export(request, at="phone")
     at = safe.reads("sign")
     at.see(rf"pay 0.5 BTC \(50,000,000 sat\) to {FRIEND}")
-    at.see(f"approved by: home\n  confirmation code: {exported['match_words']}")
+    at.see(f"approved by: home\n  match words: {exported['match_words']}")
     for typed in ("0.05 BTC", "50,000,000 sat"):
         at.answer("The amount: ", typed)
     for typed in (FRIEND[-5:], FRIEND[-7:-1], FRIEND[-6:]):

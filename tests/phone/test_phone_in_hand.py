@@ -99,7 +99,7 @@ class Life:
     def asked(self, *words):
         at = self.held.gives(*words)
         thousands = at.see(r"pay [\d.]+ BTC \((\d+),000 sat\)")[1]
-        words = at.see(r"confirmation code: ([a-z ]+)\n")[1]
+        words = at.see(r"match words: ([a-z ]+)\n")[1]
         self.phone.press(f"{thousands}\u202f000")
         self.phone.reads(words)
         return at

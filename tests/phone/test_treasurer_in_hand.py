@@ -48,7 +48,7 @@ def test_a_treasurer_says_yes_and_no(browser, host, tmp_path, looked):
                 (tmp_path / label).write_bytes(payment(wallet, script=STRANGER, label=label))
                 at = devices.begin("home", "sign", str(tmp_path / label), "--tx")
                 at.answer("Passphrase: ", "the passphrase of home")
-                request, words = at.see(r"request (\w+)\n  confirmation code: ([a-z ]+)\n").groups()
+                request, words = at.see(r"request (\w+)\n  match words: ([a-z ]+)\n").groups()
                 phone.press("home asks to pay")
                 phone.reads(words)
                 return at, request

@@ -13,7 +13,7 @@ from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
 from assent.cli.owner import hex_prefix
 from cluster.errors import UsageError
-from cluster.requests.confirmation_code import request_words
+from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
 
 
@@ -73,7 +73,7 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle) -> None:
         until = time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(bundle.expires_at_ms // 1000))
         talk(f"request {request_id.hex()[:16]}, for {signer}")
         talk(
-            f"  take along the confirmation code “{words}”, the number {number}, and the address as the payee sent it"
+            f"  take along the match words “{words}”, the number {number}, and the address as the payee sent it"
         )
         talk(
             f"  import the answer by {until}; until then, the online nodes that approved must not restart or sleep"

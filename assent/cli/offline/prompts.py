@@ -20,7 +20,7 @@ from cluster.machine.step import Question
 from cluster.node.owner_commands import Answer
 from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket
-from cluster.requests.confirmation_code import request_words
+from cluster.requests.match_words import request_words
 from cluster.roster.roster import match_words
 from policy.linting.offline import offline
 from policy.profile.spend_words import describe
@@ -71,7 +71,7 @@ class OwnerPrompts:
         if subject.note:
             self.tell(f"  note {foreign(subject.note)}")
         self.tell(f"  approved by: {', '.join(others) or 'no online device'}")
-        self.tell(f"  confirmation code: {request_words(subject.request_id)}\n")
+        self.tell(f"  match words: {request_words(subject.request_id)}\n")
 
     def confirms(self, ticket: Ticket) -> Answer:
         """Ask for the amount and the end of each address. Three mismatches abort; only `no` rejects the request."""

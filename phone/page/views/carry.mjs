@@ -69,7 +69,7 @@ export async function codes(app, { request }, isOld) {
       place,
       notice("wait", "This phone's nonces are erased when its share locks, five minutes after your approval. Then it cannot finish the payment, so another device should approve too, and stay on."),
       card(facts([
-        ["Confirmation code", el("b", {}, one.match_words)],
+        ["Match words", el("b", {}, one.match_words)],
         ["Good until", moment(one.good_until_ms)],
         ["Approved by", names(one.approved)],
       ]), el("p", { class: "soft" }, "Take along the address as the payee gave it to you, and any number that the asking device shows. The codes stay here without a network.")),
@@ -142,7 +142,7 @@ export async function carried(app, { request }) {
     body: [
       notice(one.kind, one.lead),
       one.trouble && notice("wait", `It is tried again: ${plain(one.trouble)}`),
-      card(facts([["Confirmation code", one.match_words], ["Good until", !isOver && moment(one.good_until_ms)]])),
+      card(facts([["Match words", one.match_words], ["Good until", !isOver && moment(one.good_until_ms)]])),
     ],
     acts: isOver ? [forget(app, request, "Done")] : [
       one.waits ? button("Done", app.home) : button("Make the codes again", () => fetched(app, request, one.to)),

@@ -65,7 +65,7 @@ export async function outcome(app, { id }) {
         ["Amount", one.sent_sats !== undefined && [sats(one.sent_sats), el("span", { class: "soft" }, btc(one.sent_sats))]],
         ["Asked by", asker(one.client)],
         canStop ? await others(app, id) : [],
-        ["Confirmation code", one.match_words],
+        ["Match words", one.match_words],
         ["Time left", canStop && length(one.expires_at_ms - Date.now())],
         ["Request", el("code", {}, short(id))],
       ])),

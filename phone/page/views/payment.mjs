@@ -80,7 +80,7 @@ export async function payment(app, { id }) {
         ["Why you are asked", one.reasons.length > 0 && one.reasons.map((why) => el("div", {}, reason(why)))],
         ["Time left", length(one.expires_at_ms - Date.now())],
         await others(app, id),
-        ["Confirmation code", el("b", {}, one.match_words), el("span", { class: "soft" }, "every screen shows the same")],
+        ["Match words", el("b", {}, one.match_words), el("span", { class: "soft" }, "every screen shows the same")],
         ["Request", el("code", {}, short(one.id))],
       ])),
     ],

@@ -14,7 +14,7 @@ from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError
 from cluster.messages.kinds import NO_ID, Decision, Verdict
 from cluster.peers.heads import UNPROVEN
-from cluster.requests.confirmation_code import request_words
+from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
 from policy.judging.tags import ASK_NUMBER
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
