@@ -28,29 +28,25 @@ def connect(party: Party, keys: ConnectionKeys, book: ClientWallets) -> ClientCo
 
 
 def require_coordinator(party: Party) -> None:
-    """Raise PeerError if the coordinator on this device is stopped and every other one refuses connections."""
-    stopped = _stopped_identity(party)
-    if not stopped:
+    """Raise PeerError if the coordinator on this device is stopped and every coordinator refuses connections.
+
+    The stopped one is probed too, because it may now run on another machine or in another container.
+    """
+    if not is_hosted_coordinator_stopped(party):
         return
-    others = (entry.endpoint for entry in party.coordinators if entry.identity != stopped)
-    if all(_refuses_connections(endpoint, party.config.socks) for endpoint in others):
+    if all(_refuses_connections(entry.endpoint, party.config.socks) for entry in party.coordinators):
         raise _not_running()
 
 
 def is_hosted_coordinator_stopped(party: Party) -> bool:
     """Return True if this client's device hosts a coordinator of the roster, and that process is not running."""
-    return bool(_stopped_identity(party))
-
-
-def _stopped_identity(party: Party) -> bytes:
-    """Return the identity key of the coordinator on this device if it is stopped, and otherwise b""."""
     device = DataDir(party.datadir.root.parent, party.datadir.network)
     if device.beside("client").path != party.datadir.path or not device.config_file.exists():
-        return b""
+        return False
     hosted = device.beside("coordinator")
     identity = own_identity_beside(hosted.database)
     is_listed = any(entry.identity == identity for entry in party.coordinators)
-    return identity if is_listed and not process_at(hosted.control_socket) else b""
+    return is_listed and not process_at(hosted.control_socket)
 
 
 def _refuses_connections(endpoint: str, socks: str) -> bool:

@@ -11,18 +11,23 @@ from cluster.errors import PeerError
 from cluster.process.control_socket import ControlServer
 from cluster.storage.datadir import DataDir
 
-HOSTED = SimpleNamespace(identity=b"hosted", endpoint="tcp://127.0.0.1:1")
+
+@pytest.fixture
+def hosted():
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        yield SimpleNamespace(identity=b"hosted", endpoint=f"tcp://127.0.0.1:{refusing.getsockname()[1]}")
 
 
 @pytest.fixture
-def party(tmp_path, monkeypatch):
+def party(tmp_path, monkeypatch, hosted):
     device = DataDir(tmp_path, "regtest")
     device.create()
     device.config_file.touch()
     device.beside("coordinator").create()
-    monkeypatch.setattr(coordinator, "own_identity_beside", lambda _: HOSTED.identity)
+    monkeypatch.setattr(coordinator, "own_identity_beside", lambda _: hosted.identity)
     return SimpleNamespace(
-        datadir=device.beside("client"), coordinators=[HOSTED], config=SimpleNamespace(socks="")
+        datadir=device.beside("client"), coordinators=[hosted], config=SimpleNamespace(socks="")
     )
 
 

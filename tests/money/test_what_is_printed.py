@@ -65,7 +65,9 @@ def test_a_signed_payment_is_broadcast_while_the_coordinator_is_stopped(pocket, 
     with monkeypatch.context() as patch:
         patch.setattr(pocket.node, "send", lost)
         pocket(*PAY, fails=9)
-    monkeypatch.setattr(coordinator, "_stopped_identity", lambda party: party.coordinators[0].identity)
+    for module in (coordinator, pay):
+        monkeypatch.setattr(module, "is_hosted_coordinator_stopped", lambda party: True)
+    monkeypatch.setattr(coordinator, "_refuses_connections", lambda endpoint, socks: True)
     assert pocket("pay", MINER, "1,000", "sat", fails=7)["error"]["code"] == "coordinator-not-running"
     assert pocket(*PAY)["txid"] == next(iter(pocket.node.pool))[::-1].hex()
 
