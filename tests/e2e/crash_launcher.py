@@ -1,13 +1,13 @@
-"""Runs `assent` as ever, but ends it at a chosen moment as a power cut would; and writes down what it did.
+"""Run `assent`, trace what it does, and kill it at a chosen moment as a power cut would.
 
-Nothing in the program knows of this: a test starts this file in the program's place. It wraps the doors through
-which everything durable and everything said must pass: `Store.append`, and `send` of both kinds of links; and, to die
-in the middle of a step, what reads a PSBT and what judges it.
+Tests start this file instead of the program, which has no crash hooks of its own. It wraps `Store.append` and the
+`send` of both kinds of connection, through which all writes and messages pass. To crash in the middle of a step,
+it also wraps PSBT parsing and judging.
 
     python crash_launcher.py PLAN TRACE ARGUMENT...
 
-PLAN is a file that need not exist; while it does, it says one moment (`Moment`), and is removed as it comes.
-TRACE gets one line of JSON for each commit and for each letter that left.
+PLAN is an optional file that names one `Moment`, and is deleted when that moment comes. TRACE gets one line of
+JSON for each commit and each sent message.
 """
 
 from __future__ import annotations
@@ -25,15 +25,16 @@ from pathlib import Path
 import msgspec
 
 LEAVE_S = 0.05
-"""How long a letter that was handed over has to leave the machine before the end comes."""
+"""How long a sent message gets to leave the process before it is killed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """`record`, `letter` or `call`, its kind, the how-manieth since the plan was made, and whether `before` or `after`.
+    """A crash point: the event (`record`, `letter` or `call`), its kind, its count, and `before` or `after`.
 
-    Before a record: its transaction is open and holds it, and nothing is committed. After: committed, and nothing
-    was said. Before a letter: those before it have left. After: it has left, and the next one has not.
+    Events are counted from when the plan was written. Before a record, its transaction is open but not
+    committed; after it, the record is committed but nothing is sent. Before a message, all earlier ones are
+    sent; after it, the next one is not.
     """
 
     what: str
@@ -46,7 +47,7 @@ class Moment:
 
 
 class Crasher:
-    """Counts events since the plan was last changed, and ends this process at the planned one."""
+    """Counts events since the plan last changed, and kills this process at the planned one."""
 
     def __init__(self, plan: Path, trace: Path) -> None:
         self._plan = plan
@@ -55,12 +56,12 @@ class Crasher:
         self._counts: Counter[tuple[str, str]] = Counter()
 
     def note(self, **facts: object) -> None:
-        """One line of the trace."""
+        """Append one line to the trace."""
         line = json.dumps({"at_ms": time.monotonic_ns() // 1_000_000, **facts})
         os.write(self._trace, line.encode() + b"\n")
 
     def due(self, what: str, kinds: Sequence[str]) -> str:
-        """Count an event that is about to happen; `before` or `after` when the end comes there, else nothing."""
+        """Count an upcoming event. Return `before` or `after` if the crash is planned for it."""
         try:
             text = self._plan.read_text()
         except FileNotFoundError:
@@ -76,16 +77,16 @@ class Crasher:
         return moment if here else ""
 
     def end(self) -> None:
-        """Now, unless the plan is gone."""
+        """Kill this process, unless the plan was cancelled."""
         try:
             self._plan.unlink()
         except FileNotFoundError:
-            return  # the test has called it off this very moment
+            return  # the test has just cancelled the plan
         os.kill(os.getpid(), signal.SIGKILL)
         raise AssertionError("still here")
 
     def install(self) -> None:
-        """Put this between the program and the world."""
+        """Install the wrappers."""
         from cluster.judge.policy_judge import PolicyJudge
         from cluster.records.log import Head, Record
         from cluster.requests import subject as subjects
@@ -112,7 +113,7 @@ class Crasher:
         setattr(CoordinatorLinks, "send", self.sending(CoordinatorLinks.send))  # noqa: B010
 
     def calling(self, name: str, call: Callable[..., object]) -> Callable[..., object]:
-        """A function that says nothing and writes nothing, watched."""
+        """Wrap a function that neither sends nor writes."""
 
         def called(*arguments: object) -> object:
             due = self.due("call", [name])
@@ -126,7 +127,7 @@ class Crasher:
         return called
 
     def sending(self, send: Callable[..., bool]) -> Callable[..., bool]:
-        """`send`, watched."""
+        """Wrap a `send` method."""
         from cluster.messages.kinds import Kind
 
         def sent(links: object, addressee: bytes, message: bytes, signature: bytes) -> bool:
@@ -146,7 +147,6 @@ class Crasher:
 
 
 def main() -> None:
-    """See the top."""
     plan, trace, *arguments = sys.argv[1:]
     Crasher(Path(plan), Path(trace)).install()
     from assent.cli.commands import run

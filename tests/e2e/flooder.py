@@ -1,8 +1,8 @@
-"""A member of the cluster that has gone mad: it sends letters over its own line as fast as one process can.
+"""A cluster member that floods the coordinator with messages as fast as one process can.
 
     python flooder.py ENDPOINT SERVER_KEY_HEX SECRET_KEY_HEX SIZE
 
-It dials again whenever it is hung up on, and ends with its standard input. Each second it prints how many it sent.
+It reconnects when it is disconnected, prints its message count every second, and exits when stdin is closed.
 """
 
 from __future__ import annotations
@@ -20,7 +20,6 @@ AT_ONCE = 200
 
 
 def main() -> None:
-    """See the top."""
     endpoint, server, secret, size = sys.argv[1:]
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
     message = os.urandom(int(size))
@@ -34,7 +33,7 @@ def main() -> None:
                 sent += 1
         except zmq.Again:
             message_signer.poll(1, zmq.POLLOUT)
-            if time.monotonic() > connected + 1:  # a refusal is final for a socket
+            if time.monotonic() > connected + 1:  # a refused socket never reconnects
                 message_signer.close(0)
                 message_signer = connect(context, endpoint, bytes.fromhex(server), bytes.fromhex(secret))
                 connected = time.monotonic()
@@ -48,7 +47,7 @@ def main() -> None:
 def connect(
     context: zmq.Context[zmq.Socket[bytes]], endpoint: str, server: bytes, secret: bytes
 ) -> zmq.Socket[bytes]:
-    """A connection without any manners."""
+    """Open a raw connection, without our transport's limits."""
     made = context.socket(zmq.DEALER)
     for option, value in (
         (zmq.LINGER, 0),

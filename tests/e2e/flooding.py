@@ -1,9 +1,9 @@
-"""Strangers at a coordinator's port: thousands of connections that never finish, and frames that never end.
+"""Floods a test coordinator's port with unauthenticated connections and endless frames.
 
     python flooding.py HOST PORT COUNT KIND
 
-opens so many connections, and opens each anew as soon as it is closed, until standard input ends. It prints a line once
-all were open together, and then one each second: how many are open, and how many were opened in all.
+It keeps COUNT connections open, reopening closed ones, until stdin is closed. Once all have been open at the same
+time, it prints a line every second: the number of open connections, and the total opened.
 """
 
 from __future__ import annotations
@@ -21,20 +21,20 @@ GREETING = b"\xff" + bytes(8) + b"\x7f" + b"\x03\x01" + b"CURVE".ljust(20, b"\0"
 """ZMTP 3.1: signature, version, mechanism, as a client."""
 
 HUGE = b"\x02" + struct.pack(">Q", 100 * 1024 * 1024)
-"""The head of a frame of 100 MiB."""
+"""The header of a 100 MiB frame."""
 
 KINDS = {"silent": b"", "greeting": GREETING, "huge": GREETING + HUGE, "rubbish": b"GET / HTTP/1.1\r\n\r\n"}
-"""What each connection says before it falls silent; `huge` goes on for as long as anybody listens."""
+"""What each kind of connection sends before going silent. `huge` keeps sending until it is disconnected."""
 
 PIECE = bytes(64 * 1024)
 NEW_AT_ONCE = 64
 TURN_S = 0.064
-"""A thousand a second at most. Faster, memory tells who gets more of a busy processor: this, or who hangs up."""
+"""Limits connections to 1,000 a second; above that, memory use would depend on CPU scheduling."""
 
 
 @dataclass
 class Knocker:
-    """Keeps so many connections to one place open."""
+    """Keeps a fixed number of connections open to one address."""
 
     where: tuple[str, int]
     count: int
@@ -45,11 +45,11 @@ class Knocker:
 
     @property
     def now_open(self) -> int:
-        """How many there are."""
+        """The number of open connections."""
         return len(self._open)
 
     def turn(self, patience_s: float) -> None:
-        """Open what is missing, take note of what was closed, and talk where more is to be said."""
+        """Open missing connections, drop closed ones, and send pending data."""
         for _ in range(min(NEW_AT_ONCE, self.count - len(self._open))):
             self._knock()
         for key, events in self._selector.select(patience_s):
@@ -91,7 +91,6 @@ class Knocker:
 
 
 def main() -> None:
-    """See the top."""
     host, port, count, kind = sys.argv[1:]
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))

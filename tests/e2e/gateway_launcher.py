@@ -1,6 +1,6 @@
-"""The program itself, but it has no ordinary line: it joins, and its node speaks, through the door for phones.
+"""Run `assent` so that it pairs and connects only through the phones' gateway.
 
-python gateway_launcher.py ws://HOST:PORT ARGUMENTS...
+    python gateway_launcher.py ws://HOST:PORT ARGUMENTS...
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from cluster.transport.connector import LinkState
 
 
 class GatewayEndpoint:
-    """As `cluster.transport.NodeEndpoint`, over WebSocket: dials again whenever the line drops."""
+    """A WebSocket replacement for `cluster.transport.NodeEndpoint` that reconnects when the connection drops."""
 
     def __init__(self, url, coordinator, identity) -> None:
         self._url, self._coordinator, self._identity = url, coordinator, identity
@@ -83,7 +83,7 @@ class GatewayEndpoint:
 
 
 class GatewayPairingConnection:
-    """As `cluster.transport.pairing.PairingConnection`, over WebSocket."""
+    """A WebSocket replacement for `cluster.transport.pairing.PairingConnection`."""
 
     def __init__(self, url, secret) -> None:
         self._url, self._seal = f"{url}/table", PairingSeal(secret)
@@ -104,11 +104,10 @@ class GatewayPairingConnection:
         return self
 
     def __exit__(self, *error: object) -> None:
-        """Each question has a line of its own."""
+        """Do nothing: each request uses its own connection."""
 
 
 def main() -> None:
-    """See the top."""
     url, *arguments = sys.argv[1:]
     for module in (join, driver):
         module.connect = lambda invitation, endpoint="", socks="": GatewayPairingConnection(

@@ -1,9 +1,9 @@
-"""Network namespaces: each party on a machine of its own, as far as its network goes, and cables that can be pulled.
+"""Network namespaces that give each party its own network stack, with links that tests can cut.
 
-    10.213.0.1 -- bridge -- one pair of ends for each party, its own end in a namespace of its own
+    10.213.0.1 -- bridge -- one veth pair for each party, with the far end in the party's namespace
 
-The bridge has a namespace too: when the machine's own addresses change, Chromium aborts the requests of other tests.
-Only root may make them; `can_make` says whether this process can. Nothing here reaches beyond this machine.
+The bridge has a namespace too, because Chromium aborts other tests' requests when the host's addresses change.
+Creating namespaces needs root; check `can_make` first. No traffic leaves the host.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ BRIDGE_ADDRESS = "10.213.0.1"
 
 
 def ip(*words: str, check: bool = True) -> bool:
-    """Run `ip`; whether it did."""
+    """Run `ip` and return True if it succeeds."""
     done = subprocess.run(["ip", *words], capture_output=True, check=False)
     if check and done.returncode:
         raise OSError(done.stderr.decode().strip())
@@ -29,7 +29,7 @@ def ip(*words: str, check: bool = True) -> bool:
 
 @cache
 def can_make() -> bool:
-    """Whether this process may make namespaces and bridges."""
+    """Return True if this process can create namespaces and bridges."""
     if os.geteuid() != 0 or shutil.which("ip") is None:
         return False
     try:
@@ -41,29 +41,29 @@ def can_make() -> bool:
 
 @dataclass
 class Cables:
-    """The cable of each party."""
+    """The parties' links to the bridge."""
 
     hub: str
     names: dict[str, str]
 
     def inside(self, party: str = "") -> list[str]:
-        """What starts a program on a party's side, or without one at the bridge."""
+        """Return the command prefix that runs a program in a party's namespace, or by default in the bridge's."""
         return ["ip", "netns", "exec", self.names[party] if party else self.hub]
 
     def cut(self, *parties: str) -> None:
-        """Pull these cables."""
+        """Take these parties' links down."""
         for party in parties:
             ip("-n", self.hub, "link", "set", f"v{self.names[party]}", "down")
 
     def heal(self, *parties: str) -> None:
-        """Plug them in again."""
+        """Bring the links up again."""
         for party in parties:
             ip("-n", self.hub, "link", "set", f"v{self.names[party]}", "up")
 
 
 @contextmanager
 def cables(parties: Sequence[str]) -> Iterator[Cables]:
-    """A bridge with an address, and a cable from it to each party."""
+    """Create a bridge with an address, and a link to each party."""
     mark = f"{os.getpid() % 100_000}"
     hub = f"as{mark}hub"
     made = Cables(hub, {party: f"as{mark}x{place}" for place, party in enumerate(parties)})

@@ -1,6 +1,6 @@
-"""Runs `assent` as ever, but at another hour: its wall clock is shifted, its monotonic clock is not.
+"""Run `assent` with its wall clock shifted and its monotonic clock unchanged.
 
-Nothing in the program knows of this: a test starts this file in the program's place.
+Tests start this file instead of the program, which has no clock hooks of its own.
 
     python clock_launcher.py NANOSECONDS ARGUMENT...
 """
