@@ -16,12 +16,12 @@ from bench.table import Table, render
 
 
 @pytest.mark.parametrize(("t", "n"), QUORUMS)
-def test_the_floor_does_the_whole_job(t: int, n: int) -> None:
+def test_the_baseline_does_the_whole_job(t: int, n: int) -> None:
     Rivals(deal(t, n)).check()
 
 
 @pytest.mark.parametrize("way", musig.WAYS, ids=lambda way: way.name)
-def test_the_floor_of_musig2_does_the_whole_job(way: musig.Way) -> None:
+def test_the_baseline_of_musig2_does_the_whole_job(way: musig.Way) -> None:
     musig.Rivals(way).check()
 
 

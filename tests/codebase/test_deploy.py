@@ -64,7 +64,7 @@ def test_a_unit_runs_a_command_that_exists_and_says_what_we_promise(unit: Path) 
     assert ("SocketBindAllow" in told) == ("node" not in unit.name)
 
 
-def test_there_is_room_for_the_largest_key_derivation() -> None:
+def test_the_memory_limit_fits_the_largest_key_derivation() -> None:
     most_mib = MAXIMUM_COST.memory_kib // 1024 + 512
     beside_mib = 512  # the device's coordinator gets its seed from the node's process, and derives none
     wanted = [most_mib, most_mib, most_mib + beside_mib]

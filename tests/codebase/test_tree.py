@@ -83,13 +83,13 @@ def test_links_lead_only_to_known_places() -> None:
 
 
 @pytest.mark.parametrize("package", PACKAGES)
-def test_package_is_typed_and_has_a_front_door(package: str) -> None:
+def test_package_is_typed_and_has_a_public_interface(package: str) -> None:
     assert (ROOT / package / "py.typed").is_file()
-    door = ast.parse((ROOT / package / "__init__.py").read_text(encoding="utf-8"))
-    assert ast.get_docstring(door), f"{package}/__init__.py says what the package is and is not"
+    module = ast.parse((ROOT / package / "__init__.py").read_text(encoding="utf-8"))
+    assert ast.get_docstring(module), f"{package}/__init__.py says what the package is and is not"
     allowed = (ast.Expr, ast.Import, ast.ImportFrom, ast.Assign, ast.AnnAssign, ast.If)  # `if TYPE_CHECKING`
-    surprising = [node.lineno for node in door.body if not isinstance(node, allowed)]
-    assert surprising == [], f"{package}/__init__.py does more than open the door"
+    surprising = [node.lineno for node in module.body if not isinstance(node, allowed)]
+    assert surprising == [], f"{package}/__init__.py does more than re-export names"
 
 
 def test_modules_of_tests_have_names_of_their_own() -> None:
