@@ -1,6 +1,6 @@
 """Run `assent` so that it pairs and connects only through the phones' gateway.
 
-    python gateway_launcher.py ws://HOST:PORT ARGUMENTS...
+python gateway_launcher.py ws://HOST:PORT ARGUMENTS...
 """
 
 from __future__ import annotations

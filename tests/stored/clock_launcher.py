@@ -12,12 +12,12 @@ import time
 
 
 def shifted_program(by_ns: int) -> list[str]:
-    """Return the words that start the program with its wall clock shifted."""
+    """Return the command that starts the program with its wall clock shifted."""
     return [sys.executable, __file__, str(by_ns)]
 
 
 def shift(by_ns: int) -> None:
-    """Put every way in which the program reads the wall clock ahead by so much, or back."""
+    """Shift every function through which the program reads the wall clock."""
     time_ns, strftime = time.time_ns, time.strftime
     shifted = {
         "time_ns": lambda: time_ns() + by_ns,
@@ -29,7 +29,6 @@ def shift(by_ns: int) -> None:
 
 
 def main() -> None:
-    """See the top."""
     by_ns, *arguments = sys.argv[1:]
     shift(int(by_ns))
     import assent._device.program
