@@ -63,7 +63,7 @@ def test_after_a_restart_it_pays_while_the_laptop_is_off(synced_wallet: SyncedWa
     synced_wallet.pays(150_000)
     os.kill(again.pid, signal.SIGTERM)  # as a service manager stops it
     assert again.end() == 0
-    assert "none of this device's processes is running" in devices.run("home", "stop").stderr
+    assert json.loads(devices.run("home", "stop", "--json").stdout)["error"]["code"] == "not-running"
 
 
 def test_with_a_chain_for_trying_it_pays_an_address(synced_wallet: SyncedWallet) -> None:

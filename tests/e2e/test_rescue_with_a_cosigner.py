@@ -50,7 +50,7 @@ def test_nodes_rescue_it_by_files_and_the_cosigner_signs_last(tmp_path: Path) ->
         again = cluster.run("home", *gathers, passphrase=True)
         assert (again.code, "assent psbt import" in again.talk) == (2, True), again
         early = cluster.run("home", "psbt", "import", str(half["psbt"]), "--tx")
-        assert (early.code, "lacks the signatures" in early.talk) == (2, True), early
+        assert (early.code, early.facts["error"]["code"]) == (2, "signatures-missing"), early
         cosigner.does("sign", Path(str(half["psbt"])), file["back"])
         final = cluster.run("home", "psbt", "import", str(file["back"]), "--tx").need()
     cosigner.end()

@@ -36,9 +36,9 @@ def cluster(enrolled: Path, tmp_path: Path) -> Iterator[CrashCluster]:
         yield cluster
 
 
-def one_line(done: Done, code: int, *parts: str) -> None:
+def one_line(done: Done, exit_code: int, code: str, *parts: str) -> None:
     """Assert that a command failed as expected, with one error line, the same error in JSON, and no traceback."""
-    assert done.code == code, done
+    assert done.code == exit_code, done
     *_, last = done.talk.splitlines()
     assert last.startswith("assent: "), done.talk
     assert all(part in last for part in parts), (last, parts)
@@ -47,7 +47,7 @@ def one_line(done: Done, code: int, *parts: str) -> None:
     error = done.facts["error"]
     assert isinstance(error, dict)
     assert f"assent: {error['text']}" == last
-    assert error["exit_code"] == code
+    assert (error["exit_code"], error["code"]) == (exit_code, code)
 
 
 def place_of(cluster: CrashCluster, name: str) -> DataDir:
@@ -107,7 +107,7 @@ def test_a_client_of_another_roster_is_told_so(cluster: CrashCluster, tmp_path: 
     cluster.run("mallory", "roster", "build", "--out", str(file), *map(str, parts)).need()
     cluster.run("mallory", "roster", "accept", str(file), "--yes").need()
     done = cluster.run("mallory", "status", passphrase=True)
-    one_line(done, 7, "does not know this device")
+    one_line(done, 7, "unknown-device")
 
 
 def test_a_known_key_with_an_unknown_identity_changes_nothing(cluster: CrashCluster) -> None:
@@ -153,7 +153,7 @@ def test_a_second_process_on_a_data_directory_is_refused(cluster: CrashCluster, 
     cluster.start(name)
     role = "node" if name == "home" else COORDINATOR
     second = cluster.run(name, role, "run", passphrase=True)
-    one_line(second, 3, "in use by another Assent process", "assent status")
+    one_line(second, 3, "datadir-in-use", "assent status")
     assert status(cluster, name)["role"] == role
     assert cluster.running[name].poll() is None
 
@@ -165,7 +165,7 @@ def test_a_newer_database_is_refused_and_not_touched(cluster: CrashCluster) -> N
     connection.close()
     before = database.read_bytes()
     done = cluster.run("home", "node", "run", passphrase=True)
-    one_line(done, 3, str(database), "has schema 7", "up to schema 1", "use a newer program")
+    one_line(done, 3, "unsupported-version", str(database), "schema 7", "schema 1")
     assert database.read_bytes() == before
 
 
@@ -173,7 +173,7 @@ def test_a_missing_database_is_never_an_empty_one(cluster: CrashCluster) -> None
     database = place_of(cluster, "home").database
     database.rename(database.with_suffix(".away"))
     done = cluster.run("home", "node", "run", passphrase=True)
-    one_line(done, 3, str(database), "the database is missing", "assent recover")
+    one_line(done, 3, "database-missing", str(database), "assent recover")
     assert not database.exists()
 
 
@@ -181,7 +181,7 @@ def test_a_coordinator_that_is_down_is_named(cluster: CrashCluster) -> None:
     words = ["keygen", "--name", "w", "--threshold", "2", "--timeout", "2s"]
     done = cluster.run(CLIENT, *words, passphrase=True)
     endpoint = roster_of(cluster).coordinators[0].endpoint
-    one_line(done, 7, f"coordinator coordinator at {endpoint} cannot be reached", "is it running")
+    one_line(done, 7, "coordinator-unreachable", f"coordinator at {endpoint}")
 
 
 @pytest.mark.parametrize("name", ["home", COORDINATOR, CLIENT])
@@ -190,7 +190,7 @@ def test_a_wrong_passphrase_says_so(cluster: CrashCluster, name: str) -> None:
     before = place_of(cluster, name).database.read_bytes()
     words = {"home": ["node", "run"], COORDINATOR: ["coordinator", "run"], CLIENT: ["status"]}[name]
     done = cluster.run(name, *words, passphrase=True)
-    one_line(done, 7, "wrong passphrase for", str(cluster.datadir(name)))
+    one_line(done, 7, "wrong-passphrase", str(cluster.datadir(name)))
     assert place_of(cluster, name).database.read_bytes() == before
 
 
@@ -224,4 +224,4 @@ def test_what_others_could_read_is_refused(cluster: CrashCluster, file: str) -> 
     }[file]
     os.chmod(path, mode)
     done = cluster.run("home", "node", "run", passphrase=True)
-    one_line(done, 3, str(path), "chmod")
+    one_line(done, 3, "insecure-permissions", str(path), "chmod")

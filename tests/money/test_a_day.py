@@ -169,13 +169,13 @@ def test_small_coins_become_one(day: Day) -> None:
 
 def test_what_cannot_be_paid_is_said_and_loses_nothing(day: Day) -> None:
     held = day.held()
-    assert "insufficient-funds" in str(day("pay", MINER, "50000btc", fails=9))
+    assert day("pay", MINER, "50000btc", fails=9)["error"]["code"] == "insufficient-funds"
     assert "not for regtest" in str(day("pay", "bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq", "1btc", fails=2))
     assert "checksum" in str(day("pay", MINER[:-1] + "q", "1btc", fails=2))
     day.node.__exit__()
     away = day("balance")
     assert (away["ready_sats"], away["online"]) == (held, False)
-    assert "backend-unreachable" in str(day("pay", MINER, "1btc", fails=9))
+    assert day("pay", MINER, "1btc", fails=9)["error"]["code"] == "backend-unreachable"
 
 
 def test_a_rescue_finds_and_sends_everything_by_itself(day: Day) -> None:

@@ -67,7 +67,8 @@ def test_a_payment_that_was_dropped_is_not_and_a_bump_delivers_it(cluster, core)
 
 def test_the_fee_filter_is_honoured(cluster, core):
     core.fee_filter_kvb = 5_000
-    assert "nothing was signed" in run(cluster, *PAY, "--fee", "2sat/vB", code=9).talk
+    too_low = run(cluster, *PAY, "--fee", "2sat/vB", code=9)
+    assert too_low.facts["error"]["code"] == "fee-below-relay-minimum"
     paid = run(cluster, *PAY, "--within", "144", "--verbose")
     assert "fee rate 5sat/vB" in paid.talk
     assert core.node("getrawmempool") == [paid.facts["txid"]]

@@ -24,7 +24,7 @@ def test_a_leaf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.
     for name, blocks in {"blocks": 2, "hours": 6, "height": 1}.items():
         for _ in range(blocks - 1):
             pocket.node.confirm()
-        assert "leaf-locked" in str(pocket(*PAY, name, fails=9))
+        assert pocket(*PAY, name, fails=9)["error"]["code"] == "leaf-locked"
         pocket.node.confirm()
         pocket(*PAY, name, "--dry-run")
     assert pocket.asked == 0

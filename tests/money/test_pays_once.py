@@ -145,7 +145,7 @@ def test_a_cancel_that_was_signed_and_not_sent_goes_on(
 ) -> None:
     pocket(*PAY)
     send, pocket.node.send = pocket.node.send, _cut
-    assert "not-broadcast" in str(pocket("cancel", "--fee", "12sat/vB", fails=9))
+    assert pocket("cancel", "--fee", "12sat/vB", fails=9)["error"]["code"] == "not-broadcast"
     pocket.node.send = send
     pocket("cancel", "--fee", "12sat/vB")
     assert paid(pocket) == []
@@ -218,7 +218,7 @@ def test_coins_are_promised_for_a_day(pocket: Pocket, monkeypatch: pytest.Monkey
     pocket.fault = PeerError("the coordinator cannot be reached")
     pocket("pay", "--all", MINER, "--fee", "2sat/vB", fails=7)
     pocket.fault = None
-    assert "insufficient-funds" in str(pocket(*PAY, fails=9))
+    assert pocket(*PAY, fails=9)["error"]["code"] == "insufficient-funds"
     clock = time.time
     monkeypatch.setattr("cluster.walletdb.payments.time.time", lambda: clock() + 25 * 3600)
     pocket(*PAY)
@@ -236,7 +236,7 @@ def test_nothing_hangs_on_what_was_not_sent(pocket: Pocket) -> None:
     send, pocket.node.send = pocket.node.send, _cut
     pocket("pay", "--all", pocket.wallet.public.address(WalletPath(0, 9)), "--fee", "2sat/vB", fails=9)
     pocket.node.send = send
-    assert "insufficient-funds" in str(pocket(*PAY, fails=9))
+    assert pocket(*PAY, fails=9)["error"]["code"] == "insufficient-funds"
 
 
 def test_nobody_is_asked_for_what_cannot_be_sent(pocket: Pocket) -> None:
@@ -247,8 +247,8 @@ def test_nobody_is_asked_for_what_cannot_be_sent(pocket: Pocket) -> None:
 
 def test_a_fee_that_eats_the_payment_is_no_bug(pocket: Pocket) -> None:
     pocket(*PAY)
-    assert "insufficient-funds" in str(pocket("cancel", "--fee", "4000sat/vB", fails=9))
-    assert "insufficient-funds" in str(pocket("bump", "--fee", "4000sat/vB", fails=9))
+    assert pocket("cancel", "--fee", "4000sat/vB", fails=9)["error"]["code"] == "insufficient-funds"
+    assert pocket("bump", "--fee", "4000sat/vB", fails=9)["error"]["code"] == "insufficient-funds"
 
 
 def test_a_wallet_file_that_was_lost(pocket: Pocket) -> None:

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 from handset.standin import MEMBER, Home, Server, Worker
 from worlds.air_gapped import DAY_MS, SafeWorld, needing
+from worlds.pairings import raises_code
 
 from cluster.airgap import armour
 from cluster.airgap.collector import Collector
@@ -81,7 +82,7 @@ def test_a_scanned_answer_outlasts_a_lock_and_a_silent_line(pocket):
         assert pocket.act("trip")["outcome"] == ""
         pocket.act("take", data=shown.frame(step).encode().hex(), first=step == 0, all=False)
     pocket.is_online = False
-    with pytest.raises(PeerError, match="does not answer"):
+    with raises_code(PeerError, "first-device-unreachable"):
         pocket.hand_in()
     pocket.is_online = True
     pocket.open()
@@ -95,13 +96,13 @@ def test_a_wrong_answer_is_refused_at_once_and_the_right_one_stays(pocket):
     pocket.take(answer)
     other = world.visit(world.export(world.asks(label="other")))
     wrong = {
-        b"hello": "no bundle",
-        bundle: "not an answer",
-        answer[:-1]: "damaged",
-        other: "different request",
+        b"hello": "not-a-bundle",
+        bundle: "not-an-answer",
+        answer[:-1]: "bundle-damaged",
+        other: "wrong-request",
     }
-    for data, said in wrong.items():
-        with pytest.raises(UsageError, match=said):
+    for data, code in wrong.items():
+        with raises_code(UsageError, code):
             pocket.take(data)
     assert pocket.hand_in() == "final"
 
