@@ -39,7 +39,7 @@ def readers() -> list[Reader]:
 
 
 def vector_files(directory: Path) -> Iterator[Path]:
-    """The vector files below a directory, in a stable order; OSError names a folder that cannot be listed."""
+    """List the vector files below a directory in a stable order. Raise OSError for an unreadable folder."""
 
     def unreadable(error: OSError) -> None:
         raise error
@@ -50,7 +50,7 @@ def vector_files(directory: Path) -> Iterator[Path]:
 
 
 def read_text(path: Path) -> str:
-    """The text of a vector file; NotReadable unless it is UTF-8, and JSON when its name says so."""
+    """Read a vector file. Raise NotReadable unless it is UTF-8, and valid JSON if its name ends in .json."""
     try:
         text = path.read_bytes().decode("utf-8")
         if path.suffix.lower() == ".json":
@@ -67,7 +67,7 @@ def read_text(path: Path) -> str:
 
 
 def find_cases(path: Path, text: str, known: Sequence[Reader]) -> Cases | None:
-    """The cases by the first reader that knows the format; None when none does."""
+    """Return the cases from the first reader that knows the format, or None."""
     for reader in known:
         found = reader.cases(str(path), text)
         if found is not None:

@@ -17,7 +17,7 @@ Cases = list[tuple[str, Callable[[], None]]]
 
 
 def parameters(reader: Callable[[str, str], Cases | None], files: Iterable[Path]) -> list[Any]:
-    """One pytest parameter per case; a file that the reader does not know is an error, not a pass."""
+    """Return one pytest parameter per case. A file that the reader does not know is an error."""
     found = []
     for file in files:
         cases = reader(str(file), file.read_text())

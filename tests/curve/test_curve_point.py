@@ -25,7 +25,7 @@ def affine(point: Point) -> tuple[int, int] | None:
 
 
 def add(a: tuple[int, int] | None, b: tuple[int, int] | None) -> tuple[int, int] | None:
-    """The chord and tangent rule, from the textbook."""
+    """Add two points with the textbook chord and tangent rule."""
     if a is None or b is None:
         return b if a is None else a
     (x1, y1), (x2, y2) = a, b

@@ -1,4 +1,4 @@
-"""Secrets: arithmetic against public scalars, wiping, and everything a secret refuses to do."""
+"""Secret scalars: arithmetic checked against public scalars, wiping, and forbidden operations."""
 
 import copy
 import gc

@@ -1,4 +1,4 @@
-"""From nothing to a mined payment with a device whose every command runs where there is no network."""
+"""From set-up to a mined payment, with a signer whose commands all run without a network."""
 
 import shutil
 import subprocess

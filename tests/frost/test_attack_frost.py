@@ -1,4 +1,4 @@
-"""Attacks on FROST that no vector tries: faults while signing, and what errors would keep of a secret."""
+"""Attacks on FROST that no vector covers: faults during signing, and secrets retained by exceptions."""
 
 import pytest
 from signers.dkg_runs import Run, altered, draw

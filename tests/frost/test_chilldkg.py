@@ -1,4 +1,4 @@
-"""ChillDKG: what an honest session gives, and whom each kind of dishonesty is blamed on."""
+"""ChillDKG: the outputs of an honest session, and who is blamed for each kind of cheating."""
 
 import copy
 import pickle
@@ -226,7 +226,7 @@ def test_investigation_of_what_a_participant_never_sent_finds_the_coordinator() 
 
 
 def test_investigation_of_commitments_that_do_not_add_up_finds_the_coordinator() -> None:
-    """Otherwise the coordinator could frame whom it likes with a made-up commitment."""
+    """Otherwise the coordinator could frame any participant with a forged commitment."""
     error = bad_share(1, 0)
     cinv = bytearray(frost.coordinator_investigate(tampered_pmsgs1(1, 0), RUN.params)[0])
     cinv[32 * NUM + 66 :] = Point.GENERATOR.to_bytes()  # participant 2's

@@ -287,7 +287,7 @@ def test_partial_sig_agg_names_a_number_too_large() -> None:
 
 
 def test_a_fault_in_the_share_never_leaves() -> None:
-    """A bit that flips in memory after key generation: the self-check holds the partial signature back."""
+    """If a bit of the share flips in memory, the self-check withholds the partial signature."""
     dealt = deal(2, 3, "fault")
     own, other = nonces([0, 1], "fault")
     context = session(dealt, [0, 1], [own.pubnonce, other.pubnonce])

@@ -1,4 +1,4 @@
-"""What pytest needs inside Pyodide in the place of conftest.py, and the tests that cannot run there, by name."""
+"""The replacement for conftest.py inside Pyodide, and the names of the tests that cannot run there."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ SKIPPED = {
 
 
 class PrivateKey:
-    """As much of coincurve's as the tests of swaps need to make their keys."""
+    """The subset of coincurve that the swap tests need to create keys."""
 
     def __init__(self, secret: bytes) -> None:
         self.secret = secret

@@ -73,7 +73,7 @@ def open_channel(cluster: LocalCluster, wallet: PublicWallet, own: Lnd, peer: Ln
 
 
 def close_channel(own: Lnd, point: str) -> None:
-    """Close it together with the peer. Each side sends a transaction at its own cost, and either may be mined."""
+    """Close the channel cooperatively. Each side broadcasts its own transaction, and either may be mined."""
     with closing(own.stream("DELETE", f"/v1/channels/{point.replace(':', '/')}?sat_per_vbyte=2")) as updates:
         assert "close_pending" in next(updates)
         until("btcd has a closing transaction", lambda: own.btcd("getrawmempool"))

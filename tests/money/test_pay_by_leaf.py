@@ -1,4 +1,4 @@
-"""A payment by a recovery leaf: not before its lock is open, and by the same leaf when it is bumped or cancelled."""
+"""A payment through a recovery leaf waits for its timelock, and uses the same leaf when bumped or cancelled."""
 
 from __future__ import annotations
 

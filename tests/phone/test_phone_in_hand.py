@@ -1,6 +1,7 @@
-"""A phone's life: the built page in a real browser, two real devices, and a chain under Bitcoin Core's rules.
+"""A phone's life cycle: the built page in a real browser, two real devices, and a chain with Bitcoin Core's
+rules.
 
-`offline` is off after the joining, so every payment that is mined has the phone's share in it.
+`offline` is stopped after pairing, so every mined payment needs the phone's share.
 """
 
 import json
@@ -72,7 +73,7 @@ class Life:
     def __init__(self, held, host, look):
         self.held, self.host, self.look = held, host, look
         held.join()
-        self.line_was_down()  # between the table's door and the coordinator's
+        self.line_was_down()  # while the pairing gateway hands over to the coordinator's
         self.chain = held.gives("regtest", "--port", str(free_port()))
         self.chain.see("In another terminal")
 
@@ -195,7 +196,7 @@ class Life:
         self.held.opens()
 
     def signs_over_a_cut_line(self):
-        """The approval and the nonces are sent on a dead connection."""
+        """Check signing when the approval and nonces are sent on a dead connection."""
         at = self.asked("pay", FRIEND, "23_000sat")
         coordinator = process_at(root_of(self.held.devices, "home").beside("coordinator").control_socket)
         os.kill(coordinator, signal.SIGSTOP)
@@ -214,7 +215,7 @@ class Life:
         return re.search(r"http\S+", self.held.devices.run("home", "phone", "link", "phone").stdout)[0]
 
     def goes_on(self, amount):
-        """With `offline` off, nobody but its owner can vouch for a phone that was brought back."""
+        """Resume a restored phone. With `offline` stopped, only its owner can vouch for it."""
         self.phone.reads("its records are the newest")
         self.look("brought-back")
         self.phone.press("Continue with face")
@@ -231,7 +232,7 @@ class Life:
         self.goes_on("24_000sat")
 
     def scans_an_invoice(self):
-        """The camera sees a code; the first device asks the provider that it knows."""
+        """Scan an invoice with the camera; the first device uses its configured provider."""
         run = self.held.devices.run
         height = json.loads(run("home", "balance", "--json").stdout)["height"]
         earlier, text = (invoice(int(time.time()), label=label) for label in ("earlier", "tea for two"))
@@ -246,7 +247,7 @@ class Life:
             self.phone.press("Show the payment")
             self.phone.reads("tea for two")
         self.look("pay-invoice")
-        self.phone.press("That is the right time")  # it has restarted, and `offline` is off
+        self.phone.press("That is the right time")  # it has restarted, and `offline` is stopped
         self.phone.press("Pay with face")
         self.phone.sees("It is signed")
         self.chain.see(r"block \d+: \w+\n")

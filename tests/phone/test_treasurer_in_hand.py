@@ -1,4 +1,4 @@
-"""A treasurer's phone holds no share: the built page joins a company, and its yes and no count."""
+"""A treasurer's phone holds no share: the built page joins a company, and approves and rejects payments."""
 
 import re
 from contextlib import closing
@@ -40,7 +40,7 @@ def test_a_treasurer_says_yes_and_no(browser, host, tmp_path, looked):
         )
         with closing(browser.phone(home.see(r"\n    (http://\S+)\n")[1])) as phone:
             joined(devices, phone)
-            phone.faults()  # the door was shut for a moment after the table
+            phone.faults()  # the gateway was briefly down after pairing
             looked(phone, "treasurer-home")
             wallet = known_wallet(root_of(devices, "home").beside("client"), "").wallet
 

@@ -46,7 +46,7 @@ RANGED = [
     ),
 ]
 FIXED = [f"rawtr(musig({WIF},{KEYS[1]},{KEYS[2]}))", f"tr({OF_KEYS})"]
-"""The other two valid ones: one with a private key, both of a single address. They are no wallets here."""
+"""The other two valid vectors, which are not wallets: both have a single address, and one has a private key."""
 INVALID = [
     f"pk({OF_KEYS})",
     f"pkh({OF_KEYS})",
@@ -64,7 +64,7 @@ INVALID = [
 
 
 def own_scripts(which: int) -> tuple[bytes, ...]:
-    """The same scripts by our own aggregation, derivation and tree."""
+    """Derive the same scripts with our own aggregation, derivation and tree code."""
     keys = [BIP32KeyData.b58decode(xpub) for xpub in XPUBS]
     aggregate = aggregate_key(tuple(ExtendedKey(key.key, key.chain_code) for key in keys))
     lone = Point.from_xonly(bytes.fromhex(LONE))

@@ -414,7 +414,7 @@ def test_a_leaf_of_another_wallet_is_not_taken_for_the_one_of_its_name() -> None
 
 @pytest.mark.parametrize("version", [0, 2])
 def test_an_origin_that_is_written_twice_is_no_hint(version: int) -> None:
-    """As Bitcoin Core 31 has it for a participant of several aggregates who also stands in a leaf of its own."""
+    """Bitcoin Core 31 writes this for a participant of several aggregates that also has its own leaf."""
     prefix = (HARDENED + 86, HARDENED + 1, HARDENED)
     own = [replace(KEYS[0], origin=(b"core", prefix)), *KEYS[1:]]
     leaf = Leaf("alone", (WalletKey(own[0], branches=(2, 3)),), older=9)
@@ -505,7 +505,7 @@ def test_what_is_said_of_leaves_must_be_what_the_wallet_registered(
 
 @pytest.mark.parametrize("part", ["parity", "internal key", "path", "script", "keys"])
 def test_a_leaf_that_proves_nothing_is_not_signed(monkeypatch: pytest.MonkeyPatch, part: str) -> None:
-    """Should the wallet's own derivation go wrong, the signing task is checked as the chain would check it."""
+    """If the wallet's own derivation is faulty, the task's control block fails the consensus check."""
     psbt = payment(2, inputs=1)
     spend = read_spend(psbt, WALLET, leaf=PAIR)
     good = WALLET.leaf_at(WalletPath(0, 0), PAIR)

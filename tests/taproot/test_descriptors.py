@@ -1,4 +1,4 @@
-"""Descriptors of other software: what is refused, and whose addresses they give."""
+"""Descriptors from other software: which are refused, and which addresses the rest derive."""
 
 from __future__ import annotations
 
@@ -186,7 +186,7 @@ def placed(depth: int, network: Network = Network.REGTEST) -> str:
     ],
 )
 def test_an_extended_key_that_is_not_what_it_says_is_refused(text: str, why: str) -> None:
-    """An origin that does not fit means that somebody derives elsewhere than the device that is to sign."""
+    """A mismatched origin means that the signing device would derive different keys."""
     with pytest.raises(ValueError, match=why):
         ExtendedKey.parse(text, Network.REGTEST)
 

@@ -112,7 +112,7 @@ def test_a_large_tree_is_derived_once_for_an_address(monkeypatch: pytest.MonkeyP
 
 
 def proven(control_block: bytes, script: bytes) -> bytes:
-    """The output key to which a control block leads, as a validator computes it (BIP 341)."""
+    """Compute the output key that a control block proves, as a validator does (BIP 341)."""
     node = leaf_hash(script)
     for at in range(33, len(control_block), 32):
         node = branch_hash(node, control_block[at : at + 32])

@@ -1,4 +1,4 @@
-"""Signing tasks are agreed by two libraries, and nothing leaves the finaliser that does not verify."""
+"""Two libraries must agree on each signing task, and the finaliser outputs only verified transactions."""
 
 from __future__ import annotations
 

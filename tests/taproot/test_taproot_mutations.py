@@ -59,7 +59,7 @@ def test_each_lie_is_refused_by_its_name(version: int, mutation: Mutation) -> No
 
 
 def outcome(psbt: bytes) -> Spend | str:
-    """The spend, having checked that it can be signed, or the code of the refusal. Anything else is a crash."""
+    """Return the spend after checking that it can be signed, or the refusal code. Other errors propagate."""
     try:
         spend = read_spend(psbt, WALLET)
         tasks = signing_tasks(psbt, spend, WALLET)
@@ -93,7 +93,7 @@ def test_random_mutations_never_crash(version: int, with_previous: bool) -> None
 
 
 def committed(spend: Spend) -> tuple[object, ...]:
-    """What a Taproot signature over all inputs and outputs commits to."""
+    """Return the data that a Taproot signature over all inputs and outputs commits to."""
     coins = tuple((coin.amount_sats, coin.script_pubkey, coin.sighash_type) for coin in spend.inputs)
     return (spend.unsigned_tx, coins)
 

@@ -91,7 +91,7 @@ def test_the_search_ends_with_the_gap() -> None:
     assert wallet.find(beyond) is None
     assert wallet.find(beyond, next_receive=9) is None
     assert wallet.find(beyond, next_change=1) == WalletPath(1, 5)
-    # What an earlier, wider search has seen is still beyond a narrower one.
+    # A script cached by an earlier, wider search is still out of range for a narrower one.
     assert wallet.find(beyond) is None
     assert wallet.find(bytes(34)) is None
     assert wallet.find(b"\x00\x14" + bytes(20)) is None
