@@ -8,6 +8,7 @@ import zipfile
 from pathlib import Path
 
 import pytest
+from worlds.pairings import raises_code
 
 from assent._device.page_files import page_folder, publish_page
 from cluster.errors import ConfigError
@@ -57,7 +58,7 @@ def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
         made.extractall(tmp_path / "installed")
     assert publish_page(page_folder(tmp_path / "installed"), tmp_path / "host") == (release, 4)
     (page / "index.html").write_text("y")
-    with pytest.raises(ConfigError, match="altered"):
+    with raises_code(ConfigError, "phone-app-damaged"):
         wheel(page, tmp_path / "dist")
 
 
