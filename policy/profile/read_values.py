@@ -190,7 +190,7 @@ def read_people(node: Node, _context: Context | None = None) -> People:
     for entry in node.entries:
         if not WHO.fullmatch(entry.key):
             raise ProfileError(
-                entry.line, f"{node.path}.{shown(entry.key, 40)}", "is not a valid role name; " + hint + hint
+                entry.line, f"{node.path}.{shown(entry.key, 40)}", "is not a valid role name; " + hint
             )
     return People(tuple(sorted((entry.key, COUNT.read(entry.node)) for entry in node.entries)))
 

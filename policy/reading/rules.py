@@ -273,7 +273,7 @@ def _policies(node: Node) -> tuple[tuple[str, frozenset[bytes]], ...]:
     for entry in node.entries:
         if not WHO.fullmatch(entry.key):
             raise ProfileError(
-                entry.line, f"{node.path}.{shown(entry.key, 40)}", "is not a valid role name; " + hint + hint
+                entry.line, f"{node.path}.{shown(entry.key, 40)}", "is not a valid role name; " + hint
             )
         digests = set()
         for item in one_or_more(entry.node, hint):
