@@ -1,5 +1,5 @@
-# A shop's till: a node that shows addresses and helps to verify incoming payments, but never signs, even if approved.
-# The owners' other nodes have the profiles that can spend; see docs/howto/take-payments-in-a-shop.md.
+# The till of a shop: a node that shows addresses, helps to prove what came in, and signs nothing, no matter who asks and
+# no matter who says yes. The owners' other nodes carry the profiles that can spend; see docs/howto/receive-only-shop.md.
 
 schema: 1
 name: shop
