@@ -92,7 +92,7 @@ class TerminalOwner:
         """Ask about each custom policy, then print the summary and the codes."""
         for name, text in review.custom.items():
             self._talk(f"\n{name}'s policy is not a built-in one. Read all of it:\n", Level.WARNING)
-            self._talk("\n".join(custom_policy_lines(text)))
+            click.echo("\n".join(custom_policy_lines(text)), err=True)  # `talk` would convert its amounts
             if not click.confirm(
                 f"\nIs this the policy that you agreed on for {name}?", default=False, err=True
             ):

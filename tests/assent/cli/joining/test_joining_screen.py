@@ -29,6 +29,7 @@ class Screen:
         output = SimpleNamespace(talk=lambda text="", level=None: self.lines.append(text), verbose=verbose)
         monkeypatch.setattr(click, "prompt", self.asked)
         monkeypatch.setattr(click, "confirm", self.asked)
+        monkeypatch.setattr(click, "echo", lambda text, **_: self.lines.append(text))
         terminal = SimpleNamespace(isatty=lambda: True)
         monkeypatch.setattr(
             "assent.cli.joining.terminal_owner.sys", SimpleNamespace(stdin=terminal, stderr=terminal)
