@@ -183,7 +183,7 @@ def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest
         (["init", "--role", "client", "--name", "c", "--person", "Ann"], 2, "invalid-name", "'Ann'"),
         (["init", "--role", "node", "--name", "c", "--kdf-memory", "18"], 2, "kdf-memory-out-of-range", "19"),
         (["init", "--role", "node", "--name", "c", "--policy", "missing.yaml"], 3, "config", "missing.yaml"),
-        (["init", "--role", "node", "--name", "c"], 2, "usage", "--passphrase-file"),
+        (["init", "--role", "node", "--name", "c"], 2, "passphrase-required", "--passphrase-file"),
         (["init", "--role", "node", "--name", "c", "--passphrase-file", "none"], 3, "file-not-found", "none"),
         (
             ["init", "--role", "node", "--name", "c", "--passphrase-fd", CLOSED],
@@ -230,7 +230,7 @@ def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest
             "/proc",
         ),
         (["frobnicate"], 2, "unknown-command", "frobnicate"),
-        (["status"], 3, "state", "assent init"),
+        (["status"], 3, "no-datadir", "assent start"),
         (["status", "--frob"], 2, "usage", "--frob"),
         (["roster", "build", "--out", "r", "pass"], 3, "invalid-public-part", "pass"),
         (["roster", "show", "pass"], 3, "invalid-roster", "pass"),
