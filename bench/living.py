@@ -13,7 +13,7 @@ from pathlib import Path
 from assent._device.program import program
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.devices.client_views import SigningView
-from cluster.devices.wallet_book import ClientWallets
+from cluster.devices.client_wallets import ClientWallets
 from cluster.keys.sealed import MINIMUM_COST, passphrase_bytes
 from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed

@@ -12,7 +12,7 @@ from cluster.errors import ClusterError
 from cluster.records.journal import note
 from cluster.records.log import Record
 from cluster.records.swaps import SwapRecord
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import MAX_FILE_BYTES
 from cluster.wallets.backup_swaps import swaps_in

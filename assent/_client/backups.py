@@ -14,15 +14,15 @@ from assent._client.backup_swaps import clients_swaps, give_client, swaps_of_fil
 from assent._client.records import wallet_of, wallets_of_client
 from assent.events import Progress
 from assent.node import Node, process_of
+from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.taking import import_records
-from cluster.devices.wallet_book import ClientWallets, Proposed
 from cluster.errors import ConfigError, UsageError
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.records.journal import WalletCreationTime, note
 from cluster.records.log import Record
 from cluster.roster.roster import match_words
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import (
     MAX_FILE_BYTES,

@@ -14,8 +14,8 @@ from cluster.errors import Misbehaviour, NoQuorum, Refused, UsageError, Waiting
 from cluster.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
 from cluster.messages.offline import BundleAsk, BundleReply, Drilled, Outcome
 from cluster.offline.envelope import BundleEnvelope, wrap
+from cluster.offline.errors import bundle_error, names
 from cluster.offline.round_trip import rejecting_bad_messages
-from cluster.offline.told import bundle_error, names
 from cluster.requests.bundles import read_answer, read_bundle
 from cluster.requests.drills import proves_alone
 from cluster.roster.roster import Roster

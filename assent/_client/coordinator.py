@@ -6,7 +6,7 @@ import socket
 from collections.abc import Callable
 from urllib.parse import urlsplit
 
-from cluster.devices.wallet_book import ClientWallets
+from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import PeerError
 from cluster.keys.seed import ConnectionKeys
 from cluster.process.control_socket import process_at

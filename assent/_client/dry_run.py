@@ -10,9 +10,9 @@ from assent._client.events import SpendPrepared
 from assent._client.payment import read_payment
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.devices.trial import Trial
+from cluster.devices.dry_run import DryRunVerdicts
 from cluster.errors import AuthenticationError, PeerError
-from cluster.messages.kinds import Decision, TrialReply
+from cluster.messages.kinds import Decision, DryRunReply
 from cluster.process.device_connection import ClientConnection, now
 from taproot.choose import Draft
 
@@ -49,7 +49,7 @@ def preview_draft(client: ClientSession, wallet: SyncedWallet, draft: Draft, lea
     """Ask each node how it would decide on the draft. Neither the client nor the nodes store anything."""
     subject = read_payment(client, wallet, wallet.psbt_of(draft), leaf)
     client.progress(SpendPrepared(subject.spend))
-    trial, trouble = Trial(subject), ""
+    trial, trouble = DryRunVerdicts(subject), ""
     try:
         with client.line() as connection:
             trial, step = connection.client.start_trial(subject, now(), os.urandom(32))
@@ -63,14 +63,14 @@ def preview_draft(client: ClientSession, wallet: SyncedWallet, draft: Draft, lea
     return Preview(coins, draft.fee_sats, draft.change_sats, draft.vsize, forecasts, trouble)
 
 
-def _all_answered(connection: ClientConnection, trial: Trial) -> bool:
+def _all_answered(connection: ClientConnection, trial: DryRunVerdicts) -> bool:
     """Return True once every node has answered, except those that the coordinator reports as not online."""
     reported = connection.client.cluster.nodes
     expected = {node for node in trial.nodes if node not in reported or reported[node].reach == "online"}
     return trial.said.keys() >= expected
 
 
-def _forecast(node: str, answer: TrialReply | None) -> Forecast:
+def _forecast(node: str, answer: DryRunReply | None) -> Forecast:
     if answer is None:
         return Forecast(node, None, (), None)
     return Forecast(node, Decision(answer.decision).name.lower(), tuple(answer.codes), answer.again)

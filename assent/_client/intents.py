@@ -17,7 +17,7 @@ from cluster.messages.codec import BadMessage, MessageSigner, decode, encode
 from cluster.messages.kinds import SignedMessage
 from cluster.process.party import Party, opened
 from cluster.requests.intents import SignedIntent, read_intent, sign_intent
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_public
 from taproot import Network, OutPoint

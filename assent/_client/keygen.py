@@ -10,7 +10,7 @@ from assent._client.session import ClientSession
 from assent.events import Event
 from cluster.devices.charter_text import Shape, Template
 from cluster.devices.client_views import KeygenView
-from cluster.devices.wallet_book import ClientWallets, Proposed
+from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ConfigError, Misbehaviour, Refused, StateError, UsageError, Waiting
 from cluster.messages.codec import encode
 from cluster.messages.states import StatusState

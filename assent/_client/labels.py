@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from assent._client.values import script_of
 from cluster.errors import StateError, UsageError
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels

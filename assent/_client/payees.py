@@ -9,7 +9,7 @@ from pathlib import Path
 
 from assent._client.values import amount_sats, script_of
 from cluster.errors import UsageError
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 from cluster.walletdb.labels import Labels
 from policy.profile.units import SATS, NotAQuantity
 from policy.profile.wording import shown

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.devices.wallet_book import ClientWallets, Proposed
+from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ConfigError, StateError
 from cluster.process.party import Party
 

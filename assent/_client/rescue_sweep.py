@@ -28,7 +28,7 @@ from cluster.errors import StateError, UsageError
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import Backup, read_backup
 from cluster.wallets.wallet import Wallet

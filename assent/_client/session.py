@@ -9,7 +9,7 @@ from assent._client.coordinator import connect
 from assent._client.records import reading_records
 from assent.events import Progress
 from cluster.devices.asked import ClientRequest, requests_spending
-from cluster.devices.wallet_book import ClientWallets
+from cluster.devices.client_wallets import ClientWallets
 from cluster.keys.seed import ConnectionKeys
 from cluster.process.device_connection import ClientConnection
 from cluster.process.party import Party

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from assent.events import Event, Level
 from cluster.errors import one_line
-from cluster.machine.clocks_apart import format_skew
+from cluster.machine.clock_skew import format_skew
 from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE

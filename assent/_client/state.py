@@ -13,7 +13,7 @@ from assent._client.swap_proofs import with_swap_proofs
 from assent._client.sync_progress import SyncProgress
 from assent.events import Progress
 from chain.source import ChainFault, Reporter, Source, Step, Tip
-from cluster.devices.wallet_book import Proposed
+from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError
 from cluster.process.config import read_config
 from cluster.process.party import Party

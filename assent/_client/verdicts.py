@@ -29,7 +29,7 @@ from assent._client.signing_events import (
 from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
-from cluster.machine.clocks_apart import format_skew
+from cluster.machine.clock_skew import format_skew
 from cluster.messages.kinds import Decision
 from cluster.messages.states import StatusState
 from cluster.peers.heads import UNPROVEN

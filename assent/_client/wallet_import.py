@@ -10,8 +10,8 @@ from typing import ClassVar
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import Event, Level
+from cluster.devices.client_wallets import full_name
 from cluster.devices.taking import Read, find_by_name, import_records, lacks, unambiguous
-from cluster.devices.wallet_book import full_name
 from cluster.devices.wallet_search import WalletSearch
 from cluster.errors import ConfigError, PeerError, Refused, UsageError
 from cluster.process.device_connection import now

@@ -35,7 +35,7 @@ def _stored_wallets(datadir: DataDir, role: str) -> list[WalletShown]:
                 for name, entry in wallets_of_client(party).wallets.items()
                 if entry.wallet
             ]
-        from cluster.devices.person_book import ApproverRecords
+        from cluster.devices.approver_records import ApproverRecords
 
         return [
             wallet_facts(wallet, "complete") for wallet in ApproverRecords.of(party.standing).wallets.values()

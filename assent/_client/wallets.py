@@ -12,7 +12,7 @@ from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.roster.roster import Roster
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import MAX_FILE_BYTES, Backup, read_backup
 from cluster.wallets.wallet import Wallet

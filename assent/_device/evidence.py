@@ -10,7 +10,7 @@ from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence
 from cluster.evidence.proof import Evidence, Finding, NotProven, prove
 from cluster.messages.codec import encode
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 
 __all__ = ["Assessment", "assess", "verify_evidence_file"]
 

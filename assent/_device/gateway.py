@@ -11,7 +11,7 @@ from assent._device.page_files import page_folder
 from cluster.errors import ConfigError, StateError, Waiting
 from cluster.gateway.address import GatewayAddress
 from cluster.gateway.page import Page
-from cluster.gateway.parcels import Parcels
+from cluster.gateway.phone_backups import PhoneBackups
 from cluster.gateway.phones import Phones
 from cluster.gateway.push import Push
 from cluster.gateway.push_notifier import PushNotifier
@@ -63,7 +63,7 @@ def open_phones(
         if gateway is not None:
             address = gateway_address(gateway, roster.network)
             push = Push(party.datadir.path / PUSH_FILE, _contact(gateway.page_url), gateway.push_services)
-            parcels, phone_request = Parcels(party.datadir.path), partial(_phone_request, party.datadir)
+            parcels, phone_request = PhoneBackups(party.datadir.path), partial(_phone_request, party.datadir)
             phones = stack.enter_context(
                 Phones(address, party.part.identity, names, push, parcels, phone_request)
             )

@@ -7,7 +7,7 @@ from msgspec import Struct
 from assent._device.joining.progress import Invited, load_progress
 from assent._device.phone_link import link_of
 from cluster.errors import ConfigError
-from cluster.gateway.parcels import Parcels
+from cluster.gateway.phone_backups import PhoneBackups
 from cluster.joining.invitation import Invitation
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
@@ -44,7 +44,7 @@ def current_link(coordinator: DataDir, phone: str = "") -> PhoneLink:
 
 
 def _ticket(coordinator: DataDir, phone: str) -> bytes:
-    tickets = Parcels(coordinator.path).tickets()
+    tickets = PhoneBackups(coordinator.path).tickets()
     if phone not in tickets:
         raise ConfigError(
             f"phone {phone} has stored no backup here (phones that have: {', '.join(tickets) or 'none'}); "

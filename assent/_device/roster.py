@@ -14,7 +14,7 @@ from cluster.records.journal import RosterRecord
 from cluster.roster.file import read_roster_file, write_roster_file
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part, roster_of
 from cluster.roster.roster import Roster, RosterError, match_words
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import MAX_FILE_BYTES, write_public
 

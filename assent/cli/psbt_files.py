@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.errors import StateError, UsageError
-from cluster.settings.brought import STANDARD_INPUT, read_user_file
+from cluster.settings.user_files import STANDARD_INPUT, read_user_file
 from cluster.storage.files import write_public
 from taproot import MAX_WITH_PREVIOUS_BYTES, PsbtRefused, without_previous
 

@@ -11,7 +11,7 @@ from assent.cli.owner import confirm, owner_signer
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.replies import Heads, PeerShown
-from cluster.machine.clocks_apart import format_skew
+from cluster.machine.clock_skew import format_skew
 from cluster.records.log import NO_ANCHOR
 
 __all__ = ["head_lines", "quarantine"]

@@ -13,7 +13,7 @@ import click
 from assent._device.hardened_keys import load_keys
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.log import Log
-from cluster.machine.step import Notice, Question
+from cluster.machine.step import ApprovalPrompt, Notice
 from cluster.process.defaults import DEFAULT_GATEWAY
 from cluster.process.party import opened
 from cluster.roster.roster import Roster
@@ -111,7 +111,7 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
     check_backend()
     log = Log("node")
 
-    def log_question(question: Question) -> None:
+    def log_question(question: ApprovalPrompt) -> None:
         log.info("waiting for the owner's approval", id=question.subject.hex()[:16], see="assent pending")
 
     def log_notice(notice: Notice) -> None:

@@ -16,7 +16,7 @@ from assent.cli.output import words_table
 from cluster.errors import UsageError
 from cluster.keys.seed import Seed
 from cluster.keys.seed_phrase import WORD_COUNT, SeedPhrase, SeedWordsError
-from cluster.settings.brought import STANDARD_INPUT, read_user_file, unwrapped
+from cluster.settings.user_files import STANDARD_INPUT, read_user_file, unwrapped
 from cluster.storage.files import read_private
 
 __all__ = ["CLEAR", "read_words", "show_words"]

@@ -19,7 +19,7 @@ from assent.events import Level
 from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
 from cluster.admin.replies import CoordinatorStatus, NodeStatus, StoreShown
-from cluster.machine.clocks_apart import format_skew
+from cluster.machine.clock_skew import format_skew
 from cluster.messages.states import ChangeState, Stage, StoreState
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at

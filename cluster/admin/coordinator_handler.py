@@ -10,7 +10,7 @@ from cluster.admin.request_fields import Json
 from cluster.admin.requests import GetBackup, GetCoordinatorStatus, ListCoordinatorWallets, by_verb
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.coordinator.coordinator import Coordinator
-from cluster.coordinator.plans import Stage
+from cluster.coordinator.keygens import Stage
 from cluster.errors import UsageError
 from cluster.machine.step import Now, Step
 from cluster.wallets.backup import backup_of, write_backup

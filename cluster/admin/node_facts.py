@@ -29,7 +29,7 @@ from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID
 from cluster.node.freezes import Issued
 from cluster.node.node import Node
-from cluster.node.plans import Plan
+from cluster.node.wallet_proposals import WalletProposal
 from cluster.peers.heads import ROLLBACK, UNPROVEN
 from cluster.peers.heartbeats import PEER_HIDDEN, Peer
 from cluster.requests.subject import Subject
@@ -40,7 +40,7 @@ from taproot import script_to_address
 __all__ = ["chain_shown", "grants_facts", "heads_facts", "replaced_here", "wallet_of_node"]
 
 
-def wallet_of_node(node: Node, judge: Judge, plan: Plan, now: Now) -> NodeWallet:
+def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> NodeWallet:
     """Summarize a wallet, with its freezes, its rescue addresses and its last drill."""
     wallet_id, policy_ms, name_of = plan.charter.wallet_id, judge.budget_time(now), node.roster.name_of
     issued, drilled_ms = node.freezes.issued.get(wallet_id), node.drills.passed_ms.get(wallet_id)
@@ -167,7 +167,7 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
         yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
 
 
-def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: Plan) -> BackupFile:
+def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletProposal) -> BackupFile:
     """Return the backup file of a wallet whose key generation has finished."""
     wallets = node.keygen.wallets
     wallet = wallets[plan.charter.wallet_id]

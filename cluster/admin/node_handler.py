@@ -42,7 +42,7 @@ from cluster.node.owner_commands import (
     QuarantineEnded,
     Thaw,
 )
-from cluster.node.plans import Plan
+from cluster.node.wallet_proposals import WalletProposal
 from cluster.records.log import Record
 from policy.reading.alarms import MAX_FREEZE_MS
 
@@ -150,7 +150,7 @@ class NodeHandler:
         step = self._run(Thaw(plan.charter.wallet_id), now, entropy)
         return self._freeze_state(plan, now), step
 
-    def _freeze_state(self, plan: Plan, now: Now) -> replies.FreezeState:
+    def _freeze_state(self, plan: WalletProposal, now: Now) -> replies.FreezeState:
         wallet = wallet_of_node(self._node, self._judge, plan, now)
         freezes = (wallet.frozen_by_owner, wallet.frozen_by, wallet.frozen_everywhere)
         return replies.FreezeState(wallet.name, wallet.rescue, bool(wallet.frozen), *freezes)

@@ -36,8 +36,8 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision
 from cluster.messages.states import Stage
 from cluster.node.node import Node
-from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket, TicketTrace
+from cluster.node.wallet_proposals import WalletProposal
 from cluster.records.log import Record
 from cluster.requests.match_words import request_words
 from policy.profile.spend_words import Unusual, describe
@@ -91,7 +91,7 @@ class NodeQueries:
             requests.GetShadowReport: self._policy_query,
         }
 
-    def keyed_plans(self) -> list[Plan]:
+    def keyed_plans(self) -> list[WalletProposal]:
         """Return the plans of the wallets whose key generation has finished."""
         stages = {Stage.MADE, Stage.COPIED, Stage.COMPLETE}
         return [plan for plan in self._node.keygen.plans.values() if plan.stage in stages]
@@ -162,7 +162,7 @@ class NodeQueries:
         ]
         return FoundMatters(matches[:MAX_FOUND])
 
-    def _plan(self, plan: Plan, lines: tuple[str, ...] = ()) -> Matter:
+    def _plan(self, plan: WalletProposal, lines: tuple[str, ...] = ()) -> Matter:
         reply_type = CopyAwaited if plan.stage == Stage.MADE else WalletProposed
         question = list(lines or self._node.keygen.question(plan).lines)
         return reply_type(

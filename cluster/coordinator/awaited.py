@@ -7,7 +7,7 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from cluster.coordinator.job import Job
-from cluster.coordinator.plans import Stage
+from cluster.coordinator.keygens import Stage
 from cluster.machine.step import Now
 from cluster.messages.kinds import Decision, SignedMessage
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE

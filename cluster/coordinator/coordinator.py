@@ -21,15 +21,15 @@ from cluster.coordinator.presence import Presence
 from cluster.coordinator.rebuilding import RebuildingHandler
 from cluster.coordinator.relays import (
     ClockForwarder,
+    DryRunForwarder,
     FreezeForwarder,
     HeadForwarder,
     SwapForwarder,
-    TrialForwarder,
 )
 from cluster.coordinator.signing import SigningHandler
 from cluster.machine.complaints import Complaints
-from cluster.machine.rest import SIGNING, HandlerScheduler
 from cluster.machine.restoring import replaying
+from cluster.machine.scheduler import SIGNING, HandlerScheduler
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
@@ -103,7 +103,7 @@ class Coordinator:
             **dict.fromkeys((Kind.FREEZE, Kind.FREEZE_RECEIPT), self._freezes),
             **dict.fromkeys((Kind.CLOCK_ASK, Kind.CLOCK_SAID), ClockForwarder(roster)),
             **dict.fromkeys((Kind.SWAPS_ASK, Kind.SWAPS_SAID), SwapForwarder(roster)),
-            **dict.fromkeys((Kind.TRIAL, Kind.TRIAL_SAID), TrialForwarder(roster, self.signing.jobs)),
+            **dict.fromkeys((Kind.TRIAL, Kind.TRIAL_SAID), DryRunForwarder(roster, self.signing.jobs)),
             **dict.fromkeys((Kind.HEARTBEAT, Kind.HEAD_ASK, Kind.HEAD_SAID), self.heads),
         }
         self._drills = DrillHolder(roster, self._presence, self.keygen.wallets)

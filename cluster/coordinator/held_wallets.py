@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.coordinator.plans import MAX_KEYGENS, Keygen, Keygens, Stage
+from cluster.coordinator.keygens import MAX_KEYGENS, Keygen, Keygens, Stage
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, decode, open_inner
 from cluster.messages.kinds import (

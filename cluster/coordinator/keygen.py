@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.coordinator.keygen_replies import REPEAT_MS, KeygenReplies, final_of
-from cluster.coordinator.plans import Keygen, Keygens, Stage
+from cluster.coordinator.keygens import Keygen, Keygens, Stage
 from cluster.coordinator.presence import Presence
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.coordinator.plans import Keygen, Stage
+from cluster.coordinator.keygens import Keygen, Stage
 from cluster.coordinator.presence import Presence
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs, JobTrace
+from cluster.coordinator.keygens import Keygens
 from cluster.coordinator.mailbox import Mail, Mailbox
-from cluster.coordinator.plans import Keygens
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing_replies import REPEAT_MS, SigningReplies
 from cluster.machine.turn import Turn

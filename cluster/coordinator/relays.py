@@ -15,18 +15,18 @@ from cluster.messages.kinds import (
     ClockAsk,
     ClockRelay,
     ClockReply,
+    DryRunRelay,
+    DryRunReply,
     HeadAsk,
     HeadRelay,
     HeadReply,
     Heartbeat,
     Kind,
     SignedMessage,
-    TrialRelay,
-    TrialReply,
 )
 from cluster.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
+from cluster.requests.query_limit import QueryLimit
 from cluster.requests.request_store import HasQuota
-from cluster.requests.tries import Tries
 from cluster.roster.roster import Roster
 
 MAX_KEPT = 8
@@ -187,7 +187,7 @@ class ClockForwarder:
             turn.send(Kind.CLOCK_RELAY, node, relay)
 
 
-class TrialForwarder:
+class DryRunForwarder:
     """Relays a client's trial to every node, and their replies back.
 
     A trial can be as large as a request and goes to all nodes, so each client is held to the quota that nodes
@@ -196,13 +196,13 @@ class TrialForwarder:
 
     def __init__(self, roster: Roster, request_store: HasQuota) -> None:
         self._roster = roster
-        self._tries = Tries(request_store)
+        self._tries = QueryLimit(request_store)
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Relay a trial or its reply unchanged. The recipient verifies its signature."""
         header, body = message.header, message.body
         addressees = [node.identity for node in self._roster.nodes]
-        if isinstance(body, TrialReply):
+        if isinstance(body, DryRunReply):
             if self._roster.client(body.client) is None:
                 raise BadMessage(
                     "trial-stranger", "the reply is addressed to a client that is not in the roster"
@@ -212,7 +212,7 @@ class TrialForwarder:
             turn.reply(message, Kind.BUSY, Busy(60_000))
             return
         for addressee in addressees:
-            relay = TrialRelay(message.signed)
+            relay = DryRunRelay(message.signed)
             turn.send_about(header, Kind.TRIAL_RELAY, addressee, relay)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from cluster.devices.wallet_book import Proposed
+from cluster.devices.client_wallets import Proposed
 from cluster.errors import UsageError
 from cluster.messages.kinds import NO_ID
 from cluster.roster.roster import NAME

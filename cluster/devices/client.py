@@ -18,10 +18,10 @@ from cluster.devices.client_views import (
     SigningView,
     check_versions,
 )
+from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
+from cluster.devices.dry_run import DryRunVerdicts
 from cluster.devices.swap_search import SwapSearch
-from cluster.devices.trial import Trial
-from cluster.devices.wallet_book import ClientWallets
 from cluster.devices.wallet_search import WalletSearch
 from cluster.machine.courier import Courier
 from cluster.machine.step import Now, Outgoing, Step
@@ -32,6 +32,7 @@ from cluster.messages.kinds import (
     NO_ID,
     Busy,
     Cosigned,
+    DryRunRelay,
     Final,
     Hello,
     KeygenFinal,
@@ -42,7 +43,6 @@ from cluster.messages.kinds import (
     Request,
     SignedMessage,
     Status,
-    TrialRelay,
     WalletShown,
 )
 from cluster.messages.offline import BundleAsk, BundleReply
@@ -83,7 +83,7 @@ class Client(Device):
         self.signing: dict[bytes, SigningView] = {}
         self.keygen: dict[bytes, KeygenView] = {}
         self.drills: dict[bytes, DrillView] = {}
-        self.trials: dict[bytes, Trial] = {}
+        self.trials: dict[bytes, DryRunVerdicts] = {}
         self.cluster = ClusterView()
         self.courier = Courier()
         self.search: WalletSearch | None = None
@@ -178,7 +178,7 @@ class Client(Device):
         )
         return drill, self._said(turn)
 
-    def start_trial(self, read: Subject, now: Now, entropy: bytes) -> tuple[Trial, Step]:
+    def start_trial(self, read: Subject, now: Now, entropy: bytes) -> tuple[DryRunVerdicts, Step]:
         """Start a trial, which asks each node how it would judge a payment without storing or signing anything."""
         turn = self._turn(now, entropy)
         nonce = turn.random()
@@ -190,7 +190,7 @@ class Client(Device):
             wallet_id=subject.wallet.wallet_id,
             request_id=subject.request_id,
         )
-        trial = self.trials[subject.request_id] = Trial(subject)
+        trial = self.trials[subject.request_id] = DryRunVerdicts(subject)
         return trial, self._said(turn)
 
     def look_for_wallets(self, now: Now, entropy: bytes) -> tuple[WalletSearch, Step]:
@@ -305,7 +305,7 @@ class Client(Device):
                 self._receive_cluster(status)
             case KeygenFinal() as final if request_id in self.keygen:
                 self._receive_wallet(self.keygen[request_id], final, turn)
-            case TrialRelay() as relay if request_id in self.trials:
+            case DryRunRelay() as relay if request_id in self.trials:
                 self.trials[request_id].receive(relay, self.roster.cluster_id)
             case SwapsRelay() if self._swaps is not None:
                 self._swaps.receive(message, turn)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.devices.failover import Failover
 from cluster.errors import one_line
-from cluster.machine.clocks_apart import ClockSkew, PeerClocks, diagnose_skew
+from cluster.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Unpack
 
+from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.client_views import check_versions
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
-from cluster.devices.person_book import ApproverRecords
 from cluster.devices.person_changes import PolicyChangeViews
 from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView

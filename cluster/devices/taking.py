@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
-from cluster.devices.wallet_book import ClientWallets, full_name
+from cluster.devices.client_wallets import ClientWallets, full_name
 from cluster.records.held import WalletHeld
 from cluster.records.journal import CopyConfirmed, UsedRecord, WalletComplete, note
 from cluster.records.log import Body, Record

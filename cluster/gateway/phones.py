@@ -11,7 +11,7 @@ from cluster.gateway.address import GatewayAddress
 from cluster.gateway.calls import CallEndpoint
 from cluster.gateway.connections import PhoneConnections
 from cluster.gateway.messages import Members, MessageEndpoint
-from cluster.gateway.parcels import Parcels
+from cluster.gateway.phone_backups import PhoneBackups
 from cluster.gateway.push import Push
 from cluster.messages.types import SignedMessage
 from cluster.transport import Arrived
@@ -28,7 +28,7 @@ class Phones:
         coordinator: bytes,
         names: Mapping[bytes, str],
         push: Push,
-        parcels: Parcels,
+        parcels: PhoneBackups,
         phone_request: Callable[[bytes], bytes],
     ) -> None:
         """Start listening, and admit the identity keys in `names`. Raise ConfigError if listening fails.

@@ -10,7 +10,7 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from cluster.judge.chain_news import ChainReport
+from cluster.judge.chain_report import ChainReport
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.profiles import Profiles

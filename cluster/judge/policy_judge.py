@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from cluster.judge.books import Books
-from cluster.judge.chain_news import ChainReport, facts_for
+from cluster.judge.chain_report import ChainReport, facts_for
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Replies

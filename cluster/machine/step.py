@@ -32,7 +32,7 @@ class Outgoing(Struct, frozen=True):
     signature: bytes
 
 
-class Question(Struct, frozen=True):
+class ApprovalPrompt(Struct, frozen=True):
     """A question for the owner: the id of its subject (32 bytes), the text to show, and its expiry."""
 
     subject: bytes
@@ -62,6 +62,6 @@ class Step(Struct, frozen=True):
 
     store: tuple[Record, ...] = ()
     send: tuple[Outgoing, ...] = ()
-    ask: tuple[Question, ...] = ()
+    ask: tuple[ApprovalPrompt, ...] = ()
     notify: tuple[Notice, ...] = ()
     wake_at_ms: int | None = None

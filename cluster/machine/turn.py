@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
-from cluster.machine.step import Notice, Now, Outgoing, Question, Step
+from cluster.machine.step import ApprovalPrompt, Notice, Now, Outgoing, Step
 from cluster.messages.codec import Message, MessageSigner
 from cluster.messages.kinds import NO_ID, Body, Kind, SignedMessage
 from cluster.records.journal import note
@@ -74,7 +74,7 @@ class Turn:
         self._apply = apply
         self._store: list[Record] = []
         self._send: list[Outgoing] = []
-        self._ask: list[Question] = []
+        self._ask: list[ApprovalPrompt] = []
         self._notify: list[Notice] = []
 
     def random(self) -> bytes:
@@ -167,7 +167,7 @@ class Turn:
         """The records queued so far."""
         return tuple(self._store)
 
-    def ask(self, question: Question) -> None:
+    def ask(self, question: ApprovalPrompt) -> None:
         """Queue a question for the owner."""
         self._ask.append(question)
 

@@ -22,6 +22,7 @@ from cluster.messages.drills import (
     DrillPsigs,
     DrillRequest,
 )
+from cluster.messages.dry_runs import DryRunRelay, DryRunReply
 from cluster.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.messages.heads import Beats, HeadAsk, HeadRelay, HeadReply, Heartbeat, WalletBeat
 from cluster.messages.held import (
@@ -90,7 +91,6 @@ from cluster.messages.signing import (
 )
 from cluster.messages.status import NodeStatus, Status, StatusQuery
 from cluster.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
-from cluster.messages.trials import TrialRelay, TrialReply
 from cluster.messages.types import (
     MAX_NODES,
     MAX_NOTE_CHARS,
@@ -124,7 +124,7 @@ __all__ = [
     "HeldWalletId", "HeldList", "HeldAsk", "HeldWallet", "HeldRequest", "HeldReply", "HeldParts", "HeldFinal",
     "WalletBeat", "Heartbeat", "Beats", "HeadAsk", "HeadReply", "HeadRelay",
     "DrillRequest", "DrillPropose", "DrillNonces", "DrillOrder", "DrillPsigs", "DrillFinal",
-    "TrialRelay", "TrialReply",
+    "DryRunRelay", "DryRunReply",
 ]  # fmt: skip
 
 PROTOCOL_VERSION = 1
@@ -245,7 +245,7 @@ Body = (
     | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldReply | HeldParts | HeldFinal
     | Heartbeat | Beats | HeadAsk | HeadReply | HeadRelay
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
-    | TrialRelay | TrialReply
+    | DryRunRelay | DryRunReply
     | SwapsAsk | SwapsRelay | SwapsReply
     | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool
 )  # fmt: skip
@@ -348,8 +348,8 @@ KINDS: dict[Kind, KindRule] = {
     Kind.DRILL_PSIGS: _rule(DrillPsigs, 1024, "node", "psig and used nonce", "is ignored"),
     Kind.DRILL_FINAL: _rule(DrillFinal, 180 * 1024, "coordinator", "nothing", "is ignored"),
     Kind.TRIAL: _rule(Request, 536 * 1024, "client", "nothing", "another answer, within the client's quota"),
-    Kind.TRIAL_RELAY: _rule(TrialRelay, 540 * 1024, "coordinator", "nothing", "as the inner message"),
-    Kind.TRIAL_SAID: _rule(TrialReply, _SMALL, "node", "nothing", "replaces the older one"),
+    Kind.TRIAL_RELAY: _rule(DryRunRelay, 540 * 1024, "coordinator", "nothing", "as the inner message"),
+    Kind.TRIAL_SAID: _rule(DryRunReply, _SMALL, "node", "nothing", "replaces the older one"),
     Kind.SWAPS_ASK: _rule(SwapsAsk, 1024, "client", "nothing", "another answer"),
     Kind.SWAPS_RELAY: _rule(SwapsRelay, 232 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.SWAPS_SAID: _rule(SwapsReply, 228 * 1024, "node", "the swaps", "is ignored"),

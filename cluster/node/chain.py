@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.judge.chain_news import ChainReport, Spent
+from cluster.judge.chain_report import ChainReport, Spent
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn

@@ -8,14 +8,15 @@ from typing import Protocol
 from cluster.judge.judgement import Judge
 from cluster.machine.complaints import Complaints
 from cluster.machine.courier import Courier
-from cluster.machine.rest import HandlerScheduler
 from cluster.machine.restoring import replaying
+from cluster.machine.scheduler import HandlerScheduler
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Identity, Message, MessageSigner, MessageVerifier
 from cluster.messages.kinds import Kind
 from cluster.node.chain import ChainHandler
 from cluster.node.drills import DrillHandler
+from cluster.node.dry_runs import DryRunHandler
 from cluster.node.freezes import FreezeHandler
 from cluster.node.keygen import KeygenHandler
 from cluster.node.policies import PolicyHandler
@@ -24,7 +25,6 @@ from cluster.node.rescue_gate import RescueGate
 from cluster.node.reserving import ReserveHandler
 from cluster.node.signing import SigningHandler
 from cluster.node.swaps import SwapHandler
-from cluster.node.trials import TrialHandler
 from cluster.node.vault import Vault
 from cluster.peers.clocks import ClockHandler
 from cluster.peers.heads import HeadHandler
@@ -83,7 +83,7 @@ class Handlers:
         self.heads = HeadHandler(roster, self.me, boot_id, judge, wallets, self.beats, anchored, records)
         self.signing = SigningHandler(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
         self.chain = ChainHandler(judge, wallets, self.signing.tickets, roster.network)
-        self._trials = TrialHandler(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
+        self._trials = DryRunHandler(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
         self._swaps = SwapHandler(roster, judge, self.signing.tickets)
         self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
         self.policies = PolicyHandler(roster, self.me, judge, self.keygen.wallets)

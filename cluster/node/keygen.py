@@ -7,7 +7,7 @@ cannot be rerun and the coordinator may ask twice over a slow connection.
 
 from __future__ import annotations
 
-from cluster.machine.step import Question
+from cluster.machine.step import ApprovalPrompt
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.hello import MAX_GREETED
@@ -25,8 +25,8 @@ from cluster.messages.kinds import (
     RecoveryAck,
     SignedMessage,
 )
-from cluster.node.plans import SIGNED, Plan, Plans, Stage
 from cluster.node.vault import Vault
+from cluster.node.wallet_proposals import SIGNED, Stage, WalletProposal, WalletProposals
 from cluster.records.journal import (
     CharterAnswered,
     CharterRecord,
@@ -54,7 +54,7 @@ class KeygenHandler:
         self._me = me
         self._boot_id = boot_id
         self._vault = vault
-        self._plans = Plans(roster, me, vault)
+        self._plans = WalletProposals(roster, me, vault)
         self.plans = self._plans.all
         self.wallets = self._plans.wallets
 
@@ -110,7 +110,7 @@ class KeygenHandler:
             turn.ask(self.question(plan))
         self._repeat(plan, message.header.sender, turn)
 
-    def _repeat(self, plan: Plan, coordinator: bytes, turn: Turn) -> None:
+    def _repeat(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
         """Send the message that belongs to the plan's current stage, if there is one."""
         if plan.stage in {Stage.AGREED, Stage.RUNNING}:
             self._send(
@@ -154,11 +154,11 @@ class KeygenHandler:
             plan.stage, plan.session_id, plan.fault = Stage.RUNNING, session_id, None
         self._send(Kind.KEYGEN_MESSAGE1, KeygenMessage(plan.message1), plan, message.header.sender, turn)
 
-    def _first_message(self, plan: Plan, session_id: bytes, turn: Turn) -> bytes:
+    def _first_message(self, plan: WalletProposal, session_id: bytes, turn: Turn) -> bytes:
         entropy = self._vault.unseal(plan.charter.wallet_id, plan.dealt) if plan.dealt else turn.random()
         return self._vault.keygen_start(plan.charter, session_id, entropy, known_keys(self.wallets))
 
-    def deal_ahead(self, plan: Plan, coordinator: bytes, turn: Turn) -> None:
+    def deal_ahead(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
         """Send an air-gapped signer's first message along with its consent, which saves a round trip.
 
         The randomness is stored sealed, so the same message can be rebuilt for the second step. A coordinator
@@ -232,7 +232,9 @@ class KeygenHandler:
         turn.store(WalletRecord(turn.now.wall_ms, plan.exact, sealed), plan.charter.wallet_id)
         turn.ask(self.question(plan))
 
-    def _finish(self, plan: Plan, session_id: bytes, body: KeygenCertificate) -> tuple[Wallet, bytes]:
+    def _finish(
+        self, plan: WalletProposal, session_id: bytes, body: KeygenCertificate
+    ) -> tuple[Wallet, bytes]:
         """Return the wallet and its recovery data, from the certificate if the session is in memory, else by
         recovery.
         """
@@ -301,7 +303,7 @@ class KeygenHandler:
             self._repeat(plan, coordinator, turn)
         return plan.stage
 
-    def question(self, plan: Plan) -> Question:
+    def question(self, plan: WalletProposal) -> ApprovalPrompt:
         """Return the question for the owner at the plan's current stage."""
         charter = plan.charter
         names = participant_names(charter, self._roster)
@@ -320,10 +322,10 @@ class KeygenHandler:
                 "then verify the backup with `assent backup check`",
                 "no address is shown until every owner has verified a backup",
             )
-        return Question(plan.digest, charter.name, lines, plan.expires_at_ms)
+        return ApprovalPrompt(plan.digest, charter.name, lines, plan.expires_at_ms)
 
     @property
-    def begun(self) -> tuple[Plan, ...]:
+    def begun(self) -> tuple[WalletProposal, ...]:
         """The plans whose key exists or may exist. Beyond `MAX_GREETED`, incomplete and then newer plans are
         preferred.
         """
@@ -340,7 +342,7 @@ class KeygenHandler:
         nodes = [self._roster.node(member.identity) for member in members]
         return tuple(node.role for node in nodes if node is not None)
 
-    def questions(self, wall_ms: int) -> tuple[Question, ...]:
+    def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
         """Return the proposals and backup confirmations that wait for the owner."""
         return tuple(
             self.question(plan)
@@ -350,12 +352,12 @@ class KeygenHandler:
 
     # Helpers.
 
-    def _index(self, plan: Plan) -> int:
+    def _index(self, plan: WalletProposal) -> int:
         index = plan.charter.participant(self._me)
         assert index is not None  # checked by Plans.consider
         return index
 
-    def _fail(self, message: Message, plan: Plan, trouble: KeygenError, turn: Turn) -> None:
+    def _fail(self, message: Message, plan: WalletProposal, trouble: KeygenError, turn: Turn) -> None:
         """End the session without a key, and report the fault. The report is repeated whenever it is asked for."""
         self._vault.keygen_drop(plan.charter)
         failed = KeygenFailed(turn.now.wall_ms, plan.digest, plan.session_id, trouble.code)
@@ -370,7 +372,7 @@ class KeygenHandler:
         self,
         kind: Kind,
         body: KeygenConsent | KeygenMessage | RecoveryAck | KeygenFault,
-        plan: Plan,
+        plan: WalletProposal,
         coordinator: bytes,
         turn: Turn,
         *,
@@ -388,6 +390,6 @@ class KeygenHandler:
         )
 
 
-def plan_life(plan: Plan, turn: Turn) -> int:
+def plan_life(plan: WalletProposal, turn: Turn) -> int:
     """Return the proposal's remaining lifetime in milliseconds, which is also the lifetime of a consent."""
     return max(0, plan.expires_at_ms - turn.now.wall_ms)

@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.judge.chain_news import ChainReport
+from cluster.judge.chain_report import ChainReport
 from cluster.judge.profiles import Texts
 from cluster.judge.shadow import SetShadow
 from cluster.machine.complaints import proof_in
-from cluster.machine.rest import SIGNING
-from cluster.machine.step import Now, Question, Step
+from cluster.machine.scheduler import SIGNING
+from cluster.machine.step import ApprovalPrompt, Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_message
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
@@ -35,8 +35,8 @@ from cluster.node.owner_commands import (
     QuarantineEnded,
     Thaw,
 )
-from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket
+from cluster.node.wallet_proposals import WalletProposal
 from cluster.records.clocks import BootRecord, ClockRecord
 from cluster.records.log import NO_WALLET
 from cluster.records.standing import snapshot_of
@@ -173,7 +173,7 @@ class Node(Handlers):
         act(turn)
         return self._end(turn)
 
-    def questions(self, now: Now) -> tuple[Question, ...]:
+    def questions(self, now: Now) -> tuple[ApprovalPrompt, ...]:
         """Return every question that waits for the owner."""
         return (
             *self.keygen.questions(now.wall_ms),
@@ -181,7 +181,7 @@ class Node(Handlers):
             *self.policies.questions(now.wall_ms),
         )
 
-    def plan(self, subject: bytes) -> Plan | None:
+    def plan(self, subject: bytes) -> WalletProposal | None:
         """Return the proposed wallet with this charter digest, or None."""
         return self.keygen.plans.get(subject)
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Texts
-from cluster.machine.step import Notice, Question
+from cluster.machine.step import ApprovalPrompt, Notice
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, stored_message
 from cluster.messages.kinds import Kind, PolicyChange, PolicyConsent, PolicyEnded
@@ -225,7 +225,7 @@ class PeerChanges:
         yes = heard.answered is None and may_send(rule, self._roster, self._me, True)
         return ["consent"] * yes + ["cancel"] * may_send(rule, self._roster, self._me, False)
 
-    def questions(self, wall_ms: int) -> tuple[Question, ...]:
+    def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
         """Return a question for each change that is still announced and waits for this node's owner."""
         return tuple(
             self._question(change)
@@ -253,8 +253,8 @@ class PeerChanges:
 
     # Internals.
 
-    def _question(self, heard: PeerChange) -> Question:
-        return Question(heard.terms.id, self._wallet_name(heard), self.lines(heard), heard.until_ms)
+    def _question(self, heard: PeerChange) -> ApprovalPrompt:
+        return ApprovalPrompt(heard.terms.id, self._wallet_name(heard), self.lines(heard), heard.until_ms)
 
     def _headline(self, heard: PeerChange) -> str:
         name = self._roster.name_of(heard.terms.node)

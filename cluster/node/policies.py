@@ -6,13 +6,13 @@ from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Profiles, Texts
-from cluster.machine.step import Question
+from cluster.machine.step import ApprovalPrompt
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind, WalletState
 from cluster.node.own_changes import Changes
 from cluster.node.peer_changes import PeerChanges
-from cluster.node.plans import Plan
+from cluster.node.wallet_proposals import WalletProposal
 from cluster.records.log import NO_WALLET, Body
 from cluster.requests.approvals import open_relayed
 from cluster.requests.policy_changes import impossible_consents, rule_of
@@ -37,7 +37,7 @@ class PolicyHandler:
         """The active profiles."""
         return self._judge.profiles
 
-    def state_of(self, plan: Plan) -> WalletState:
+    def state_of(self, plan: WalletProposal) -> WalletState:
         """Return a wallet's entry for Hello: its key generation stage and its active policy."""
         wallet_id = plan.charter.wallet_id
         digest, version = self._judge.digest_for(wallet_id), self.profiles.version_for(wallet_id)
@@ -104,6 +104,6 @@ class PolicyHandler:
         """Return the next deadline on the monotonic clock, or None."""
         return self.own.due(turn)
 
-    def questions(self, wall_ms: int) -> tuple[Question, ...]:
+    def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
         """Return a question for each change that waits for this node's owner."""
         return self.heard.questions(wall_ms)

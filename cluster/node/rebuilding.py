@@ -27,8 +27,8 @@ from cluster.messages.held import (
 from cluster.messages.hello import RESTART_EVERY_MS
 from cluster.messages.kinds import NO_ID, Kind, Propose, RecoveryAck, SignedMessage
 from cluster.node.owner_commands import AddressesUsed
-from cluster.node.plans import Plan
 from cluster.node.tickets import Tickets, send_for_ticket
+from cluster.node.wallet_proposals import WalletProposal
 from cluster.records.journal import UsedRecord
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -47,7 +47,11 @@ class HoldingHandler:
     """Supplies coordinators with the wallets and requests that they lack."""
 
     def __init__(
-        self, roster: Roster, plans: Mapping[bytes, Plan], wallets: Mapping[bytes, Wallet], tickets: Tickets
+        self,
+        roster: Roster,
+        plans: Mapping[bytes, WalletProposal],
+        wallets: Mapping[bytes, Wallet],
+        tickets: Tickets,
     ) -> None:
         self._coordinators = tuple(entry.identity for entry in roster.coordinators)
         self._plans = plans
@@ -178,7 +182,7 @@ class HoldingHandler:
             held = HeldList(wallets[-MAX_HELD_WALLETS:], requests[-MAX_HELD_REQUESTS:])
             turn.send(Kind.HELD_LIST, coordinator, held)
 
-    def _send_wallet(self, plan: Plan, coordinator: bytes, turn: Turn) -> None:
+    def _send_wallet(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
         """Send a wallet with its proof: all acknowledgements, or else the client's proposal and this node's own."""
         if not (plan.acks or plan.request or plan.ack):
             return

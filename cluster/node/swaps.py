@@ -9,9 +9,9 @@ from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Kind
 from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
+from cluster.requests.query_limit import QueryLimit
 from cluster.requests.request_store import HasQuota
 from cluster.requests.subject import Subject
-from cluster.requests.tries import Tries
 from cluster.roster.roster import Roster
 
 
@@ -27,7 +27,7 @@ class SwapHandler:
     """Answers clients' queries for swap terms, up to the hourly limit on a client's failed requests."""
 
     def __init__(self, roster: Roster, judge: Judge, request_store: HasQuota) -> None:
-        self._roster, self._judge, self._tries = roster, judge, Tries(request_store)
+        self._roster, self._judge, self._tries = roster, judge, QueryLimit(request_store)
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Reply to a relayed query with one page of swap terms."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge, Judgement
-from cluster.machine.step import Notice, Question
+from cluster.machine.step import ApprovalPrompt, Notice
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message, open_inner
 from cluster.messages.kinds import (
@@ -365,12 +365,14 @@ class Verdicts:
         replies = self._tickets.words(ticket, turn.now.wall_ms)
         return ticket.judgement.same_as(self._judge.judge(ticket.subject, replies, turn.now))
 
-    def question(self, ticket: Ticket) -> Question:
+    def question(self, ticket: Ticket) -> ApprovalPrompt:
         """Return the question to the owner about a request."""
         name = ticket.subject.wallet.charter.name
-        return Question(ticket.subject.request_id, name, ticket.judgement.question, ticket.expires_at_ms)
+        return ApprovalPrompt(
+            ticket.subject.request_id, name, ticket.judgement.question, ticket.expires_at_ms
+        )
 
-    def questions(self, wall_ms: int) -> tuple[Question, ...]:
+    def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
         """Return a question for each request that waits for the owner. Of repeated requests, only the latest is
         included.
         """

@@ -12,7 +12,7 @@ from cluster.messages.kinds import NO_ID, KeygenFault, Kind, SignedMessage
 from cluster.messages.offline import Drilled
 from cluster.messages.states import Stage
 from cluster.node.owner_commands import Answer, BackupShown, PolicyProposed, QuarantineEnded
-from cluster.node.plans import Plan
+from cluster.node.wallet_proposals import WalletProposal
 from cluster.offline import changes
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun, rejecting_bad_messages
@@ -97,7 +97,7 @@ def _advance_keygen(run: OfflineRun, owner: Owner) -> None:
         _report_stage(plan, owner)
 
 
-def _report_stage(plan: Plan, owner: Owner) -> None:
+def _report_stage(plan: WalletProposal, owner: Owner) -> None:
     steps = (Stage.AGREED, Stage.UNDECIDED, Stage.COPIED)
     if plan.stage in steps:
         owner.tell(

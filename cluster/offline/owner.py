@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol
 
-from cluster.machine.step import Question
+from cluster.machine.step import ApprovalPrompt
 from cluster.node.owner_commands import Answer
-from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket
+from cluster.node.wallet_proposals import WalletProposal
 
 
 class Owner(Protocol):
@@ -29,11 +29,11 @@ class Owner(Protocol):
     def pool_words(self, words: str) -> bool:
         """Return True if `words` match the last pool code that the owner wrote down. Must not display `words`."""
 
-    def wants_wallet(self, plan: Plan, question: Question) -> bool:
+    def wants_wallet(self, plan: WalletProposal, question: ApprovalPrompt) -> bool:
         """Ask the owner to approve a proposed wallet."""
 
-    def keeps_copy(self, plan: Plan) -> bytes:
+    def keeps_copy(self, plan: WalletProposal) -> bytes:
         """Write the wallet's backup, read it back, and return the value that acknowledges that copy."""
 
-    def consents(self, question: Question) -> bool | None:
+    def consents(self, question: ApprovalPrompt) -> bool | None:
         """Ask the owner to consent to another node's looser policy. Return None to postpone the decision."""

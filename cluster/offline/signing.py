@@ -13,9 +13,9 @@ from cluster.messages.offline import SignedOffline
 from cluster.messages.statements import statement_of
 from cluster.node.owner_commands import NothingToAnswer
 from cluster.node.ticket import State, Ticket
-from cluster.offline.company import VerifiedQuorum, verify_quorums
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun
+from cluster.offline.verified_quorum import VerifiedQuorum, verify_quorums
 from cluster.records.journal import SignedRecord
 from cluster.requests.bundles import seat_of
 from cluster.wallets.scheme import Signer

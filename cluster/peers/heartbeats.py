@@ -10,7 +10,7 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge
-from cluster.machine.clocks_apart import ClockSkew, PeerClocks, diagnose_skew
+from cluster.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import MESSAGE_LIFE_MS, Turn
 from cluster.messages.codec import BadMessage, Message, open_inner

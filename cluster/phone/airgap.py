@@ -20,10 +20,10 @@ from cluster.messages.codec import decode, encode
 from cluster.messages.offline import BundleAsk, BundleReply, Outcome
 from cluster.messages.types import SignedMessage
 from cluster.offline.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
+from cluster.offline.errors import bundle_error, names
 from cluster.offline.round_trip import VerifiedBundle, rejecting_bad_messages
-from cluster.offline.told import bundle_error, names
+from cluster.phone.host import ROUND_TRIP, Journal, PhoneHost
 from cluster.phone.node import PhoneNode
-from cluster.phone.world import ROUND_TRIP, Journal, World
 from cluster.requests.bundles import read_answer, read_bundle
 from cluster.requests.match_words import request_words
 
@@ -45,7 +45,7 @@ class RoundTripRecord(Struct, array_like=True, frozen=True):
 class Carrying:
     """A running phone's round trips to air-gapped signers, keyed by request id in hex."""
 
-    def __init__(self, node: PhoneNode, journal: Journal, world: World) -> None:
+    def __init__(self, node: PhoneNode, journal: Journal, world: PhoneHost) -> None:
         self._node, self._roster, self._journal, self._world = node, node.roster, journal, world
         self._lock = asyncio.Lock()  # the node handles one bundle request at a time
         self._collector = Collector()

@@ -20,7 +20,7 @@ from taproot import require_c_backend
 if TYPE_CHECKING:
     from cluster.phone.airgap import Carrying
 
-__all__ = ["READY", "BrowserPhone", "BrowserWorld"]
+__all__ = ["READY", "BrowserPhone", "BrowserHost"]
 
 READY = Path(__file__).with_name("ready")
 """The directory in which the build puts the built-in policies."""
@@ -31,8 +31,8 @@ def plain(value: Any) -> bytes:
     return bytes(value.to_bytes()) if hasattr(value, "to_bytes") else bytes(value)
 
 
-class BrowserWorld:
-    """The implementation of `cluster.phone.world.World` that calls the JavaScript worker."""
+class BrowserHost:
+    """The implementation of `cluster.phone.host.World` that calls the JavaScript worker."""
 
     def __init__(self, js: Any) -> None:
         self._js = js
@@ -96,7 +96,7 @@ class BrowserPhone:
         check_answers()
         ready = {path.stem: path.read_text(encoding="utf-8") for path in sorted(READY.glob("*.yaml"))}
         rows = [Record(str(kind), plain(wallet), plain(body)) for kind, wallet, body in records]
-        self.phone = Phone(BrowserWorld(js), rows, {str(name): plain(value) for name, value in things}, ready)
+        self.phone = Phone(BrowserHost(js), rows, {str(name): plain(value) for name, value in things}, ready)
 
     def greet(self, challenge: Any) -> bytes:
         """Return the response to the gateway's challenge."""

@@ -13,7 +13,7 @@ from cluster.joining.planning import TREASURER
 from cluster.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode, encode
-from cluster.phone.world import Journal, World
+from cluster.phone.host import Journal, PhoneHost
 from cluster.roster.public_part import write_public_part
 from cluster.roster.roster import Name, NameOrNone
 from curve import tagged_hash
@@ -71,7 +71,7 @@ def keep_device(device: DeviceRecord) -> dict[str, bytes]:
     return {_DEVICE: encode(device)}
 
 
-def sealed(seed: Seed, secret: bytes, world: World) -> bytes:
+def sealed(seed: Seed, secret: bytes, world: PhoneHost) -> bytes:
     """Encrypt the seed under the passkey's secret, for storage."""
     return seal_with_key(_key(secret), seed.expose(), context=_CONTEXT, nonce=world.random(NONCE_BYTES))
 

@@ -6,8 +6,8 @@ from cluster.admin.requests import ConfirmCopy, GetBackup
 from cluster.joining.keygen import Approve, ConfirmBackup, Finish, Keygen, NodeView, Wait, first_address
 from cluster.joining.plan import CheckedPlan
 from cluster.messages.states import Stage
+from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.node import PhoneNode
-from cluster.phone.world import Journal, World
 from cluster.wallets.backup import read_backup
 from cluster.wallets.wallet import Wallet
 
@@ -20,7 +20,7 @@ POLL_MS = 100
 
 
 async def generate_key(
-    node: PhoneNode, plan: CheckedPlan, journal: Journal, world: World
+    node: PhoneNode, plan: CheckedPlan, journal: Journal, world: PhoneHost
 ) -> dict[str, object]:
     """Take part in generating the approved wallet's key, and return its name, first address and backup.
 

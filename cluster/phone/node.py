@@ -19,12 +19,12 @@ from cluster.machine.step import Now, Step
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32, SignedMessage
 from cluster.node.node import Node
-from cluster.node.plans import Stage
+from cluster.node.wallet_proposals import Stage
+from cluster.phone.backup import Papers
+from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.others import Others, is_verdict
-from cluster.phone.parcel import Papers
 from cluster.phone.running import SIGNATURE_BYTES, Running
 from cluster.phone.vault import AskingJudge, LentVault, locked
-from cluster.phone.world import Journal, World
 from cluster.records.listed import MemoryLog
 from cluster.records.log import GENESIS, NO_ANCHOR, Anchored, Head
 from cluster.records.snapshots import EVERY
@@ -76,7 +76,7 @@ class PhoneNode:
     """A phone's running node. It holds the identity key while it runs, but the seed only during approvals."""
 
     def __init__(
-        self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: World
+        self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: PhoneHost
     ) -> None:
         """Replay the stored records. The caller still owns `seed`."""
         blind(world.random(32))

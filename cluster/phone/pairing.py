@@ -31,7 +31,7 @@ from cluster.joining.summary import custom_policies, policy_words
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.sealed import NONCE_BYTES
 from cluster.messages.codec import decode, encode
-from cluster.phone.world import Journal, World
+from cluster.phone.host import Journal, PhoneHost
 from cluster.records.journal import RosterRecord, note
 from cluster.records.log import NO_WALLET, Record
 from cluster.settings.files import profile_of_text, profile_of_texts
@@ -62,14 +62,14 @@ def progress_of(journal: Journal) -> Progress:
     )
 
 
-async def look(world: World, invitation: Invitation) -> ServerReply:
+async def look(world: PhoneHost, invitation: Invitation) -> ServerReply:
     """Return the state of a pairing without joining it. Raise ClusterError if it cannot be joined."""
     reply = read_server_reply(await _ask(world, invitation, b""))
     check_network(reply.network)
     return reply
 
 
-async def _ask(world: World, invitation: Invitation, message: bytes) -> bytes:
+async def _ask(world: PhoneHost, invitation: Invitation, message: bytes) -> bytes:
     seal = PairingSeal(invitation.secret)
     request = seal.question(message, world.random(NONCE_BYTES))
     reply = seal.read_answer(await world.ask_table(invitation.where, request))
@@ -83,7 +83,7 @@ class PhonePairing:
 
     def __init__(
         self,
-        world: World,
+        world: PhoneHost,
         journal: Journal,
         me: OwnIdentity,
         invitation: Invitation,

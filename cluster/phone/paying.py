@@ -16,10 +16,10 @@ from cluster.keys.seed import Seed
 from cluster.messages.codec import decode, encode, stored_message
 from cluster.messages.kinds import NO_ID, Request
 from cluster.node.ticket import State
+from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.node import PhoneNode
 from cluster.phone.person import PhonePerson
 from cluster.phone.typed import Typed
-from cluster.phone.world import Journal, World
 from cluster.records.journal import RequestRecord, SignedRecord, read
 from cluster.records.log import Record
 from cluster.records.swaps import SwapLocked
@@ -66,7 +66,7 @@ class Paying:
 
     running: PhoneNode | PhonePerson
     journal: Journal
-    world: World
+    world: PhoneHost
     carry: Callable[[bytes], Awaitable[bytes]]
     _shown: tuple[Subject, bytes] | None = None
 

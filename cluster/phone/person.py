@@ -9,17 +9,17 @@ from msgspec import to_builtins
 from cluster.admin.app_views import invoices_of, payments_of
 from cluster.admin.request_fields import text_of
 from cluster.admin.wallet_facts import wallet_facts
+from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.person import Person
-from cluster.devices.person_book import ApproverRecords
 from cluster.devices.person_requests import RequestView
 from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
 from cluster.messages.kinds import Decision
-from cluster.phone.parcel import Papers
+from cluster.phone.backup import Papers
+from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.running import Running
-from cluster.phone.world import Journal, World
 from cluster.requests.match_words import request_words
 from cluster.roster.roster import Roster, digest
 from cluster.settings.files import profile_of_texts
@@ -38,7 +38,7 @@ class PhonePerson:
     """An approver's running device. An approval requires the seed, as on a node; a rejection does not."""
 
     def __init__(
-        self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: World
+        self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: PhoneHost
     ) -> None:
         """Replay the stored records. The caller still owns `seed`."""
         self.identity = seed.keys(roster.network).identity()

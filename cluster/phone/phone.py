@@ -13,6 +13,7 @@ from cluster.joining.invitation import Invitation
 from cluster.joining.pairing import check_name
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
+from cluster.phone.backup import PhoneBackup, packed, read_parcel, unpacked
 from cluster.phone.device import (
     DEVICE_VERSION,
     DeviceRecord,
@@ -22,14 +23,13 @@ from cluster.phone.device import (
     sealed,
     unsealed,
 )
+from cluster.phone.host import ROUND_TRIP, Journal, PhoneHost, called
 from cluster.phone.keygen import generate_key
 from cluster.phone.node import PhoneNode, new_anchor
 from cluster.phone.pairing import JOINING, PhonePairing, look, progress_of
-from cluster.phone.parcel import Parcel, packed, read_parcel, unpacked
 from cluster.phone.paying import Paying
 from cluster.phone.person import PhonePerson
 from cluster.phone.recovering import again, papers_of
-from cluster.phone.world import ROUND_TRIP, Journal, World, called
 from cluster.records.journal import RosterRecord, read
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
@@ -49,7 +49,11 @@ class Phone:
     """A phone and its storage. Its node or approver starts with `live` or `agree`."""
 
     def __init__(
-        self, world: World, records: Sequence[Record], things: Mapping[str, bytes], ready: Mapping[str, str]
+        self,
+        world: PhoneHost,
+        records: Sequence[Record],
+        things: Mapping[str, bytes],
+        ready: Mapping[str, str],
     ) -> None:
         """Open the storage. `ready` has the text of each built-in policy, by name."""
         self._world, self._ready = world, ready
@@ -124,18 +128,18 @@ class Phone:
         gateway = GatewayLink.read(link).where if link else ""
         seed = (
             unsealed(source.device, secret)
-            if isinstance(source, Parcel) and not words
+            if isinstance(source, PhoneBackup) and not words
             else Seed.from_words(words)
         )
         try:
-            papers = unpacked(source, seed) if isinstance(source, Parcel) else source
+            papers = unpacked(source, seed) if isinstance(source, PhoneBackup) else source
             device, records = again(seed, papers, passkey, secret, gateway, self._world)
         finally:
             seed.wipe()
         await self.journal.commit(records, {**keep_device(device), **new_anchor()})
         return {"name": device.name}
 
-    async def _parcel(self, link: GatewayLink) -> Parcel:
+    async def _parcel(self, link: GatewayLink) -> PhoneBackup:
         return read_parcel(await called(self._world, link.where, "/kept", link.ticket, greets=False))
 
     async def sit(self, link: str, secret: bytes, name: str = "") -> Facts:

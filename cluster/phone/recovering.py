@@ -9,9 +9,9 @@ from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
 from cluster.node.recovering import recovery_records
+from cluster.phone.backup import Papers
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord, sealed
-from cluster.phone.parcel import Papers
-from cluster.phone.world import World
+from cluster.phone.host import PhoneHost
 from cluster.records.journal import RosterRecord, UsedRecord, note
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
@@ -33,7 +33,7 @@ def papers_of(file: str) -> Papers:
 
 
 def again(
-    seed: Seed, papers: Papers, passkey: bytes, secret: bytes, gateway: str, world: World
+    seed: Seed, papers: Papers, passkey: bytes, secret: bytes, gateway: str, world: PhoneHost
 ) -> tuple[DeviceRecord, list[Record]]:
     """Return the identity and first records of the device with this seed. Raise ConfigError if the roster lacks it."""
     roster, at_ms = decode(papers.roster, Roster), world.now().wall_ms

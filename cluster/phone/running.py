@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Protocol, TypeVar
 
 from cluster.machine.step import Now, Step
-from cluster.phone.world import Journal, World
+from cluster.phone.host import Journal, PhoneHost
 
 __all__ = ["LONGEST_MS", "SIGNATURE_BYTES", "Machine", "Running"]
 
@@ -45,7 +45,7 @@ class Running:
         machine: Machine,
         coordinator: bytes,
         journal: Journal,
-        world: World,
+        world: PhoneHost,
         beside: Callable[[], dict[str, bytes]] = _nothing,
     ) -> None:
         """Connect the machine. `beside` returns extra journal values to commit with each step's records."""

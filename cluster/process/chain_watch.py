@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from chain.source import ChainFault, Disagreement, Source, Tip, unsigned
 from cluster.errors import ClusterError
-from cluster.judge.chain_news import ChainReport, Spent, WalletOnChain
+from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain
 from cluster.process.config import Config
 from cluster.process.driver import system_clock
 from cluster.process.party import Party

@@ -9,15 +9,15 @@ from dataclasses import dataclass
 from types import TracebackType
 from typing import Protocol, Self
 
+from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.client import Client
+from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.device import Enrolled
 from cluster.devices.person import Person
-from cluster.devices.person_book import ApproverRecords
 from cluster.devices.replaced import approved_before
-from cluster.devices.wallet_book import ClientWallets
 from cluster.errors import AuthenticationError, PeerError, StateError
 from cluster.keys.seed import ConnectionKeys
-from cluster.machine.clocks_apart import ClockSkew
+from cluster.machine.clock_skew import ClockSkew
 from cluster.machine.step import Now, Step
 from cluster.process.driver import Driver, Machine, Memory, system_clock
 from cluster.process.party import Party

@@ -22,7 +22,7 @@ from typing import Protocol
 
 import zmq
 
-from cluster.machine.step import Notice, Now, Outgoing, Question, Step
+from cluster.machine.step import ApprovalPrompt, Notice, Now, Outgoing, Step
 from cluster.process.control_socket import ControlServer
 from cluster.records.log import Record
 from cluster.transport import Arrived, Links, Oversize, Pollable, check_size
@@ -136,7 +136,7 @@ class _Held:
         self._size -= len(self._messages.popleft()[1].letter)
 
 
-def _ignore_question(_: Question) -> None:
+def _ignore_question(_: ApprovalPrompt) -> None:
     """Ignore a question. The owner can still list it with `assent pending`."""
 
 
@@ -162,7 +162,7 @@ class Driver:
         links: Links,
         *,
         clock: Clock = system_clock,
-        on_question: Callable[[Question], None] = _ignore_question,
+        on_question: Callable[[ApprovalPrompt], None] = _ignore_question,
         on_notice: Callable[[Notice], None] = _ignore_notice,
         on_carried: Callable[[], None] = _nothing,
         on_turn: Callable[[], None] = _nothing,

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
-from cluster.coordinator.plans import Stage
+from cluster.coordinator.keygens import Stage
 from cluster.errors import StateError
 from cluster.keys.seed import Keys
 from cluster.messages.kinds import NO_ID, SignedMessage

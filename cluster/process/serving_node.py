@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.keys.seed import Keys
-from cluster.machine.step import Notice, Now, Question, Step
+from cluster.machine.step import ApprovalPrompt, Notice, Now, Step
 from cluster.messages.kinds import NO_ID
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
 from cluster.process.control_socket import ControlServer
@@ -73,7 +73,7 @@ def serve_node(
     *,
     judge_of: JudgeOf = policy_judge,
     rescuers: Mapping[bytes, str] = NOBODY,
-    on_question: Callable[[Question], None] = lambda question: None,
+    on_question: Callable[[ApprovalPrompt], None] = lambda question: None,
     on_notice: Callable[[Notice], None] = lambda notice: None,
     on_record: Callable[[Sequence[str]], None] = lambda kinds: None,
     on_store: Callable[[str], None] = lambda text: None,

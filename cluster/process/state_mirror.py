@@ -11,7 +11,7 @@ from pathlib import Path
 from cluster.errors import ConfigError
 from cluster.keys.seed import Keys
 from cluster.process.party import Party
-from cluster.settings.brought import unwrapped
+from cluster.settings.user_files import unwrapped
 from cluster.state_store import DirectoryStore, StateStore
 from cluster.state_store.config import DirectoryLocation, StoreLocation, VssLocation, address_of
 from cluster.state_store.mark_file import MarkFile

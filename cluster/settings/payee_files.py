@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from cluster.errors import ConfigError, one_line
-from cluster.settings.brought import read_user_file
 from cluster.settings.strict_yaml import parse_settings
+from cluster.settings.user_files import read_user_file
 from policy.profile.payee_lists import MOST_PAYEES, PayeeLists, packed, payees_digest
 from policy.profile.read_values import PAYEE_FILE
 from policy.profile.tree import Mapping, Node, Scalar, Sequence

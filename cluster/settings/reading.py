@@ -8,8 +8,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.errors import StateError, one_line
-from cluster.settings.brought import read_user_file
 from cluster.settings.strict_yaml import MAX_FILE_BYTES, SettingsError, parse_settings
+from cluster.settings.user_files import read_user_file
 from policy.profile.tree import Node
 
 __all__ = ["load_settings", "read_settings_text"]

@@ -28,7 +28,7 @@ const line = new Line({
   up: (up) => tell("line", { up }),
 });
 
-// The I/O that Python calls (cluster/phone/world.py).
+// The I/O that Python calls (cluster/phone/host.py).
 const world = {
   commit: (records, things) => journal.commit(plain(records), plain(things)),
   ask_table: (where, message) => table.ask(where, plain(message)),

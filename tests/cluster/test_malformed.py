@@ -36,9 +36,9 @@ from cluster.records.log import Head, Record
 from cluster.roster.file import read_roster_file, write_roster_file
 from cluster.roster.public_part import read_public_part
 from cluster.roster.roster import RosterError
-from cluster.settings.brought import unwrapped
 from cluster.settings.files import profile_of_text
 from cluster.settings.strict_yaml import SettingsError
+from cluster.settings.user_files import unwrapped
 from cluster.state_store import KeyValue, KeyVersion, NoSuchKey, Page, vss_messages
 from cluster.state_store.batches import Batch, Position, StoreHead
 from cluster.state_store.findings import Code, StoreFault

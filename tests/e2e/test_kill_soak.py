@@ -29,7 +29,7 @@ from worlds.bitcoin_rules import core_accepts, prevouts
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.devices.client_views import SigningView
-from cluster.devices.wallet_book import ClientWallets
+from cluster.devices.client_wallets import ClientWallets
 from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
 from cluster.storage.datadir import DataDir

@@ -21,9 +21,9 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import Answer
 from cluster.peers.heads import OBJECTION_MS
+from cluster.phone.host import Journal
 from cluster.phone.node import ANCHOR, AnchorRecord
 from cluster.phone.paying import Paying
-from cluster.phone.world import Journal
 from cluster.records.log import Head
 from cluster.requests.phone_requests import (
     DraftPayment,

@@ -11,11 +11,11 @@ from worlds.spends import payment
 from cluster.messages.codec import encode
 from cluster.node.owner_commands import AddressesUsed, Answer
 from cluster.node.vault import Vault
+from cluster.phone.host import Journal
 from cluster.phone.node import PhoneNode
 from cluster.phone.paying import Paying
 from cluster.phone.recovering import again
 from cluster.phone.vault import locked
-from cluster.phone.world import Journal
 from cluster.process.party import unseal_seed
 from cluster.records.journal import WalletRecord, note, read
 from cluster.requests.phone_requests import (

@@ -18,7 +18,7 @@ from cluster.airgap.series import series
 from cluster.errors import PeerError, UsageError
 from cluster.phone.airgap import Carrying
 from cluster.phone.browser import round_trip_acts
-from cluster.phone.world import ROUND_TRIP, Journal
+from cluster.phone.host import ROUND_TRIP, Journal
 
 
 class Three(SafeWorld):

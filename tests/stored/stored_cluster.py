@@ -18,7 +18,7 @@ from worlds.bitcoin_rules import core_accepts, prevouts
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
 from cluster.devices.asked import ClientRequest, requests_spending
-from cluster.devices.wallet_book import ClientWallets
+from cluster.devices.client_wallets import ClientWallets
 from cluster.records.journal import read
 from cluster.records.log import Record
 from cluster.storage.datadir import DataDir

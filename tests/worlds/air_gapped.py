@@ -15,9 +15,9 @@ from cluster.node.owner_commands import Answer, BackupShown
 from cluster.node.vault import Vault
 from cluster.offline.attend import RunOptions, process_bundle
 from cluster.offline.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
+from cluster.offline.errors import bundle_error
 from cluster.offline.judge import OfflineJudge
 from cluster.offline.round_trip import OfflineRun, RunContext, VerifiedBundle
-from cluster.offline.told import bundle_error
 from cluster.records.journal import SignedRecord, read
 from cluster.records.listed import MemoryLog
 from cluster.requests.subject import request_number

@@ -12,7 +12,7 @@ from worlds.world import World
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
-from cluster.coordinator.plans import Keygen
+from cluster.coordinator.keygens import Keygen
 from cluster.machine.step import Step
 from cluster.requests.request_store import FAILED_WINDOW_MS
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 import wallycore
 
-from cluster.judge.chain_news import ChainReport
+from cluster.judge.chain_report import ChainReport
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.judgement import Judge, Judgement, Replies

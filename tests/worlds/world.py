@@ -19,11 +19,11 @@ from worlds.watch import Watch, WatchedJudge
 from worlds.wire import Envelope, Hook, honest
 
 from cluster.coordinator.coordinator import Coordinator
+from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.client import REQUEST_LIFE_MS, Client
 from cluster.devices.client_views import KeygenView, SigningView
+from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.person import Person
-from cluster.devices.person_book import ApproverRecords
-from cluster.devices.wallet_book import ClientWallets
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.judgement import Judge, Judgement, Replies

@@ -13,7 +13,7 @@ from cluster.admin.node_facts import backup_file_of
 from cluster.errors import Refused, StateError, UsageError
 from cluster.keys.seed import Seed
 from cluster.messages.states import Stage
-from cluster.node.plans import Plan
+from cluster.node.wallet_proposals import WalletProposal
 from cluster.offline.pool import Pools, StoredPool
 from cluster.offline.round_trip import RunContext
 from cluster.process.offline_node import premises
@@ -97,7 +97,7 @@ class AirGappedSigner:
         self._write_backup(plan, file, replace=False)
         return plan.charter.name
 
-    def store_backup(self, plan: Plan) -> tuple[Path, bytes]:
+    def store_backup(self, plan: WalletProposal) -> tuple[Path, bytes]:
         """Write a new wallet's backup into the data directory. Return its path and the acknowledgement read back."""
         file = self.party.datadir.backup_dir / f"{plan.charter.name}.json"
         self._write_backup(plan, file, replace=True)
@@ -129,7 +129,7 @@ class AirGappedSigner:
             )
         return wallet
 
-    def _write_backup(self, plan: Plan, file: Path, *, replace: bool) -> None:
+    def _write_backup(self, plan: WalletProposal, file: Path, *, replace: bool) -> None:
         backup = backup_file_of(self.premises.node, self.premises.judge, self.party.roster_exact, plan)
         write_private(file, backup.file.encode(), replace=replace)
 

@@ -22,8 +22,8 @@ from assent._device.recover.common import (
 from assent._device.recover.events import ApproverRestored, ClientRestored
 from assent._device.roster import read_roster
 from assent.events import Progress
+from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.taking import Read, import_records
-from cluster.devices.wallet_book import ClientWallets
 from cluster.errors import ConfigError, UsageError
 from cluster.messages.codec import encode
 from cluster.process.config import Config

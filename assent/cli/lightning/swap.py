@@ -21,7 +21,7 @@ from assent.cli.money.options import fee_of, wallet_option, watching
 from assent.events import Level
 from chain.source import ChainTx
 from cluster.errors import UsageError
-from cluster.settings.brought import read_user_file
+from cluster.settings.user_files import read_user_file
 
 __all__ = ["swap"]
 

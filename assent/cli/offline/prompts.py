@@ -16,10 +16,10 @@ from assent.cli.terminal import with_btc
 from assent.events import Level
 from cluster.admin.node_facts import replaced_here
 from cluster.errors import Refused, one_line
-from cluster.machine.step import Question
+from cluster.machine.step import ApprovalPrompt
 from cluster.node.owner_commands import Answer
-from cluster.node.plans import Plan
 from cluster.node.ticket import Ticket
+from cluster.node.wallet_proposals import WalletProposal
 from cluster.requests.match_words import request_words
 from cluster.roster.roster import match_words
 from policy.linting.offline import offline
@@ -106,7 +106,7 @@ class OwnerPrompts:
                 )
         return False
 
-    def wants_wallet(self, plan: Plan, question: Question) -> bool:
+    def wants_wallet(self, plan: WalletProposal, question: ApprovalPrompt) -> bool:
         """Return True if the owner approves a proposed wallet, now or earlier during pairing."""
         if plan.digest in self.paired_charters:
             return True
@@ -114,7 +114,7 @@ class OwnerPrompts:
         self.tell(words_table(match_words("charter", plan.exact)))
         return confirmed_by_user("Does every other owner see the same fingerprint? Type yes")
 
-    def keeps_copy(self, plan: Plan) -> bytes:
+    def keeps_copy(self, plan: WalletProposal) -> bytes:
         """Store a new wallet's backup on this device, and return the acknowledgement of that copy."""
         file, acknowledgement = self.signer.store_backup(plan)
         self.tell(
@@ -122,13 +122,13 @@ class OwnerPrompts:
         )
         return acknowledgement
 
-    def consents(self, question: Question) -> bool | None:
+    def consents(self, question: ApprovalPrompt) -> bool | None:
         """Ask about a policy change. Return True to agree, False to reject, or None to decide later."""
         self._print_question(question)
         choice = click.Choice(("yes", "no", "later"), case_sensitive=False)
         return {"yes": True, "no": False}.get(click.prompt("Do you agree", "later", type=choice, err=True))
 
-    def _print_question(self, question: Question) -> None:
+    def _print_question(self, question: ApprovalPrompt) -> None:
         self.tell("\n" + "\n  ".join(map(one_line, question.lines)))
 
 

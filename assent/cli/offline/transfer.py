@@ -20,7 +20,7 @@ from cluster.airgap.page import BEGINNING, page
 from cluster.airgap.qr import LARGEST
 from cluster.airgap.series import FORMS, series
 from cluster.errors import UsageError, one_line
-from cluster.settings.brought import STANDARD_INPUT, read_user_file
+from cluster.settings.user_files import STANDARD_INPUT, read_user_file
 
 __all__ = ["Giving", "giving_options", "give", "Taking", "taking_options", "take"]
 

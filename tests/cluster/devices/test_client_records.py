@@ -8,7 +8,7 @@ import pytest
 from worlds.world import World
 
 from cluster.devices.asked import ClientRequest, requests_spending
-from cluster.devices.wallet_book import ClientWallets
+from cluster.devices.client_wallets import ClientWallets
 from cluster.records.journal import ClosedRecord, note
 from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet

@@ -7,7 +7,7 @@ from worlds.spends import payment
 from worlds.world import World
 
 from cluster.devices.asked import requests_spending
-from cluster.devices.wallet_book import ClientWallets
+from cluster.devices.client_wallets import ClientWallets
 from cluster.messages.codec import encode
 from cluster.records.journal import CharterRecord, ClosedRecord, RequestRecord, WalletRecord, note
 from cluster.requests import subject

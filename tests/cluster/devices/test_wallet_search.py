@@ -14,13 +14,13 @@ from worlds.world import World
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.devices.client import Client
+from cluster.devices.client_wallets import ClientWallets, full_name
 from cluster.devices.taking import find_by_name, import_records, lacks, unambiguous
-from cluster.devices.wallet_book import ClientWallets, full_name
 from cluster.devices.wallet_search import MAX_FETCHED, WalletSearch
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message, decode, encode, open_message
 from cluster.messages.kinds import Kind, Status, WalletShown
-from cluster.node.plans import Plans
+from cluster.node.wallet_proposals import WalletProposals
 from cluster.wallets.backup import Backup, BackupError
 from cluster.wallets.charter import Charter, LeafPlan
 from cluster.wallets.wallet import Wallet, read_wallet
@@ -225,7 +225,7 @@ def test_of_two_wallets_of_one_name_the_person_chooses(monkeypatch: pytest.Monke
     world = Clients()
     wallet = world.make_wallet()
     world.alone = True
-    monkeypatch.setattr(Plans, "consider", lambda plans, exact, wall_ms: decode(exact, Charter))
+    monkeypatch.setattr(WalletProposals, "consider", lambda plans, exact, wall_ms: decode(exact, Charter))
     false = world.make_wallet(index=1)
     assert (false.charter.name, false.charter.t, false.charter.n) == ("vault", 1, 1)
     search = world.looks()
@@ -253,7 +253,7 @@ def test_a_name_stays_with_the_wallet_that_had_it_first(monkeypatch: pytest.Monk
     wallet = world.make_wallet()
     proposed, *finished = (one for one in world.seats["client"].disk if one.wallet_id == wallet.wallet_id)
     world.alone = True
-    monkeypatch.setattr(Plans, "consider", lambda plans, exact, wall_ms: decode(exact, Charter))
+    monkeypatch.setattr(WalletProposals, "consider", lambda plans, exact, wall_ms: decode(exact, Charter))
     other = world.make_wallet(index=1)
     search = world.looks()
     [read] = [one for one in world.shows(search) if one[1] == other]

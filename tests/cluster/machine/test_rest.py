@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from cluster.machine.rest import MAX_IDLE_MS, HandlerScheduler
+from cluster.machine.scheduler import MAX_IDLE_MS, HandlerScheduler
 from cluster.machine.step import Now
 
 

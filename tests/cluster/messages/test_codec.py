@@ -29,6 +29,8 @@ from cluster.messages.kinds import (
     MAX_PSBT_BYTES,
     NO_ID,
     Decision,
+    DryRunRelay,
+    DryRunReply,
     Final,
     Gone,
     HeldFinal,
@@ -42,8 +44,6 @@ from cluster.messages.kinds import (
     Request,
     SignedMessage,
     Status,
-    TrialRelay,
-    TrialReply,
     Verdict,
 )
 from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
@@ -224,8 +224,8 @@ def test_the_largest_honest_messages_are_below_their_caps() -> None:
     send(
         Kind.SWAPS_RELAY, SwapsRelay(send(Kind.SWAPS_SAID, SwapsReply(NO_ID, 60_000, (bytes(7_200),) * PAGE)))
     )
-    send(Kind.TRIAL_RELAY, TrialRelay(trial))
-    send(Kind.TRIAL_SAID, TrialReply(NO_ID, Decision.REFUSE, ("x" * 64,) * MAX_CODES, again=False))
+    send(Kind.TRIAL_RELAY, DryRunRelay(trial))
+    send(Kind.TRIAL_SAID, DryRunReply(NO_ID, Decision.REFUSE, ("x" * 64,) * MAX_CODES, again=False))
     send(Kind.STATUS, Status("x" * 64, ("x" * 64,) * 64, (NodeStatus(NO_ID, "x" * 64, verdict),) * MAX_NODES))
     send(Kind.FINAL, Final(((bytes(64),),) * MAX_INPUTS, (0,) * MAX_NODES, bytes(MAX_FINAL_BYTES)))
 

@@ -13,7 +13,7 @@ from worlds.spends import STRANGER, payment
 from worlds.values import replace
 
 from cluster.devices.client_views import SigningView
-from cluster.judge.chain_news import ChainReport, Spent, WalletOnChain
+from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.messages.codec import encode, header_of
 from cluster.messages.kinds import Decision, Kind

@@ -10,7 +10,7 @@ from cluster.airgap.bbqr import frames
 from cluster.errors import NoQuorum, StateError, UsageError, Waiting
 from cluster.messages.offline import Outcome
 from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze
-from cluster.offline.told import bundle_error
+from cluster.offline.errors import bundle_error
 from cluster.records.log import Anchored
 from cluster.wallets.charter import LeafPlan
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

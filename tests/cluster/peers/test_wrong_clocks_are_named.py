@@ -7,7 +7,7 @@ from worlds.spends import payment
 from worlds.wrong_clocks import WrongClocks
 
 from assent._client.verdicts import Verdicts
-from cluster.machine.clocks_apart import MESSAGE_LIFE_MS, diagnose_skew, format_skew
+from cluster.machine.clock_skew import MESSAGE_LIFE_MS, diagnose_skew, format_skew
 
 DAY_MS = 86_400_000
 POLICY = """\

@@ -15,9 +15,9 @@ from cluster.machine.step import Outgoing, Step
 from cluster.phone import selfcheck
 from cluster.phone.browser import BrowserPhone
 from cluster.phone.device import device_of, unsealed
+from cluster.phone.host import Journal
 from cluster.phone.phone import Phone
 from cluster.phone.running import Running
-from cluster.phone.world import Journal
 from cluster.records.log import NO_WALLET, Record
 
 SECRET, PASSKEY = b"f" * 32, b"the passkey's id"

@@ -13,7 +13,7 @@ from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
 from chain.source import Tip
-from cluster.judge.chain_news import ChainReport
+from cluster.judge.chain_report import ChainReport
 from cluster.process import chain_watch
 from cluster.process.chain_watch import ChainWatch
 from cluster.walletdb.database import WalletDb

@@ -12,7 +12,7 @@ import zmq
 from nacl.bindings import crypto_scalarmult_base as public_of
 
 from cluster.errors import StateError, StorageFault
-from cluster.machine.step import Now, Outgoing, Question, Step
+from cluster.machine.step import ApprovalPrompt, Now, Outgoing, Step
 from cluster.process.control_socket import ControlServer, control_call
 from cluster.process.driver import (
     HELD_BYTES,
@@ -164,8 +164,8 @@ def test_ticks_when_it_is_time() -> None:
 
 
 def test_questions_are_shown() -> None:
-    question = Question(b"q" * 32, "main", ("sign?",), 0)
-    shown: list[Question] = []
+    question = ApprovalPrompt(b"q" * 32, "main", ("sign?",), 0)
+    shown: list[ApprovalPrompt] = []
     driver = Driver(
         Script(Step(ask=(question,), wake_at_ms=0)), Notes([]), Wire([]), on_question=shown.append
     )

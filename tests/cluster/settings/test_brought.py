@@ -9,7 +9,7 @@ import pytest
 from worlds.codes import has_code
 
 from cluster.errors import StateError
-from cluster.settings.brought import STANDARD_INPUT, read_user_file, unwrapped
+from cluster.settings.user_files import STANDARD_INPUT, read_user_file, unwrapped
 
 TEXT = "schema: 1\r\n# grüße > all\nname: 'home'\n"
 MAIL = "> schema: 1\r\n>\n> # grüße > all\n>   name: 'home'\n"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from worlds.world import World
 
-from cluster.devices.wallet_book import ClientWallets, Proposed
+from cluster.devices.client_wallets import ClientWallets, Proposed
 
 
 def test_a_wallet_on_a_used_index_is_declined_at_once() -> None:

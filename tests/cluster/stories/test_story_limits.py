@@ -12,11 +12,11 @@ from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
 from assent.cli.output import foreign
-from cluster.coordinator import plans as makings
+from cluster.coordinator import keygens
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
 from cluster.messages.codec import MessageSigner, encode
 from cluster.messages.kinds import Decision, Hello, Kind
-from cluster.node import plans, tickets
+from cluster.node import tickets, wallet_proposals
 from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.records.journal import RequestRecord
 from cluster.records.log import Record
@@ -183,9 +183,9 @@ def test_a_busy_node_and_an_absent_one_are_not_shouted_at() -> None:
 @pytest.mark.slow
 def test_proposals_nobody_answers_do_not_pile_up(monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
-    monkeypatch.setattr(plans, "MAX_PROPOSED", 4)
-    monkeypatch.setattr(plans, "MAX_PLANS", 6)
-    monkeypatch.setattr(makings, "MAX_KEYGENS", 30)
+    monkeypatch.setattr(wallet_proposals, "MAX_PROPOSED", 4)
+    monkeypatch.setattr(wallet_proposals, "MAX_PLANS", 6)
+    monkeypatch.setattr(keygens, "MAX_KEYGENS", 30)
 
     def propose(i: int, life_ms: int = 10 * MINUTE) -> None:
         charter = world.charter(0, f"wallet{i}")

@@ -6,8 +6,8 @@ from worlds.evil import signed_by
 from worlds.rescuing import HOUR_MS, PEOPLE, POLICY, Rescue, RescueWorld, gathered, kinds, lost, said_by
 from worlds.spends import RESCUE, STRANGER, payment
 
+from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.person import Person
-from cluster.devices.person_book import ApproverRecords
 from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import ApproverReply, Kind, PersonRelay
 from cluster.node.owner_commands import ClockConfirmed

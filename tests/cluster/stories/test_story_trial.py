@@ -8,11 +8,11 @@ import pytest
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 
-from cluster.devices.trial import Trial
+from cluster.devices.dry_run import DryRunVerdicts
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.messages.codec import open_message
 from cluster.messages.kinds import NO_ID, Decision, Kind, Request
-from cluster.node.trials import TRIAL_BUSY
+from cluster.node.dry_runs import TRIAL_BUSY
 from cluster.requests.subject import read_once
 
 LIMITED = FRIENDS.replace("velocity: unlimited", "velocity: [{window: 24h, sum: 200_000sat}]")
@@ -24,7 +24,7 @@ class Trying:
         self.world = PolicedWorld(policy)
         self.wallet = self.world.make_wallet()
 
-    def __call__(self, amount_sats: int = 40_000, script: bytes = STRANGER) -> Trial:
+    def __call__(self, amount_sats: int = 40_000, script: bytes = STRANGER) -> DryRunVerdicts:
         world = self.world
         psbt = payment(self.wallet, script=script, amount_sats=amount_sats, label=os.urandom(4).hex())
         read = read_once(
@@ -35,7 +35,7 @@ class Trying:
         world.run(ms=2_000)
         return trial
 
-    def answers(self, trial: Trial) -> set[tuple[Decision, tuple[str, ...], bool]]:
+    def answers(self, trial: DryRunVerdicts) -> set[tuple[Decision, tuple[str, ...], bool]]:
         return {(one.decision, one.codes, one.again) for one in trial.said.values()}
 
 

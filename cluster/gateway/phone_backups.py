@@ -14,10 +14,10 @@ from cluster.errors import StateError
 from cluster.joining.gateway import TICKET_BYTES
 from cluster.storage.files import MAX_FILE_BYTES, read_private, write_private
 
-__all__ = ["Parcels"]
+__all__ = ["PhoneBackups"]
 
 
-class Parcels:
+class PhoneBackups:
     """One file for each phone, holding a random ticket followed by the parcel.
 
     Fetching a parcel requires its ticket, which only this machine's owner can read. A passkey stolen from a

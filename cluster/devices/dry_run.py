@@ -5,16 +5,16 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import Kind, TrialRelay, TrialReply
+from cluster.messages.kinds import DryRunRelay, DryRunReply, Kind
 from cluster.requests.subject import Subject
 
 
 @dataclass(slots=True)
-class Trial:
+class DryRunVerdicts:
     """A trial and each node's signed reply to it, by identity key."""
 
     subject: Subject
-    said: dict[bytes, TrialReply] = field(default_factory=dict)
+    said: dict[bytes, DryRunReply] = field(default_factory=dict)
 
     @property
     def nodes(self) -> tuple[bytes, ...]:
@@ -22,11 +22,11 @@ class Trial:
         members = self.subject.wallet.charter.members
         return tuple(members[i].identity for i in sorted(self.subject.route.nodes))
 
-    def receive(self, relay: TrialRelay, cluster_id: bytes) -> None:
+    def receive(self, relay: DryRunRelay, cluster_id: bytes) -> None:
         """Store a node's relayed reply. Raise BadMessage unless it answers this trial."""
         inner: Message = open_inner(relay.letter, Kind.TRIAL_SAID)
         header, reply = inner.header, inner.body
-        assert isinstance(reply, TrialReply)
+        assert isinstance(reply, DryRunReply)
         if header.sender not in self.nodes or (header.cluster_id, header.request_id, reply.client) != (
             cluster_id,
             self.subject.request_id,

@@ -1,4 +1,4 @@
-"""The wallets proposed to a node, each tracked by a `Plan`, and the wallets created from them.
+"""The wallets proposed to a node, each tracked by a `WalletProposal`, and the wallets created from them.
 
 A plan passes through `proposed`, `agreed`, `running`, `undecided`, `made`, `copied` and `complete`, or ends as
 `declined` or `failed`. Every stage survives a restart except `running`, whose secrets are only in memory. A
@@ -46,7 +46,7 @@ SIGNED = frozenset({Stage.UNDECIDED, Stage.MADE, Stage.COPIED, Stage.COMPLETE})
 
 
 @dataclass(slots=True)
-class Plan:
+class WalletProposal:
     """A proposed wallet and its progress. `exact` is the encoded charter, and `request` is the client's
     proposal.
 
@@ -77,14 +77,14 @@ class Plan:
         return digest(self.exact)
 
 
-class Plans:
+class WalletProposals:
     """A node's plans and the wallets created from them. Only this class modifies the wallets."""
 
     def __init__(self, roster: Roster, me: bytes, vault: Vault) -> None:
         self._roster = roster
         self._me = me
         self._vault = vault
-        self.all: dict[bytes, Plan] = {}
+        self.all: dict[bytes, WalletProposal] = {}
         self._wallets: dict[bytes, Wallet] = {}
         self.wallets: Mapping[bytes, Wallet] = self._wallets
         self.just_made: Wallet | None = None
@@ -94,7 +94,9 @@ class Plans:
         match entry:
             case CharterRecord(charter=exact, request=request):
                 expires = stored_message(request).header.expires_at_ms
-                plan = Plan(decode(exact, Charter), exact, Stage.PROPOSED, expires, request=(request,))
+                plan = WalletProposal(
+                    decode(exact, Charter), exact, Stage.PROPOSED, expires, request=(request,)
+                )
                 self.all[digest(exact)] = plan
             case CharterAnswered(charter_digest=subject, yes=yes):
                 self.all[subject].stage = Stage.AGREED if yes else Stage.DECLINED
@@ -126,22 +128,24 @@ class Plans:
             case _:
                 pass
 
-    def _take_wallet(self, charter_bytes: bytes, sealed: bytes, wallet_id: bytes) -> Plan:
+    def _take_wallet(self, charter_bytes: bytes, sealed: bytes, wallet_id: bytes) -> WalletProposal:
         charter = decode(charter_bytes, Charter)
         wallet, self.just_made = self.just_made, None
         if wallet is None or wallet.wallet_id != wallet_id:
             recovery_data = self._vault.unseal(wallet_id, sealed)
             wallet = self._vault.recover(charter, recovery_data, known_keys(self.wallets))
         self._wallets[wallet_id] = wallet
-        plan = self.all.setdefault(digest(charter_bytes), Plan(charter, charter_bytes, Stage.MADE, 0))
+        plan = self.all.setdefault(
+            digest(charter_bytes), WalletProposal(charter, charter_bytes, Stage.MADE, 0)
+        )
         plan.stage, plan.sealed = Stage.MADE, sealed
         return plan
 
-    def of_wallet(self, wallet_id: bytes) -> Plan:
+    def of_wallet(self, wallet_id: bytes) -> WalletProposal:
         """Return the plan of an existing wallet."""
         return next(plan for plan in self.all.values() if plan.charter.wallet_id == wallet_id and plan.sealed)
 
-    def of(self, message: Message) -> Plan:
+    def of(self, message: Message) -> WalletProposal:
         """Return the plan that a message refers to. Raises BadMessage if there is none."""
         plan = self.all.get(message.header.request_id)
         if plan is None:

@@ -11,12 +11,12 @@ from collections.abc import Mapping
 from cluster.judge.judgement import NO_REPLIES, Judge
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import MAX_CODES, Decision, Kind, Request, TrialRelay, TrialReply
+from cluster.messages.kinds import MAX_CODES, Decision, DryRunRelay, DryRunReply, Kind, Request
 from cluster.node.tickets import Tickets
 from cluster.peers.heads import HeadHandler
 from cluster.requests.bad_request import BadRequest
+from cluster.requests.query_limit import QueryLimit
 from cluster.requests.subject import Subject, describe
-from cluster.requests.tries import Tries
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
@@ -24,7 +24,7 @@ TRIAL_BUSY = "trial-busy"
 """The code for a client that has reached its hourly limit of trials or requests."""
 
 
-class TrialHandler:
+class DryRunHandler:
     """Answers clients' trials."""
 
     def __init__(
@@ -38,11 +38,11 @@ class TrialHandler:
     ) -> None:
         self._roster, self._me, self._judge = roster, me, judge
         self._wallets, self._tickets, self._heads = wallets, tickets, heads
-        self._tries = Tries(tickets)
+        self._tries = QueryLimit(tickets)
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Reply to a relayed trial with the decision that a real request would get."""
-        assert isinstance(message.body, TrialRelay)
+        assert isinstance(message.body, DryRunRelay)
         inner = open_inner(message.body.letter, Kind.TRIAL)
         header = inner.header
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
@@ -55,23 +55,23 @@ class TrialHandler:
             return
         turn.send_about(header, Kind.TRIAL_SAID, message.header.sender, self._evaluate(wallet, inner, turn))
 
-    def _evaluate(self, wallet: Wallet, inner: Message, turn: Turn) -> TrialReply:
+    def _evaluate(self, wallet: Wallet, inner: Message, turn: Turn) -> DryRunReply:
         client = inner.header.sender
         now_ms = turn.now.wall_ms  # a client that is over its request quota gets no trials either
         if not self._tries.try_acquire(client, now_ms) or self._tickets.crowded(client, now_ms):
-            return TrialReply(client, Decision.WAIT, (TRIAL_BUSY,), again=False)
+            return DryRunReply(client, Decision.WAIT, (TRIAL_BUSY,), again=False)
         assert isinstance(inner.body, Request)
         try:
             subject = describe(wallet, inner.body, client)
         except BadRequest as bad:
-            return TrialReply(client, Decision.REFUSE, (bad.code,), again=False)
+            return DryRunReply(client, Decision.REFUSE, (bad.code,), again=False)
         if wallet.charter.participant(self._me) not in subject.route.nodes:
-            return TrialReply(client, Decision.REFUSE, ("request-leaf",), again=False)
+            return DryRunReply(client, Decision.REFUSE, ("request-leaf",), again=False)
         return self._judged(subject, turn)
 
-    def _judged(self, subject: Subject, turn: Turn) -> TrialReply:
+    def _judged(self, subject: Subject, turn: Turn) -> DryRunReply:
         held = self._heads.held(subject.wallet.wallet_id)
         judgement = held or self._judge.judge(subject, NO_REPLIES, turn.now)
         again = held is None and judgement.decision is not Decision.REFUSE
         again = again and self._judge.fits_again(subject, turn.now)
-        return TrialReply(subject.client, judgement.decision, judgement.codes[:MAX_CODES], again)
+        return DryRunReply(subject.client, judgement.decision, judgement.codes[:MAX_CODES], again)

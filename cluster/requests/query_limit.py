@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.requests.request_store import FAILED_WINDOW_MS, HasQuota
 
 
-class Tries:
+class QueryLimit:
     """The times of each client's recent attempts. They are kept in memory only."""
 
     def __init__(self, request_store: HasQuota) -> None:

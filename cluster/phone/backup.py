@@ -12,7 +12,7 @@ from cluster.messages.types import Bytes32, Count
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord
 from curve import tagged_hash
 
-__all__ = ["Papers", "Parcel", "packed", "read_parcel", "unpacked"]
+__all__ = ["Papers", "PhoneBackup", "packed", "read_parcel", "unpacked"]
 
 _CONTEXT = b"a phone's papers"
 
@@ -30,7 +30,7 @@ class Papers(Struct, array_like=True, frozen=True):
     used: tuple[tuple[Bytes32, Count, Count], ...] = ()
 
 
-class Parcel(Struct, array_like=True, frozen=True):
+class PhoneBackup(Struct, array_like=True, frozen=True):
     """A phone's backup: its identity with the seed encrypted under the passkey, and `Papers` encrypted under
     the seed.
     """
@@ -43,13 +43,13 @@ def packed(device: DeviceRecord, papers: Papers, key: bytes) -> bytes:
     """Encode a phone's backup. Equal content gives equal bytes, because the nonce is derived from key and content."""
     plain = encode(papers)
     nonce = tagged_hash("assent/phone/papers", key, plain)[:NONCE_BYTES]
-    return encode(Parcel(device, seal_with_key(key, plain, context=_CONTEXT, nonce=nonce)))
+    return encode(PhoneBackup(device, seal_with_key(key, plain, context=_CONTEXT, nonce=nonce)))
 
 
-def read_parcel(data: bytes) -> Parcel:
+def read_parcel(data: bytes) -> PhoneBackup:
     """Decode a phone's backup, which is unauthenticated until it is decrypted. Raise ConfigError if it is malformed."""
     try:
-        parcel = decode(data, Parcel)
+        parcel = decode(data, PhoneBackup)
     except ValueError:
         parcel = None
     if parcel is None or parcel.device.version != DEVICE_VERSION:
@@ -60,7 +60,7 @@ def read_parcel(data: bytes) -> Parcel:
     return parcel
 
 
-def unpacked(parcel: Parcel, seed: Seed) -> Papers:
+def unpacked(parcel: PhoneBackup, seed: Seed) -> Papers:
     """Decrypt the papers in a phone's backup. Raise ConfigError if they were not encrypted under this seed."""
     try:
         key = seed.keys(parcel.device.network).sealing_key()

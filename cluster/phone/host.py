@@ -10,13 +10,13 @@ from cluster.joining.gateway import DONE
 from cluster.machine.step import Now
 from cluster.records.log import Record
 
-__all__ = ["ROUND_TRIP", "Journal", "World", "called"]
+__all__ = ["ROUND_TRIP", "Journal", "PhoneHost", "called"]
 
 ROUND_TRIP = "trip/"
 """The journal key prefix, followed by a request id, of a round trip to an air-gapped signer."""
 
 
-class World(Protocol):
+class PhoneHost(Protocol):
     """The phone's I/O. Messages sent before the connection is up are queued for a while."""
 
     async def commit(self, records: Sequence[Record], things: Mapping[str, bytes]) -> None:
@@ -50,7 +50,7 @@ class World(Protocol):
         """Sleep for `ms` milliseconds, letting other tasks run."""
 
 
-async def called(world: World, where: str, path: str, message: bytes, *, greets: bool = True) -> bytes:
+async def called(world: PhoneHost, where: str, path: str, message: bytes, *, greets: bool = True) -> bytes:
     """Call the gateway and return the result. Raise PeerError with the gateway's reason if the call fails."""
     reply = await world.call(where, path, message, greets=greets)
     if not reply.startswith(DONE):
@@ -65,7 +65,7 @@ class Journal:
     read it again.
     """
 
-    def __init__(self, world: World, records: Sequence[Record], things: Mapping[str, bytes]) -> None:
+    def __init__(self, world: PhoneHost, records: Sequence[Record], things: Mapping[str, bytes]) -> None:
         self.records = list(records)
         self.things = dict(things)
         self._world = world

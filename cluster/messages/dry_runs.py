@@ -10,13 +10,13 @@ from cluster.messages.signing import MAX_CODES, Decision
 from cluster.messages.types import Bytes32, Code, SignedMessage
 
 
-class TrialRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DryRunRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's trial or a node's reply, relayed unchanged by a coordinator."""
 
     letter: SignedMessage
 
 
-class TrialReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DryRunReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The decision that a node would make on the request now. `again` is True if the same payment would fit
     twice.
 
