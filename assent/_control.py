@@ -1,4 +1,4 @@
-"""The client side of the control socket: what calls to a node and to a coordinator have in common."""
+"""The base class for calls to a running node or coordinator over its control socket."""
 
 from __future__ import annotations
 

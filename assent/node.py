@@ -65,7 +65,7 @@ class Node(Process):
         return self._call(requests.ListWallets()).wallets
 
     def confirm_copy(self, wallet_id: bytes, acknowledgement: bytes) -> replies.Copied:
-        """Confirm that a copy of a wallet's backup is intact. Take both arguments from that copy."""
+        """Tell the node that its owner has an intact copy of a wallet's backup. Read both arguments from that copy."""
         return self._call(requests.ConfirmCopy(wallet_id, acknowledgement))
 
     def address(self, wallet: str = "", index: int | None = None) -> replies.AddressShown:
@@ -75,7 +75,9 @@ class Node(Process):
     def use_addresses(
         self, wallet: str, next_receive: int, next_change: int, signer: Signer
     ) -> replies.AddressWindow:
-        """Mark the addresses below the two indexes as used, which moves the gap limit's window."""
+        """Mark the receive and change addresses below these indexes as used, so that the gap limit counts from
+        there.
+        """
         return self._call_as_owner(requests.UseAddresses(wallet, next_receive, next_change), signer)
 
     def signed(self, wallet: str = "") -> list[replies.SignedHere]:
@@ -83,19 +85,22 @@ class Node(Process):
         return self._call(requests.ListSigned(wallet)).signed
 
     def freeze(self, wallet: str = "", *, everywhere_ms: int = 0) -> replies.FreezeState:
-        """Freeze a wallet at this node until it is thawed, and ask the other nodes to freeze it for `everywhere_ms`."""
+        """Block spending from a wallet at this node until `thaw`.
+
+        If `everywhere_ms` is not 0, also ask the other nodes to block it for that long.
+        """
         return self._call(requests.FreezeWallet(wallet, everywhere_ms))
 
     def thaw(self, wallet: str, signer: Signer) -> replies.FreezeState:
-        """Lift the owner's own freeze. Freezes by other members remain until they expire."""
+        """Allow spending again after this node's own `freeze`. Freezes by other members remain until they expire."""
         return self._call_as_owner(requests.ThawWallet(wallet), signer)
 
     def confirm_clock(self, signer: Signer) -> replies.ClockConfirmation:
-        """Confirm that the wall clock is correct, so that budgets refill again."""
+        """Confirm that the system clock is correct. While the node distrusts it, spending budgets do not refill."""
         return self._call_as_owner(requests.ConfirmClock(), signer)
 
     def end_quarantine(self, signer: Signer, *, peer: str = "") -> replies.QuarantineEnd:
-        """End the quarantine of the node called `peer`, or else this node's own."""
+        """Let this node sign again after a detected rollback. With `peer`, let it sign with that node again instead."""
         return self._call_as_owner(requests.EndQuarantine(peer), signer)
 
     # Approvals and grants.
@@ -113,11 +118,15 @@ class Node(Process):
         return self._call(requests.Find(prefix)).found
 
     def approve(self, subject_id: str, signer: Signer, *, number: str = "") -> DecisionResult:
-        """Approve a request or a proposed wallet. Some policies need the `number` that the requesting device shows."""
+        """Approve a request or a proposed wallet. `number` is the requester's verification number, if a policy
+        wants it.
+        """
         return self._call_as_owner(requests.Decide(_id(subject_id), True, number), signer)
 
     def approve_unlocked(self, request_id: str, token: bytes, *, number: str = "") -> DecisionResult:
-        """Approve a request with an unlocked terminal's token. Raise AuthenticationError if that is not enough."""
+        """Approve a request with a token from `unlock`. Raise AuthenticationError if the passphrase is needed
+        instead.
+        """
         return self._call(requests.Decide(_id(request_id), True, number, token))
 
     def refuse(self, subject_id: str) -> DecisionResult:
@@ -125,15 +134,15 @@ class Node(Process):
         return self._call(requests.Decide(_id(subject_id), False))
 
     def grants(self) -> list[replies.GrantShown]:
-        """Return the grants that have not been revoked, oldest first."""
+        """Return the grants (pre-approved payments) that have not been revoked, oldest first."""
         return self._call(requests.ListGrants()).grants
 
     def give_grant(self, grant: bytes, signature: bytes, signer: Signer) -> replies.GrantShown:
-        """Store an encoded grant and its signature, as `sign_grant` returns them."""
+        """Store a grant (pre-approval of payments). Pass the encoded grant and signature that `sign_grant` returns."""
         return self._call_as_owner(requests.GiveGrant(grant, signature), signer)
 
     def revoke_grant(self, grant_id: str) -> replies.GrantEnd:
-        """Revoke a grant immediately."""
+        """Revoke a grant (pre-approval of payments) immediately."""
         return self._call(requests.EndGrant(_id(grant_id)))
 
     # Policies.
@@ -157,7 +166,7 @@ class Node(Process):
         return self._call(requests.WeighPolicy(texts.text, texts.base, wallet))
 
     def set_policy(self, texts: Texts, signer: Signer, *, wallet: str = "") -> PolicySet:
-        """Propose a profile. A tighter one is active at once; a looser one waits for consents and its cooldown."""
+        """Propose a profile. If stricter, it applies at once; if looser, after the required consents and a delay."""
         return self._call_as_owner(requests.SetPolicy(texts.text, texts.base, wallet, _payees(texts)), signer)
 
     def changes(self) -> list[ChangeShown]:
@@ -181,17 +190,21 @@ class Node(Process):
         return self._call(requests.GetBudgets(wallet)).wallets
 
     def simulate(self, draft: Texts, wallet: str = "") -> reports.Simulated:
-        """Replay a wallet's last 500 requests against a draft profile. The node signs nothing meanwhile."""
+        """Replay a wallet's last 500 requests against a draft profile. The node pauses signing while this runs."""
         return self._call(
             requests.Simulate(draft.text, draft.base, wallet, _payees(draft)), SIMULATION_TIMEOUT_S
         )
 
     def set_shadow(self, draft: Texts, signer: Signer, *, wallet: str = "") -> reports.ShadowSet:
-        """Evaluate a draft on every request, without effect on the verdict. An empty draft ends shadow mode."""
+        """Evaluate a draft profile beside the active policy on each request, without enforcing it. Empty text
+        stops this.
+        """
         return self._call_as_owner(requests.SetShadow(draft.text, draft.base, wallet, _payees(draft)), signer)
 
     def shadow_report(self) -> list[reports.DraftShown]:
-        """Return the drafts in shadow mode, and the requests on which they disagreed with the active policy."""
+        """Return the draft profiles from `set_shadow`, and the requests on which each disagreed with the active
+        policy.
+        """
         return self._call(requests.GetShadowReport()).drafts
 
     # Bundles for air-gapped signers.
@@ -204,13 +217,18 @@ class Node(Process):
         return decode(bytes.fromhex(self._call(requests.GetRoster()).roster), Roster)
 
     def start_bundle_job(self, ask: BundleAsk) -> replies.BundleJobStatus:
-        """Have the node relay `ask` to the coordinators. This replaces any earlier bundle job."""
+        """Have the node ask the coordinators for an air-gapped signer's bundle, or submit that signer's answer.
+
+        Poll the returned job with `bundle_job`. It replaces any earlier job.
+        """
         from cluster.messages.codec import encode
 
         return self._call(requests.StartBundleJob(encode(ask)))
 
     def bundle_job(self, job: replies.BundleJobStatus) -> replies.BundleJobStatus:
-        """Return the current status of a bundle job. Raise StateError if another job has replaced it."""
+        """Return the current status of a job from `start_bundle_job`. Raise StateError if a newer job has
+        replaced it.
+        """
         return self._call(requests.GetBundleJob(job.errand))
 
     # Unlocked terminals. `cluster.process.lending.LentKeys` makes the calls that use a token to sign as the client.
@@ -252,7 +270,7 @@ class Coordinator(Process):
 
 
 def process_of(datadir: DataDir) -> Node | Coordinator:
-    """Return the interface that fits the role of a data directory."""
+    """Return a `Coordinator` for a coordinator's data directory, and a `Node` for any other."""
     return Coordinator(datadir) if read_config(datadir).role == "coordinator" else Node(datadir)
 
 

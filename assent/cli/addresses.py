@@ -27,7 +27,8 @@ _COUNT = click.IntRange(1, 2**31 - 1)
     "--used",
     type=_COUNT,
     metavar="N",
-    help="Mark the receiving addresses below index N as used, so that the gap limit counts from N (client or node).",
+    help="Mark the receiving addresses below index N as used, so that the gap limit counts "
+    "from N (on a client or node).",
 )
 @click.option(
     "--used-change", type=_COUNT, metavar="N", help="Mark the change addresses below index N as used."
@@ -49,7 +50,8 @@ def address(
     if used or used_change:
         if new or index is not None:
             raise UsageError(
-                "--used and --used-change cannot be combined with --new or --index; run them first",
+                "--used and --used-change cannot be combined with --new or --index; mark the "
+                "addresses in a separate command",
                 code="conflicting-options",
             )
         _mark_used(call, wallet, used or 0, used_change or 0)

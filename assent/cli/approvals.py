@@ -1,4 +1,4 @@
-"""`assent pending`, `approve`, `refuse` and `clock`: list and answer the questions that a node has for its owner."""
+"""`assent pending`, `approve`, `refuse` and `clock`: list and decide what waits for the node owner's approval."""
 
 from __future__ import annotations
 
@@ -43,7 +43,9 @@ def pending(call: Call) -> None:
 @passphrase_options
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 @click.option(
-    "--number", default="", help="The number that the requesting device shows, if the policy requires it."
+    "--number",
+    default="",
+    help="Verification number shown on the device that requested the payment (only if the policy asks for it).",
 )
 @person_rescue
 @click.argument("subject", metavar="ID")
@@ -91,8 +93,8 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
 def refuse(call: Call, *, subject: str, gatherer: str) -> None:
     """Reject a payment request or a proposed wallet.
 
-    ID is at least the first 8 hex digits of its id. A node's owner needs no passphrase; an approver does, because the
-    rejection is signed.
+    ID is at least the first 8 hex digits of its id. On a node, no passphrase is needed. On an approver's device it is,
+    because the rejection must be signed.
 
     \b
     Examples:
@@ -109,7 +111,7 @@ def refuse(call: Call, *, subject: str, gatherer: str) -> None:
 
 @click.group()
 def clock() -> None:
-    """Confirm the system clock after a restart or a clock jump."""
+    """Confirm the system time after a restart or a clock jump, so that the node's spending budgets refill again."""
 
 
 @clock.command("confirm")
@@ -117,7 +119,7 @@ def clock() -> None:
 @passphrase_options
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 def clock_confirm(call: Call, *, yes: bool) -> None:
-    """Confirm that this machine's clock is correct, so that the node's budgets refill again."""
+    """Confirm that this machine's clock is correct. While the node distrusts it, spending budgets do not refill."""
     node, local_time = Node(call.locate()), time.strftime("%Y-%m-%d %H:%M:%S %Z")
     call.output.talk(f"this machine's clock shows {local_time}")
     if disagreement := node.status().clocks_say:
@@ -135,7 +137,8 @@ def _reply_as_approver(call: Call, subject: str, gatherer: str, *, yes: bool, su
 def _reject_rescue_option(gatherer: str) -> None:
     if gatherer:
         raise UsageError(
-            "--rescue is for approvers; on a node, use `assent node run --rescue`", code="wrong-role"
+            "--rescue works here only on an approver's device; on a node, use `assent node run --rescue`",
+            code="wrong-role",
         )
 
 
@@ -151,7 +154,7 @@ def _question(matter: Matter) -> str:
 
 
 def _rows(matter: Matter) -> list[tuple[str, Level]]:
-    """Return the lines that describe a matter, each with the level that sets its colour."""
+    """Return the lines that describe a request, proposed wallet or policy change, each with its colour level."""
     warnings = (matter.warnings or ()) if isinstance(matter, RequestShown) else ()
     rows = [(f"{matter.kind} {matter.id}", Level.INFO)]
     rows += [

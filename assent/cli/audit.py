@@ -20,13 +20,13 @@ __all__ = ["audit_command"]
 @click.argument("files", nargs=-1, required=True, type=click.Path(path_type=Path))
 @click.pass_obj
 def audit_command(output: Output, as_json: bool, debug: bool, files: tuple[Path, ...]) -> None:
-    """Check a cluster's databases and transcripts against six safety rules.
+    """Check from a cluster's databases and message transcripts that no member broke the protocol's safety rules.
 
     FILES are the databases of all nodes and coordinators (`records.sqlite3` or its directory), and the transcripts
     from `assent node run --transcript` and `assent coordinator run --transcript`. Stop the processes first, or use
     copies of the files.
 
-    The exit code is 0 if all rules hold, 8 if a member broke a rule, and 3 if the files do not suffice for a proof.
+    The exit code is 0 if all rules hold, 8 if a member broke a rule, and 3 if the files are too incomplete to tell.
     """
     del debug  # `run` reads it from the arguments
     output.as_json = as_json

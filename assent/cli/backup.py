@@ -87,8 +87,8 @@ def _write_files(out: Path, content: bytes, parts: Sequence[str]) -> list[str]:
 def backup_check(call: Call, *, file: Path) -> None:
     """Verify that FILE is an intact copy of a wallet's backup.
 
-    On a running node, this confirms the backup, which a new wallet needs from every owner. A client that does not
-    have the wallet yet imports it from FILE.
+    On a running node, this also records that its owner has a backup; a new wallet shows no address until every owner
+    has done so. On a client that does not have the wallet yet, this imports the wallet from FILE.
 
     \b
     Examples:

@@ -31,7 +31,7 @@ TRIES = 3
 
 
 class PassphraseSource(Struct, frozen=True):
-    """Where the passphrase comes from: a file, an inherited descriptor, or the person at the terminal."""
+    """The source of the passphrase: a file, an inherited file descriptor, or a prompt at the terminal."""
 
     file: Path | None = None
     descriptor: int | None = None
@@ -94,7 +94,11 @@ class Call(Struct, frozen=True):
     passphrase: PassphraseSource = PassphraseSource()
 
     def locate(self, role: str = "") -> DataDir:
-        """Return the data directory that the options name, or that of this device's coordinator or client."""
+        """Return the data directory that `--datadir` and `--network` select.
+
+        If `role` is `client` or `coordinator` and the device has a separate directory for that role, return
+        that one.
+        """
         return find_datadir(self.datadir, self.network, role)
 
     def locate_if_any(self, role: str = "") -> DataDir | None:
@@ -105,11 +109,11 @@ class Call(Struct, frozen=True):
         return self.locate(role)
 
     def unlock(self, datadir: DataDir) -> Seed:
-        """Decrypt the seed. At a terminal, a wrong passphrase may be typed again after a short delay."""
+        """Read the passphrase and return the decrypted seed. At a terminal, the user gets three tries."""
         return self.open_seed(datadir)[1]
 
     def open_seed(self, datadir: DataDir) -> tuple[bytes, Seed]:
-        """Like `unlock`, but also return the passphrase, for a command whose subprocesses need it."""
+        """Return the passphrase and the decrypted seed, for a command whose subprocesses need the passphrase."""
         from cluster.process.party import unseal_seed
 
         tried = 1
@@ -150,7 +154,7 @@ def common(command: Callable[..., None]) -> Callable[..., None]:
         click.Option(
             ["--network"],
             type=click.Choice(NETWORKS),
-            help="Bitcoin network, if the data directory has several.",
+            help="Bitcoin network to use. An existing data directory needs this only if it holds several.",
         ),
         click.Option(["--json", "as_json"], is_flag=True, help="Print one JSON object on stdout."),
         click.Option(["--verbose", "-v"], is_flag=True, help="Print details of the progress."),
@@ -174,17 +178,17 @@ def passphrase_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def _with_last_options(command: Callable[..., None], *options: click.Option) -> Callable[..., None]:
-    """Add options that `--help` lists after the command's own. click keeps the parameters in reverse order."""
+    """Add options that `--help` lists after the command's own options. click stores them in reverse order."""
     parameters = [*reversed(options), *getattr(command, "__click_params__", ())]
     command.__click_params__ = parameters  # type: ignore[attr-defined]
     return command
 
 
 def person_rescue(command: Callable[..., None]) -> Callable[..., None]:
-    """Add `--rescue`, with which an approver reaches a rescue when no coordinator is left."""
+    """Add `--rescue`, which connects an approver to the device that coordinates an emergency sweep of the wallet."""
     return click.option(
         "--rescue",
         "gatherer",
         default="",
-        help="Name and address of the member that coordinates a rescue: NAME=tcp://HOST:PORT (person only).",
+        help="On an approver's device: connect to the member that runs `assent rescue --listen`, given as NAME=tcp://HOST:PORT.",
     )(command)

@@ -19,10 +19,11 @@ __all__ = ["as_client"]
 def as_client(
     call: Call, *, pays: bool = False, before_unlock: Callable[[Party], None] | None = None
 ) -> Iterator[ClientSession]:
-    """Lock the client's data directory and unseal its keys. The lock is released during a prompt.
+    """Yield a client session, with the data directory locked and the keys decrypted.
 
-    With `pays`, a terminal that `assent unlock` has unlocked needs no passphrase. `before_unlock` can raise an error
-    before the prompt; a command that always needs a coordinator passes `require_coordinator`.
+    The lock is released while the user types the passphrase. With `pays`, no passphrase is needed on a terminal
+    where `assent unlock` was run. `before_unlock` is called before the prompt, so that a command can fail
+    early; for example, `require_coordinator` raises if no coordinator is running.
     """
     with opened(call.locate("client"), "client") as party:
         party.need_roster()

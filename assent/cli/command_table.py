@@ -29,7 +29,7 @@ GROUPS = {
         "demo": Entry("demo:demo", "Run a whole cluster on this machine with test coins."),
         "start": Entry("joining.start:start", "Create a wallet here and invite the other devices."),
         "join": Entry("joining.join:join", "Join a wallet with an invitation from another device."),
-        "run": Entry("device_run:device_run", "Start this device's node and other processes."),
+        "run": Entry("device_run:device_run", "Start this device's node, and its coordinator if it has one."),
         "stop": Entry("device_run:stop", "Stop this device's processes."),
         "doctor": Entry("doctor:doctor", "Check this device for problems and suggest fixes."),
         "chain": Entry("money.chain:chain", "Choose and test the chain backend."),
@@ -48,35 +48,37 @@ GROUPS = {
         "labels": Entry("money.receive:labels", "Export or import labels (BIP 329)."),
         "watch": Entry("money.watch:watch", "Stream deposits and payments as JSON lines."),
         "invoice": Entry("lightning.invoice:invoice", "Decode a Lightning invoice."),
-        "swap": Entry("lightning.swap:swap", "Show, prepare and refund the swaps that pay invoices."),
+        "swap": Entry("lightning.swap:swap", "Inspect and refund the swaps that pay Lightning invoices."),
         "sign": Entry("sign:sign", "Ask the nodes to sign a PSBT."),
-        "psbt": Entry("psbt:psbt", "Decode a PSBT, or exchange it with external cosigners."),
+        "psbt": Entry("psbt:psbt", "Decode a PSBT, or exchange it with external co-signers."),
     },
     "Policies and approvals": {
         "policy": Entry("policy.in_force:policy", "Show, test and change a node's policy."),
         "explain": Entry("policy.explain:explain_request", "Explain this node's verdict on a request."),
-        "requests": Entry("people:requests", "List open requests on an approver's device."),
+        "requests": Entry("people:requests", "List the open signing requests (on an approver's device)."),
         "grant": Entry("grant:grant", "Pre-approve payments to a payee, up to a limit and date."),
         "intent": Entry("intent:intent", "Sign a payment's details in advance, if a policy requires it."),
     },
     "Wallets": {
         "wallets": Entry("wallet_list:wallets", "List the wallets."),
         "wallet": Entry("wallets:wallet", "Create, show, verify or import a wallet."),
-        "address": Entry("addresses:address", "Show the address at an index."),
+        "address": Entry("addresses:address", "Show the receiving address at a derivation index."),
         "descriptor": Entry("wallets:descriptor", "Print the output descriptor for a watch-only wallet."),
     },
     "Backups and emergencies": {
         "backup": Entry("backup:backup", "Show or check a wallet's backup."),
-        "drill": Entry("drill:drill", "Check that every share still signs, without spending."),
+        "drill": Entry("drill:drill", "Check with a test signature that every key share works."),
         "freeze": Entry("freeze:freeze", "Block all spending, on this node or on every node."),
-        "thaw": Entry("freeze:thaw", "Lift a freeze on this node."),
+        "thaw": Entry("freeze:thaw", "Allow spending again after `assent freeze` on this node."),
         "recover": Entry("recover:recover", "Restore a device from its seed phrase and a backup."),
-        "rescue": Entry("rescue:rescue", "Sweep all funds to the policies' rescue address."),
-        "store": Entry("store:store", "Verify or rewrite a node's state store."),
-        "quarantine": Entry("quarantine:quarantine", "Show or end the quarantine that follows a rollback."),
+        "rescue": Entry("rescue:rescue", "Sweep all funds to the emergency address in the policies."),
+        "store": Entry("store:store", "Verify or rewrite the encrypted copy of a node's records."),
+        "quarantine": Entry(
+            "quarantine:quarantine", "Show or lift a node's signing block after a data rollback."
+        ),
         "clock": Entry("approvals:clock", "Confirm this node's clock after a restart or time jump."),
         "evidence": Entry("evidence:evidence", "List, export or verify proofs of misbehaviour."),
-        "audit": Entry("audit:audit_command", "Audit a cluster's databases and transcripts."),
+        "audit": Entry("audit:audit_command", "Check members' databases and message logs for violations."),
     },
     "Manual cluster set-up": {
         "init": Entry("setup:init", "Create a data directory with a new seed phrase and keys."),
@@ -96,7 +98,7 @@ GROUPS = {
 COMMANDS = {name: entry for group in GROUPS.values() for name, entry in group.items()}
 
 INTERNAL = {"wait-for-devices": "assent.cli.joining.pairing_server:wait_for_devices"}
-"""Hidden commands, with which the program starts its own subprocesses."""
+"""Hidden commands that `assent` runs as its own subprocesses, by name."""
 
 SYNONYMS = {
     **dict.fromkeys(("send", "spend", "sendtoaddress", "withdraw"), "pay"),
@@ -111,4 +113,4 @@ SYNONYMS = {
     "sweep": "rescue",
     "version": "--version",
 }
-"""What other wallets call a command. These are suggested, never run."""
+"""Other wallets' names for our commands. Typing such a name only gives a "did you mean" suggestion."""

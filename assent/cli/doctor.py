@@ -11,7 +11,7 @@ from assent.events import Level
 __all__ = ["doctor"]
 
 PROBLEMS_FOUND = 3
-"""The exit code if there is a problem. It is the same as for a configuration error."""
+"""The exit code of `assent doctor` when it finds a problem. Configuration errors use the same code."""
 
 
 @click.command()
@@ -19,8 +19,8 @@ PROBLEMS_FOUND = 3
 def doctor(call: Call) -> None:
     """Check this device for problems, and say how to fix each one.
 
-    On a node, this checks the anchor, connections, clock, policy and backups. On a node or a client, it checks the
-    chain backend. The exit code is 3 if there is a problem.
+    On a node, this checks the anchor file (rollback detection), connections, clock, policy and backups. On a node or a
+    client, it checks the chain backend. The exit code is 3 if there is a problem.
 
     \b
     Examples:

@@ -1,4 +1,4 @@
-"""`assent drill`: check that every node's key share still signs and that its copy of the wallet still matches."""
+"""`assent drill`: check with a test signature that each node's share works and its copy of the wallet matches."""
 
 from __future__ import annotations
 
@@ -38,13 +38,16 @@ _OUTCOMES = {
 @click.option(
     "--backup",
     type=click.Path(path_type=Path),
-    help="Also verify this backup file, or file of its QR code texts.",
+    help="Also verify this wallet backup: a backup file, or a file with the text of the backup's QR codes.",
 )
-@click.option("--timeout", default="60s", show_default=True, help="Time to wait for the nodes.")
+@click.option(
+    "--timeout", default="60s", show_default=True, help="How long to wait for the nodes, such as 90s or 5m."
+)
 def drill(call: Call, *, wallet: str, backup: Path | None, timeout: str) -> None:
-    """Check that every node can still sign and has the same copy of the wallet (client).
+    """Check that every node can still sign and has the same copy of the wallet. Run this on a client.
 
-    The nodes sign a random challenge under a separate key. No transaction is signed, and no budget is used.
+    The nodes use their shares to sign a random challenge, under a derived key that holds no funds. No transaction is
+    signed, and no spending budget is used.
 
     \b
     Examples:
@@ -70,7 +73,8 @@ def drill(call: Call, *, wallet: str, backup: Path | None, timeout: str) -> None
     if not result.passed:
         failed = ", ".join(node.node for node in result.nodes if not node.signs)
         raise NoQuorum(
-            f"the drill failed for {failed}; fix this while the other nodes still work", code="drill-failed"
+            f"the drill (test signature) failed for {failed}; fix this while the other nodes still work",
+            code="drill-failed",
         )
 
 

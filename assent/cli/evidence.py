@@ -30,7 +30,7 @@ def evidence() -> None:
 @evidence.command("list")
 @common
 def evidence_list(call: Call) -> None:
-    """List the evidence that this running node or coordinator has collected."""
+    """List the proofs of other members' misbehaviour that this running node or coordinator has collected."""
     items = process_of(call.locate()).evidence()
     rows = [f"{item.id}  {item.code}  {item.role} {item.about}" for item in items]
     call.output.give({"evidence": items}, "\n".join(rows) or "nothing is proven of anybody")

@@ -29,21 +29,24 @@ _wallet_option = click.option("--wallet", default="", help="Name of the wallet, 
 @passphrase_options
 @_wallet_option
 @click.option(
-    "--everywhere", is_flag=True, help="Also freeze it at the other nodes. Implied on an approver's device."
+    "--everywhere",
+    is_flag=True,
+    help="Freeze the wallet at the other nodes too. Always on if run on an approver's device.",
 )
 @click.option(
     "--for",
     "length",
     default="72h",
     show_default=True,
-    help="Duration of the freeze at the other nodes, at most 30d.",
+    help="With --everywhere: how long the other nodes keep the wallet frozen, at most 30d.",
 )
 def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
     """Stop all spending from a wallet, at this node or at every node.
 
-    This node refuses every spend until you run `assent thaw`. Each node and approver may freeze a wallet everywhere
-    once in 30 days. The other nodes keep that freeze for as long as their own policies allow, and nobody can lift it
-    early. A rescue remains possible.
+    This node refuses every spend until you run `assent thaw`. `assent rescue` remains possible.
+
+    With --everywhere, the other nodes also freeze the wallet for the time in --for, or less if their policies limit it.
+    Nobody can lift that freeze early. Each node and approver may use --everywhere once in 30 days.
 
     \b
     Examples:
@@ -101,20 +104,20 @@ def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
 
 
 def _print_result(output: Output, reply: FreezeState, action: str) -> None:
-    for hold in reply.frozen_by:
+    for freeze in reply.frozen_by:
         output.talk(
-            f"  {hold.who} also froze it: {_hours(hold.left_ms)} left, which nobody can shorten",
+            f"  {freeze.who} also froze it: {_hours(freeze.left_ms)} left, which nobody can shorten",
             Level.WARNING,
         )
     output.give(reply, f"{action}: {reply.wallet}")
 
 
-def _print_receipts(output: Output, receipts: Mapping[str, Receipt], silent: Sequence[str]) -> None:
+def _print_receipts(output: Output, receipts: Mapping[str, Receipt], unanswered: Sequence[str]) -> None:
     for node, receipt in receipts.items():
         state = f"frozen, {_hours(receipt.left_ms)} left" if receipt.left_ms else "NOT FROZEN"
         reason = "" if receipt.code == "frozen" else f" ({receipt.code})"
         output.talk(f"  {node}: {state}{reason}", Level.INFO if receipt.left_ms else Level.WARNING)
-    for node in silent:
+    for node in unanswered:
         output.talk(f"  {node}: no answer; it may not be frozen", Level.WARNING)
 
 

@@ -21,7 +21,7 @@ _BAR_WIDTH = 20
 
 @click.group()
 def grant() -> None:
-    """Approve payments to one payee in advance, up to a total and until a date."""
+    """Manage grants: pre-approvals of payments to one payee, up to a total amount and until a date."""
 
 
 @grant.command("make")
@@ -29,12 +29,21 @@ def grant() -> None:
 @passphrase_options
 @click.option("--wallet", default="", help="Name of the wallet, if there are several.")
 @click.option(
-    "--to", "payee", required=True, metavar="ADDRESS", help="The payee's address, or node:KEY for Lightning."
+    "--to",
+    "payee",
+    required=True,
+    metavar="ADDRESS",
+    help="The payee's Bitcoin address, or node:KEY with the public key of a Lightning node.",
 )
 @click.option(
-    "--sum", "total", required=True, metavar="AMOUNT", help="Total of all payments, such as 0.01btc."
+    "--sum", "total", required=True, metavar="AMOUNT", help="Maximum total of all payments, such as 0.01btc."
 )
-@click.option("--until", required=True, metavar="DATE", help="Last valid day in UTC, such as 2027-01-31.")
+@click.option(
+    "--until",
+    required=True,
+    metavar="DATE",
+    help="Last day (UTC) on which payments are pre-approved, such as 2027-01-31.",
+)
 @click.option(
     "--payments", required=True, type=click.IntRange(1, 2**31 - 1), help="Maximum number of payments."
 )
@@ -42,8 +51,10 @@ def grant() -> None:
     "--must-sign",
     default="",
     metavar="ROLE",
-    help="Role of a node that must sign every payment. Each node then allows the full total; "
-    "by default, each allows only its part.",
+    help=(
+        "Role of a node that must co-sign every payment. With it, each node allows the full --sum. "
+        "Without it, each node allows only a fraction, so that different quorums together cannot exceed --sum."
+    ),
 )
 def grant_make(
     call: Call, *, wallet: str, payee: str, total: str, until: str, payments: int, must_sign: str
@@ -69,7 +80,7 @@ def grant_make(
     made = make_grant(datadir, body, call.unlock)
     if made.here is not None and not (made.here.sum_sats and made.here.payments):
         call.output.talk(
-            "this node's part of the grant rounds down to nothing; name a node with --must-sign",
+            "this node's fraction of the grant rounds down to nothing; name a node with --must-sign",
             Level.WARNING,
         )
     call.output.give(made, call.output.styled(f"granted: {made.id}", Level.APPROVAL))
@@ -78,7 +89,7 @@ def grant_make(
 @grant.command("list")
 @common
 def grant_list(call: Call) -> None:
-    """List this node's grants. A running node also shows how much is left of each."""
+    """List this node's grants (pre-approvals). If the node is running, also show how much is left of each."""
     grants = list_grants(call.locate())
     rows = [row for entry in grants for row in _rows(call.output, entry)]
     call.output.give({"grants": grants}, "\n".join(rows) or "nothing is granted here")
@@ -88,7 +99,7 @@ def grant_list(call: Call) -> None:
 @common
 @click.argument("grant_id", metavar="ID")
 def grant_revoke(call: Call, *, grant_id: str) -> None:
-    """Revoke a grant immediately. ID is at least the first 8 hex digits of its id."""
+    """Revoke a grant (pre-approval) immediately. ID is at least the first 8 hex digits of the grant's id."""
     full_id = revoke_grant(call.locate(), hex_prefix(grant_id, "assent grant list"))
     call.output.give({"id": full_id, "ended": True}, f"ended: {full_id}")
 

@@ -1,6 +1,6 @@
-"""Advice that names a command-line option, by error code.
+"""Hints that the command line appends to error messages, by error code. Each hint names an option to use.
 
-Workflows leave options out of their errors, because other front ends show those errors too.
+Workflows do not mention options in their errors, because other front ends show the same errors.
 """
 
 from __future__ import annotations
@@ -12,20 +12,20 @@ __all__ = ["with_hint"]
 _FEE = "--fee RATE sets the fee rate"
 
 _HINTS = {
-    "already-started": "run it without --dry-run to resume it",
-    "ambiguous-wallet": "choose one with --wallet",
+    "already-started": "run the command without --dry-run to resume the payment",
+    "ambiguous-wallet": "choose a wallet with --wallet",
     "broadcast-uncertain": _FEE,
     "earlier-attempt-pending": "--again pays anyway, possibly twice",
     "fee-below-relay-minimum": _FEE,
     "fee-estimate-too-high": _FEE,
     "lockup-unknown": "with --lockup TX and --fee RATE, no backend is needed",
     "no-payee": "give PAYEE AMOUNT, --batch FILE, or --all PAYEE",
-    "no-provider": "name it with --provider URL, and it is remembered",
-    "offer-failed": "name it with --provider URL",
+    "no-provider": "give --provider URL, which is saved for later payments",
+    "offer-failed": "choose the provider with --provider URL",
     "refund-fee-too-high": _FEE,
     "refund-not-broadcast": _FEE,
     "replacement-fee-too-low": _FEE,
-    "sweep-to-several": "give --all one payee and no amount",
+    "sweep-to-several": "with --all, give one payee and no amount",
 }
 
 

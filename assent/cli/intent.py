@@ -22,7 +22,7 @@ __all__ = ["intent"]
 
 @click.group()
 def intent() -> None:
-    """Sign a payment's details before requesting it (client).
+    """Create and show payment intents: a client's signed statement of a payment, made before requesting it.
 
     If a policy requires an intent, the payment must match it exactly. Each intent is valid for one payment.
     """
@@ -44,8 +44,18 @@ def intent() -> None:
 )
 @click.option("--max-fee", required=True, metavar="AMOUNT", help="Highest acceptable fee, such as 2_000sat.")
 @click.option("--coin", required=True, metavar="TXID:INDEX", help="A UTXO that the transaction must spend.")
-@click.option("--expires", default="2h", show_default=True, help="Time until the intent expires.")
-@click.option("--out", required=True, type=click.Path(path_type=Path), help="File to write the intent to.")
+@click.option(
+    "--expires",
+    default="2h",
+    show_default=True,
+    help="How long the signed intent stays valid, such as 30m or 2h.",
+)
+@click.option(
+    "--out",
+    required=True,
+    type=click.Path(path_type=Path),
+    help="File to write the signed payment intent to.",
+)
 def intent_make(
     call: Call,
     *,
@@ -57,7 +67,7 @@ def intent_make(
     expires: str,
     out: Path,
 ) -> None:
-    """Sign an intent and write it to a file, for use with `assent sign --intent`."""
+    """Sign a payment's payees, amounts and fee limit, and write this intent to a file for `assent sign --intent`."""
     if len(payees) != len(amounts):
         raise UsageError(
             f"got {len(payees)} --to but {len(amounts)} --amount; give one of each for every payment",
@@ -81,7 +91,7 @@ def intent_make(
 @common
 @click.argument("file", type=click.Path(path_type=Path))
 def intent_show(call: Call, *, file: Path) -> None:
-    """Verify the signature of the intent in FILE, and show its content."""
+    """Verify the signed payment intent in FILE, and show the payment that it describes."""
     verified = verify_intent_file(call.locate("client"), file)
     call.output.give(_facts(verified), call.output.amounts(_text(verified)))
 

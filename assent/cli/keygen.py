@@ -28,18 +28,26 @@ __all__ = ["keygen", "propose_wallet"]
 @click.option("--threshold", type=int, required=True, help="Number of nodes that must sign a payment.")
 @click.option("--members", default="", help="Comma-separated node names (default: all nodes of the roster).")
 @click.option(
-    "--index", type=int, help="Derivation index of the nodes' host keys (default: the lowest unused)."
+    "--index",
+    type=int,
+    help="Derivation index of the keys with which the nodes take part in key generation (default: the lowest unused).",
 )
 @click.option(
-    "--timeout", default="1h", show_default=True, help="Time to wait; run the command again to resume."
+    "--timeout",
+    default="1h",
+    show_default=True,
+    help="How long to wait for the owners. After a timeout, run the command again to resume.",
 )
 @click.option(
-    "--expires", default="24h", show_default=True, help="Time that the owners have to approve the wallet."
+    "--expires",
+    default="24h",
+    show_default=True,
+    help="How long the wallet proposal stays open for the owners' approval.",
 )
 def keygen(
     call: Call, *, name: str, threshold: int, members: str, index: int | None, timeout: str, expires: str
 ) -> None:
-    """Create a FROST wallet by distributed key generation (client).
+    """Create a FROST wallet by distributed key generation. Run this on a client.
 
     Each node's owner compares the proposal's fingerprint, approves it with `assent approve`, and confirms a copy of
     the backup with `assent backup check`. The command then prints the wallet's descriptor.
@@ -54,7 +62,10 @@ def keygen(
 def propose_wallet(
     call: Call, name: str, members: str, template: Template, index: int | None, timeout: str, expires: str
 ) -> None:
-    """Propose a wallet or resume the same proposal, wait for it, and print it. The strings are options as typed."""
+    """Propose a wallet to the nodes, or resume an identical proposal, then wait for the wallet and print it.
+
+    `members`, `timeout` and `expires` are the unparsed option values.
+    """
     check_wallet_name(name)
     timeout_s, life_s = duration_s(timeout, "--timeout"), duration_s(expires, "--expires")
     nodes = [member.strip() for member in members.split(",")] if members else []

@@ -1,4 +1,4 @@
-"""Find the wallet that a command means, on a client or on a node."""
+"""Look up the wallet that a command's `--wallet` option names, on a client or on a node."""
 
 from __future__ import annotations
 

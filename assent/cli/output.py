@@ -20,11 +20,11 @@ from cluster.errors import ClusterError, Waiting, one_line
 __all__ = ["Facts", "Output", "foreign", "report_bug", "report_error", "words_table"]
 
 Facts = Mapping[str, object] | Struct
-"""A command's result as JSON shows it: names are stable, amounts are integers in sat, and bytes are hex."""
+"""A command's result for `--json`. Field names are stable, amounts are integers in sat, and bytes are hex."""
 
 
 class Output:
-    """The stdout and stderr of one command."""
+    """Prints one command's result on stdout and its messages on stderr, following `--json` and `--verbose`."""
 
     def __init__(self, *, as_json: bool, verbose: bool = False) -> None:
         self.as_json = as_json
@@ -51,7 +51,7 @@ class Output:
     def give(self, facts: Facts, text: str) -> None:
         """Print the result on stdout, once: `facts` with `--json`, else `text` exactly as given."""
         if self.given:
-            raise RuntimeError("a command prints its result once")
+            raise RuntimeError("the command tried to print a second result")
         self.given = True
         if self.as_json:
             print(json.dumps(facts, default=to_builtins), flush=True)

@@ -12,7 +12,10 @@ __all__ = ["confirm", "hex_prefix", "owner_signer"]
 
 
 def owner_signer(call: Call, node: Node) -> Signer:
-    """Read the passphrase and return the owner's signer. Fail before prompting if the node is not running."""
+    """Read the passphrase and return a function that signs with the node's identity key.
+
+    Raise StateError before prompting if the node is not running.
+    """
     node.require_running()
     seed = call.unlock(node.datadir)
     identity = seed.keys(node.datadir.network).identity()

@@ -1,4 +1,4 @@
-"""`assent passphrase`: change the passphrase of all parties on this device."""
+"""`assent passphrase`: change the passphrase of this device's node, coordinator and client."""
 
 from __future__ import annotations
 

@@ -52,7 +52,10 @@ _ReadTransfer = Callable[[Network, Labels], Transfer]
 )
 @click.option("--coins", default="", metavar="TXID:INDEX,...", help="Spend exactly these UTXOs.")
 @click.option(
-    "--leaf", default="", metavar="NAME", help="Spend by this recovery leaf instead of the usual keys."
+    "--leaf",
+    default="",
+    metavar="NAME",
+    help="Name of a recovery leaf (Taproot script path) to spend with, instead of the usual keys.",
 )
 @click.option(
     "--provider",
@@ -60,12 +63,18 @@ _ReadTransfer = Callable[[Network, Labels], Transfer]
     metavar="URL",
     help="Swap provider for a Lightning invoice (default: the last one used).",
 )
-@click.option("--offline", is_flag=True, help="Keep the request open for 7 days, for an air-gapped signer.")
+@click.option(
+    "--offline",
+    is_flag=True,
+    help="Keep the signing request open for 7 days, to leave time for an air-gapped signer.",
+)
 @click.option(
     "--dry-run", is_flag=True, help="Show the payment and how each node would decide, without paying."
 )
 @click.option(
-    "--again", is_flag=True, help="Pay a second time, although the same payment is still unconfirmed."
+    "--again",
+    is_flag=True,
+    help="Make a second, identical payment even though the first is still unconfirmed.",
 )
 @wait_option
 def pay(

@@ -31,7 +31,7 @@ __all__ = ["answer", "as_person", "requests"]
 @click.option("--all", "include_ended", is_flag=True, help="Also list recently refused requests.")
 @person_rescue
 def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
-    """List the cluster's open signing requests (approver).
+    """List the cluster's open signing requests. Run this on an approver's device.
 
     This device reads each payment from the client's signed message, so a coordinator cannot alter it.
 
@@ -58,7 +58,10 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
 
 
 def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> None:
-    """Show the request whose id starts with `prefix`, and approve (`yes`) or reject it. `sure` skips the prompt."""
+    """Show the request whose id starts with `prefix`, then approve it if `yes`, else reject it.
+
+    `sure` skips the confirmation prompt. `gatherer` is the value of `--rescue`.
+    """
     with as_person(call, gatherer) as (connection, roster):
         view = approver.find_request(connection, prefix, call.output.report)
         call.output.talk(_text(OpenRequest(view, tuple(connection.replaced_by(view.subject.spend))), roster))
@@ -78,7 +81,11 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
 
 
 def as_person(call: Call, gatherer: str = "") -> AbstractContextManager[tuple[PersonConnection, Roster]]:
-    """Unlock the approver's data directory, and connect to the coordinators or to the rescue at `gatherer`."""
+    """Unlock the approver's data directory and connect to the coordinators.
+
+    If `gatherer` (NAME=tcp://HOST:PORT) is given, connect instead to that member, which runs `assent rescue
+    --listen`.
+    """
     return approver.approver_connection(call.locate(), call.unlock, partial(_report, call.output), gatherer)
 
 

@@ -1,4 +1,4 @@
-"""Questions that several commands ask at the terminal."""
+"""The yes/no confirmation prompt that several commands share."""
 
 from __future__ import annotations
 

@@ -24,7 +24,9 @@ __all__ = ["psbt"]
 _file_argument = click.argument("file", type=click.Path(path_type=Path))
 _wallet_option = click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
 _leaf_option = click.option(
-    "--leaf", default="", help="Name of the recovery leaf to spend with (default: none)."
+    "--leaf",
+    default="",
+    help="Name of a recovery leaf (Taproot script path) to spend with, instead of the usual keys.",
 )
 
 
@@ -36,7 +38,11 @@ def psbt() -> None:
 @psbt.command()
 @common
 @_file_argument
-@click.option("--wallet", default="", help="Wallet whose inputs and change to identify (default: try each).")
+@click.option(
+    "--wallet",
+    default="",
+    help="Name of the wallet whose inputs and change to mark in the PSBT (default: try every wallet).",
+)
 def show(call: Call, *, file: Path, wallet: str) -> None:
     """Show the inputs, outputs, fee and signing progress of the PSBT in FILE.
 
@@ -64,7 +70,10 @@ def show(call: Call, *, file: Path, wallet: str) -> None:
 @_wallet_option
 @_leaf_option
 @click.option(
-    "--with", "signers", default="", help="Comma-separated names of the signers (default: the first quorum)."
+    "--with",
+    "signers",
+    default="",
+    help="Comma-separated names of the participants who will sign (default: the wallet's first quorum).",
 )
 @click.option(
     "--out", type=click.Path(path_type=Path), help="Output file (default: NAME.export.psbt next to FILE)."

@@ -19,7 +19,10 @@ _MAGIC = b"psbt\xff"
 
 @dataclass(frozen=True, slots=True)
 class PsbtFile:
-    """A PSBT from a file, with its previous transactions removed. `form` is `binary`, `base64` or `hex`."""
+    """A PSBT read from a file, without its inputs' previous transactions.
+
+    `form` is the file's encoding: `binary`, `base64` or `hex`.
+    """
 
     path: Path
     psbt: bytes

@@ -1,4 +1,4 @@
-"""`assent quarantine`: show and end the signing stop after a rollback or a duplicated node."""
+"""`assent quarantine`: show or end the state in which a rolled-back or duplicated node is barred from signing."""
 
 from __future__ import annotations
 
@@ -36,13 +36,13 @@ _RESTORE_THE_ANCHOR = "    or stop it, bring back the anchor that it last wrote,
 
 @click.group()
 def quarantine() -> None:
-    """Inspect or end the signing stop that follows a rollback of a node's records."""
+    """Show or end a quarantine: a node refuses to sign after it detects that its data was rolled back."""
 
 
 @quarantine.command("show")
 @common
 def show(call: Call) -> None:
-    """Show whether this node's record log is up to date, and the state of its peers."""
+    """Show whether this node or any of its peers is blocked from signing because its data may be rolled back."""
     status = Node(call.locate()).status()
     call.output.give(
         status.heads, "\n".join(head_lines(status.heads, status.clock_off_ms, status.wrong_clocks))
@@ -53,11 +53,16 @@ def show(call: Call) -> None:
 @common
 @passphrase_options
 @click.option(
-    "--peer", default="", help="Name of a peer to trust again, instead of ending this node's own quarantine."
+    "--peer",
+    default="",
+    help="Name of a rolled-back or duplicated peer node to trust again, instead of ending this node's own quarantine.",
 )
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 def end(call: Call, *, peer: str, yes: bool) -> None:
-    """Let this node sign again although records are lost. With --peer, let it sign with that peer again."""
+    """Let this node sign again after a rollback, accepting that its newest records are lost.
+
+    With --peer, let this node sign together with that peer again instead.
+    """
     call.output.talk(_PEER_WARNING if peer else _OWN_WARNING, Level.WARNING)
     confirm(call, "End the quarantine?", "the quarantine was not ended", skip=yes)
     node = Node(call.locate())
@@ -69,8 +74,9 @@ def end(call: Call, *, peer: str, yes: bool) -> None:
 def head_lines(
     heads: Heads, clock_off_ms: int = 0, wrong_clocks: Mapping[str, int] = _NO_WRONG_CLOCKS
 ) -> list[str]:
-    """Format the state of the record logs of a node and its peers. A wrong clock is reported as such, not as
-    silence.
+    """Return the status lines on whether a node or its peers may have been rolled back.
+
+    A peer that cannot be heard because of a wrong clock is shown with the clock error, not as unreachable.
     """
     rollback, rows = heads.quarantine, []
     if rollback is not None:
@@ -90,7 +96,7 @@ def head_lines(
 
 
 def _unproven_lines(heads: Heads) -> list[str]:
-    """Format which replies an unproven node is waiting for, and what its owner can do."""
+    """Return lines that name the peers who must still confirm that this node was not rolled back, and what to do."""
     count, peers = heads.waits_for, ", ".join(heads.waits_of)
     if not count:
         return ["  records unproven: nothing is signed for a few seconds more, in which its peers may object"]

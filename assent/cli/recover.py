@@ -1,4 +1,4 @@
-"""`assent recover`: restore a party from its seed phrase, into a new data directory."""
+"""`assent recover`: restore a node, coordinator, client or approver from its seed phrase, into a new data directory."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _PATH = click.Path(path_type=Path)
 
 @dataclass(frozen=True, slots=True)
 class _Sources:
-    """The options that apply only to some roles."""
+    """The options of `assent recover` that say where to restore from. Each applies only to some values of --role."""
 
     backups: tuple[Path, ...]
     roster_file: Path | None
@@ -46,7 +46,7 @@ class _Sources:
 
 @dataclass(frozen=True, slots=True)
 class _TerminalPrompts:
-    """Answers a recovery's questions from the options, or by asking the user."""
+    """Supplies the seed phrase, roster confirmation and new passphrase for a recovery, from options or by prompting."""
 
     call: Call
     words_file: Path | None
@@ -76,7 +76,7 @@ class _TerminalPrompts:
     type=click.Choice(["node", "coordinator", "client", "person"]),
     default="node",
     show_default=True,
-    help="The role of the party to restore.",
+    help="What to restore: a node, a coordinator, a client, or an approver (person).",
 )
 @click.option(
     "--backup",
@@ -92,23 +92,45 @@ class _TerminalPrompts:
     help="Coordinator, client or person: the roster file, or a wallet backup, which contains the roster.",
 )
 @click.option(
-    "--bind", default="", help="Coordinator: the local address to listen on (default: the roster's)."
+    "--bind",
+    default="",
+    help="Coordinator: the local address to listen on (default: its address in the roster).",
 )
 @click.option(
     "--from-store",
     default="",
     metavar="WHERE",
-    help="Node: restore from its state store instead of backups. WHERE is a directory or a VSS server's URL.",
+    help=(
+        "Node: restore from its state store (the encrypted copy of its records) instead of wallet backups. "
+        "WHERE is a directory or the URL of a Versioned Storage Service (VSS) server."
+    ),
 )
-@click.option("--store-id", default="", help="The state store's `store_id`, if the old config.yaml set one.")
-@click.option("--store-token-file", type=_PATH, help="A private file with the VSS server's access token.")
-@click.option("--store-ca-file", type=_PATH, help="The CA certificate that verifies the VSS server.")
+@click.option(
+    "--store-id",
+    default="",
+    help="With --from-store: the `store_id` from the old node's config.yaml, if it set one.",
+)
+@click.option(
+    "--store-token-file",
+    type=_PATH,
+    help="With --from-store: a private file with the storage server's access token.",
+)
+@click.option(
+    "--store-ca-file",
+    type=_PATH,
+    help="With --from-store: the CA certificate file for verifying the storage server.",
+)
 @click.option(
     "--anchor",
     type=_PATH,
-    help="Node: with --backup, a new anchor file, as in `assent init`; with --from-store, the old node's anchor.",
+    help=(
+        "Node: path of the anchor file, which detects rollbacks. With --backup, a new file to create; "
+        "with --from-store, the old node's file."
+    ),
 )
-@click.option("--name", default="", help="The party's name in the roster (optional with --from-store).")
+@click.option(
+    "--name", default="", help="Name of the member to restore, as in the roster (optional with --from-store)."
+)
 @click.option(
     "--next-receive",
     type=_INDEX,
@@ -116,12 +138,19 @@ class _TerminalPrompts:
     help="The first unused receive index, as `assent wallets --json` shows it on another node.",
 )
 @click.option(
-    "--next-change", type=_INDEX, default=0, help="The first unused change index, from the same output."
+    "--next-change",
+    type=_INDEX,
+    default=0,
+    help="The first unused change index, as `assent wallets --json` shows it on another node.",
 )
 @click.option(
     "--words-file", type=_PATH, help="Read the seed phrase from this file, which must have mode 600."
 )
-@click.option("--yes", is_flag=True, help="Do not ask: the roster's fingerprint has already been compared.")
+@click.option(
+    "--yes",
+    is_flag=True,
+    help="Skip the prompt to compare the roster's fingerprint, if you have already compared it.",
+)
 @kdf_memory_option
 def recover(
     call: Call,
@@ -135,9 +164,10 @@ def recover(
     kdf_memory: int | None,
     **sources: Any,
 ) -> None:
-    """Restore a party from its seed phrase, into a new data directory.
+    """Restore a node, coordinator, client or approver from its seed phrase, into a new data directory.
 
-    A node also needs the backup of each wallet, or its state store. The other roles need the roster.
+    A node also needs the backup of each wallet, or its state store (the encrypted copy of its records). The other
+    roles need the roster.
 
     Stop the old copy permanently first. Two copies of a node can be made to sign for the same funds twice, and two
     copies of a coordinator would take each other's messages.
@@ -170,7 +200,9 @@ def recover(
 
 def _node(options: RecoveryOptions, given: _Sources, prompts: Prompts, progress: Progress) -> Recovered:
     if given.roster_file is not None:
-        raise _conflict("--roster is not for a node, whose backup or state store contains the roster")
+        raise _conflict(
+            "--roster does not apply to a node, because its backup or state store contains the roster; omit --roster"
+        )
     if bool(given.backups) == bool(given.from_store):
         raise _conflict("a node needs either --backup for each wallet or --from-store, but not both")
     if given.from_store:
@@ -189,7 +221,9 @@ def _coordinator(
     options: RecoveryOptions, given: _Sources, prompts: Prompts, progress: Progress
 ) -> Recovered:
     if given.from_store:
-        raise _conflict("a coordinator has no state store, because the nodes refill it; omit --from-store")
+        raise _conflict(
+            "a coordinator has no state store, because the nodes resend its data; omit --from-store"
+        )
     if given.backups or options.next_receive or options.next_change:
         raise _conflict(
             "a coordinator needs no backup, because the nodes send it the wallets and requests; "

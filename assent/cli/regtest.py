@@ -12,7 +12,7 @@ from cluster.errors import ConfigError
 __all__ = ["regtest"]
 
 PORT = 7713
-"""The default port, after the coordinator's and the gateway's."""
+"""The default port of the test chain's Electrum server. The coordinator and the phone gateway use 7711 and 7712."""
 
 
 @click.command()

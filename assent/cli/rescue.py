@@ -1,4 +1,4 @@
-"""`assent rescue`: abandon a wallet, and sweep its coins to the rescue address in its policies."""
+"""`assent rescue`: in an emergency, sweep all of a wallet's coins to the rescue address listed in its policies."""
 
 from __future__ import annotations
 
@@ -32,12 +32,19 @@ _PATH = click.Path(path_type=Path)
 @passphrase_options
 @click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
 @click.option(
-    "--coins", "scan_file", type=_PATH, help="File with the JSON output of Bitcoin Core's `scantxoutset`."
+    "--coins",
+    "scan_file",
+    type=_PATH,
+    help="File that lists the coins to sweep: the JSON output of Bitcoin Core's `scantxoutset`.",
 )
 @click.option(
     "--coin", "coins", multiple=True, help="A coin to sweep, as TXID:INDEX,ADDRESS,50_000sat (repeatable)."
 )
-@click.option("--to", default="", help="Rescue address (default on a node: the one in its policy).")
+@click.option(
+    "--to",
+    default="",
+    help="Address to sweep to, which the policies must list under `rescue` (default on a node: the one in its policy).",
+)
 @click.option("--fee-rate", default="", help="Fee rate, such as 5sat/vB (required unless --psbt is given).")
 @click.option(
     "--most",
@@ -47,7 +54,9 @@ _PATH = click.Path(path_type=Path)
     help="Maximum number of coins to sweep at once.",
 )
 @click.option(
-    "--listen", default="", help="Listen for the nodes at tcp://ADDRESS:PORT, if no coordinator is left."
+    "--listen",
+    default="",
+    help="Address (tcp://ADDRESS:PORT) at which the nodes connect to this device, if no coordinator is available.",
 )
 @click.option(
     "--out", type=_PATH, help="Write the unsigned PSBT to this file instead of requesting signatures."
@@ -56,7 +65,8 @@ _PATH = click.Path(path_type=Path)
     "--psbt",
     "psbt_file",
     type=_PATH,
-    help="With --listen: sign this PSBT from --out, after an external co-signer has added its nonces.",
+    help="With --listen: PSBT file for the nodes to sign, first written by --out and now with "
+    "an external co-signer's nonces.",
 )
 @click.option("--timeout", default="30m", show_default=True, help="Time to wait for the owners' approvals.")
 def rescue(
@@ -78,8 +88,9 @@ def rescue(
     This works even while the wallet is frozen. Every node asks its owner for approval. The chain backend finds the
     coins and broadcasts the transaction; without a backend, list the coins with --coins or --coin.
 
-    A client normally asks through the coordinator. With --listen, a client or a running node's device takes the
-    coordinator's role for this rescue only; start each node with `assent node run --rescue NAME=tcp://HOST:PORT`.
+    Normally, run this on a client, which reaches the nodes through the coordinator. If no coordinator is available, run
+    it with --listen on a client or beside a running node, and start each node with
+    `assent node run --rescue NAME=tcp://HOST:PORT`.
 
     If an external co-signer must sign too, write the PSBT with --out, prepare it with `assent psbt export`, and give
     the co-signer's reply to --psbt. The co-signer then signs last, and `assent psbt import` finishes the transaction.
@@ -119,7 +130,7 @@ def rescue(
 
 
 def _check_options(role: str, has_coins: bool, listen: str, out: Path | None, psbt_file: Path | None) -> None:
-    # A node without listed coins gets further, so that its owner learns how to list them.
+    # A node that listed no coins passes this check, so that a later error can explain how to list them.
     if role not in {"client", "node"} or (role == "node" and has_coins and not listen and out is None):
         raise UsageError("run a rescue on a client, or on a node with --listen", code="wrong-role")
     if psbt_file is not None and (not listen or has_coins or out is not None):

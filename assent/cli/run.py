@@ -1,4 +1,4 @@
-"""`assent node run` and `assent coordinator run`: run one party in the foreground."""
+"""`assent node run` and `assent coordinator run`: run a single node or coordinator in the foreground."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ _with_transcript = click.option(
     is_flag=False,
     flag_value=DEFAULT_GATEWAY,
     metavar="[HOST:PORT]",
-    help=f"Accept phones on this address (default: {DEFAULT_GATEWAY}). See also `door:` in config.yaml.",
+    help=f"Run the gateway for phones on this address (default: {DEFAULT_GATEWAY}). See also `door:` in config.yaml.",
 )
 @click.option(
     "--door-page", is_flag=True, help="Serve the phone app from the gateway too (regtest and signet only)."
@@ -100,8 +100,10 @@ def coordinator_run(
     "--rescue",
     "rescuers",
     multiple=True,
-    help="Let this node or client of the roster coordinate a rescue, and nothing else: "
-    "NAME=tcp://HOST:PORT. See `assent rescue`.",
+    help=(
+        "Also connect to the node or client that runs `assent rescue --listen`, given as NAME=tcp://HOST:PORT. "
+        "It may coordinate only an emergency sweep to the rescue address."
+    ),
 )
 def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) -> None:
     """Check requests against this node's policy and sign them, until Ctrl-C or SIGTERM."""
@@ -177,7 +179,7 @@ def _report_ready(call: Call, facts: Ready, log: Log) -> None:
 
 
 def _log_records(log: Log, kinds: Sequence[str]) -> None:
-    """Log the kinds of the records that a step stored, never their content."""
+    """Log the kinds of newly stored database records, except clock and boot records. Never log their content."""
     logged = [kind for kind in kinds if kind not in {"clock", "boot"}]
     if logged:
         log.info("records stored", kinds=" ".join(logged))

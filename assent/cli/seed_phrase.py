@@ -104,7 +104,9 @@ def _echo(terminal: int, *, on: bool) -> None:
 
 
 def _read_terminal(terminal: int) -> Seed:
-    """Prompt until the phrase is valid. Exiting on a typo would send the remaining words to the shell."""
+    """Prompt until the seed phrase is valid. Exiting on a typo would leave the user typing secret words into
+    the shell.
+    """
     words, shown = SeedPhrase(), False
     _write(terminal, _INSTRUCTIONS)
     try:

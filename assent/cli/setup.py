@@ -29,9 +29,14 @@ __all__ = ["init", "roster"]
     "--role",
     type=click.Choice(ROLES),
     required=True,
-    help="The party's role: a node signs, a coordinator relays, a client requests payments, a person approves them.",
+    help="What this member does: a node signs, a coordinator relays, a client requests "
+    "payments, a person approves them.",
 )
-@click.option("--name", required=True, help="The party's name: up to 31 characters from a-z, 0-9 and -.")
+@click.option(
+    "--name",
+    required=True,
+    help="Name of this member in the roster: up to 31 characters from a-z, 0-9 and -.",
+)
 @click.option(
     "--listen", default="", help="Coordinator: the address that others connect to, as tcp://HOST:PORT."
 )
@@ -40,7 +45,7 @@ __all__ = ["init", "roster"]
     "--quorum-role",
     "quorum_roles",
     multiple=True,
-    help="Node: the role under which it counts in a quorum (default: its name).",
+    help="Node: the role name, such as home or phone, by which policies refer to this node (default: its name).",
 )
 @click.option(
     "--person-role",
@@ -51,17 +56,20 @@ __all__ = ["init", "roster"]
 @click.option(
     "--person",
     default="",
-    help="Client: the approver who uses this device, and who therefore cannot approve its requests.",
+    help="Client: name of the approver who uses this client. That approver cannot approve this client's requests.",
 )
 @click.option("--policy", type=click.Path(path_type=Path), help="Node: the profile file of its first policy.")
 @click.option(
     "--anchor",
     default="",
-    help="Node: a new file on another disk that detects rollbacks, so that the node can start without its peers.",
+    help=(
+        "Node: path of a new anchor file (rollback detection), ideally on another disk. "
+        "With it, the node can sign after a restart without first hearing from its peers."
+    ),
 )
 @kdf_memory_option
 def init(call: Call, *, kdf_memory: int | None, **options: Any) -> None:
-    """Create a data directory for one party, with a new seed, keys, database and public part.
+    """Create a data directory for one cluster member, with a new seed, a database and a public.json for the roster.
 
     The seed phrase is shown only once. Write it down: it is the only secret that you must back up.
 
@@ -92,7 +100,7 @@ def roster() -> None:
 @click.option("--out", type=click.Path(path_type=Path), required=True, help="The roster file to create.")
 @click.argument("parts", nargs=-1, required=True, type=click.Path(path_type=Path))
 def roster_build(call: Call, *, out: Path, parts: tuple[Path, ...]) -> None:
-    """Combine the public parts of all parties into a roster, which each party must then accept."""
+    """Combine all members' public.json files (PARTS, from `assent init`) into a roster, which each must then accept."""
     built = build_roster(parts, out)
     call.output.talk(f"Now each party runs: assent roster accept {out}")
     _give_roster(call, built, {"file": str(out)})
@@ -108,7 +116,11 @@ def roster_show(call: Call, *, file: Path) -> None:
 
 @roster.command("accept")
 @common
-@click.option("--yes", is_flag=True, help="Do not ask: the fingerprint has already been compared.")
+@click.option(
+    "--yes",
+    is_flag=True,
+    help="Skip the prompt to compare the roster's fingerprint, if you have already compared it.",
+)
 @click.argument("file", type=click.Path(path_type=Path))
 def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
     """Accept the roster in FILE, after comparing its fingerprint with every other party."""

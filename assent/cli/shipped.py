@@ -27,7 +27,7 @@ MOVED_PAGES = {
     "howto/the-safe": "howto/air-gapped-signer",
     "howto/two-offline-devices": "howto/air-gapped-signer",
 }
-"""Page names of earlier releases, which scripts and older devices' messages still use."""
+"""Maps the manual's old page names to current ones, because scripts and older releases' messages use the old names."""
 
 
 @click.command()
@@ -52,7 +52,8 @@ def pages(call: Call, *, name: str) -> None:
     matches = _matching(name, files) or _matching(_current_name(name), files)
     if not matches:
         raise UsageError(f"no such page: {shown(name, 80)}; `assent pages` lists them", code="unknown-page")
-    # A top-level page has no longer name to ask for, so it wins. A policy can be named with its extension.
+    # On a name clash, prefer the top-level page: nested pages can be asked for by path, and policies by
+    # extension.
     first, *others = sorted(matches, key=lambda known: (files[known].suffix != ".md", "/" in known))
     text = files[first].read_text(encoding="utf-8")
     call.output.give({"page": name, "text": text}, text)

@@ -33,13 +33,22 @@ __all__ = ["write_for_cosigner", "sign"]
 @click.option("--wallet", default="", metavar="NAME", help="Wallet to use, if there are several.")
 @click.option("--note", default="", help="Note for the owners, who see it marked as unverified.")
 @click.option(
-    "--intent", type=click.Path(path_type=Path), help="Signed intent file from `assent intent make`."
+    "--intent",
+    type=click.Path(path_type=Path),
+    help="File with a signed payment intent from `assent intent make`, for policies that require one.",
 )
 @click.option(
-    "--leaf", default="", metavar="NAME", help="Spend by this recovery leaf instead of the usual keys."
+    "--leaf",
+    default="",
+    metavar="NAME",
+    help="Name of a recovery leaf (Taproot script path) to spend with, instead of the usual keys.",
 )
 @click.option(
-    "--swap", default="", metavar="ID", help="Add the proof that the PSBT pays this swap's invoice."
+    "--swap",
+    default="",
+    metavar="ID",
+    help="Id of the swap (from `assent swap offer`) that the PSBT funds, so that the nodes can "
+    "check its Lightning invoice.",
 )
 @click.option(
     "--out",
@@ -120,7 +129,7 @@ def sign(
 def write_for_cosigner(
     call: Call, result: SigningResult, source: PsbtFile, out: Path | None, unusual: Unusual
 ) -> None:
-    """Write the PSBT that the nodes have signed for the external co-signer, and print what to do with it."""
+    """Write the PSBT with the nodes' partial signatures, and tell the user to have the external co-signer sign it."""
     subject, target = result.subject, out or source.beside("cosign")
     charter = subject.wallet.charter
     names = [outsider.name for outsider in charter.outsiders]
@@ -154,7 +163,10 @@ def _facts(
 
 @contextmanager
 def _as_usage_error(file: Path) -> Iterator[None]:
-    """Report an invalid PSBT with its file name. The second parser may reject it after the request was sent."""
+    """Convert BadRequest (an invalid PSBT) into a UsageError that names the file.
+
+    This wraps the whole signing, because a second PSBT parser may reject the file after the request was sent.
+    """
     try:
         yield
     except BadRequest as bad:

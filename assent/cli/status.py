@@ -159,8 +159,9 @@ def _head_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
 
 
 def _message_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
-    """Format the request counts, then invalid messages: those that prove a fault, and those that a bad network
-    can cause.
+    """Return status lines with the request counts, the complaints about peers, and the dropped messages.
+
+    A complaint is about a message that proves its sender faulty. A dropped message may be due to a bad network.
     """
     counts = ", ".join(f"{count} {state}" for state, count in facts.requests.items() if count)
     rows = [f"  requests: {counts}"] if counts else []

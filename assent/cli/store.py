@@ -1,4 +1,4 @@
-"""`assent store`: inspect, verify and rewrite a node's state store."""
+"""`assent store`: inspect, verify and rewrite a node's state store, the encrypted copy of its records."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def store() -> None:
 @common
 @passphrase_options
 def show(call: Call) -> None:
-    """Show how many records and objects the state store holds for this node."""
+    """Show how many of this node's records its state store (encrypted copy) holds, and in how many stored objects."""
     contents = NodeStore(call.locate(), call.unlock).contents()
     rows = [
         f"state store {contents.where}, keyspace {contents.store_id}",
@@ -33,9 +33,11 @@ def show(call: Call) -> None:
 @common
 @passphrase_options
 def check(call: Call) -> None:
-    """Verify everything in the state store, and compare it with this node's database.
+    """Verify the state store (the encrypted copy of this node's records), and compare it with the node's
+    database.
 
-    A running node keeps its database locked. The store is then compared with the last write that it confirmed.
+    A running node keeps its database locked, so the store is then compared with the last write that the node
+    reports as confirmed.
     """
     result = NodeStore(call.locate(), call.unlock).check(call.output.report)
     against = "this disk" if result.compared_with == "disk" else "what the running node confirmed"

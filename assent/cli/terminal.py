@@ -22,7 +22,7 @@ _AMOUNT = re.compile(
 
 
 def btc_and_sat(sats: int) -> str:
-    """Format an amount as `0.05 BTC (5,000,000 sat)`. Either half can be typed back."""
+    """Format an amount as `0.05 BTC (5,000,000 sat)`. Commands accept both notations as input."""
     whole, fraction = divmod(sats, _SATS_PER_BTC)
     btc = f"{whole}.{fraction:08}".rstrip("0").removesuffix(".")
     return f"{btc} BTC ({sats:,} sat)"

@@ -26,9 +26,10 @@ __all__ = ["lock", "unlock"]
 def unlock(call: Call, *, duration: str) -> None:
     """Let this terminal request payments without the passphrase, for a limited time.
 
-    `assent lock` or a restart of the node ends it early. The policies still check every payment. This terminal can also
-    approve a payment if its tier in this node's policy has `unlocked: true`. All other approvals, new wallets and
-    looser policies still need the passphrase.
+    `assent lock` or a restart of the node ends that time early. The policies still check every payment.
+
+    This terminal can also approve a payment without the passphrase if the matching rule (tier) in this node's policy
+    has `unlocked: true`. All other approvals, new wallets and looser policies still need the passphrase.
 
     \b
     Examples:

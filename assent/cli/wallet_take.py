@@ -1,4 +1,4 @@
-"""The prompts and output of `assent wallet take`."""
+"""The prompts and output of `assent wallet take`, which imports the cluster's wallets into a client."""
 
 from __future__ import annotations
 
@@ -56,7 +56,9 @@ def _print_wallet(output: Output, client: ClientSession, wallet: Wallet) -> None
 
 
 def _used_addresses(wallet: ImportedWallet) -> str:
-    """Explain how to avoid address reuse: nodes learn of an address only when it is spent from."""
+    """Return advice on avoiding address reuse after an import. Nodes learn that an address is used only from a
+    spend.
+    """
     known = f"its nodes report that the addresses below {wallet.next_receive} are used"
     if wallet.next_receive is None:
         known = "too few nodes reported which addresses are used"

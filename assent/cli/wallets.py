@@ -48,15 +48,19 @@ def wallet() -> None:
     type=click.Choice([FROST_SCHEME, MUSIG2_SCHEME]),
     default=FROST_SCHEME,
     show_default=True,
-    help="Signature scheme. frost: any t of n sign, and the chain does not show who. "
-    "musig2: all n sign, or with a lower --threshold, one quorum from a script tree.",
+    help=(
+        "Signature scheme. frost: any t of n signers, and the chain does not show which. "
+        "musig2: all n signers; with a lower --threshold, each possible quorum gets its own Taproot script path."
+    ),
 )
 @click.option(
     "--threshold", type=int, default=0, help="Number of signers that a payment needs (default: all)."
 )
 @click.option("--members", default="", help="Comma-separated node names (default: all nodes of the roster).")
 @click.option(
-    "--favourite", default="", help="Comma-separated quorum that gets the cheaper key path (musig2 only)."
+    "--favourite",
+    default="",
+    help="Comma-separated names of the quorum that spends by the Taproot key path, which costs less (musig2 only).",
 )
 @click.option(
     "--cosigner",
@@ -68,20 +72,27 @@ def wallet() -> None:
     "--heir",
     multiple=True,
     metavar="NAME=KEY",
-    help="Name and xpub of an external key that is used only in recovery leaves (repeatable).",
+    help="Name and xpub of an external key that can spend only through a --leaf script, such "
+    "as an heir's (repeatable).",
 )
 @click.option(
     "--leaf",
     multiple=True,
     metavar="NAME=SCRIPT",
-    help="Name and miniscript of a recovery leaf, with participants' names as keys (repeatable).",
+    help="Name and miniscript of a recovery leaf (Taproot script path), with participants' names as keys (repeatable).",
 )
 @click.option("--index", type=int, help="Derivation index of the nodes' keys (default: the lowest unused).")
 @click.option(
-    "--timeout", default="1h", show_default=True, help="Time to wait; run the command again to resume."
+    "--timeout",
+    default="1h",
+    show_default=True,
+    help="How long to wait for the owners. After a timeout, run the command again to resume.",
 )
 @click.option(
-    "--expires", default="24h", show_default=True, help="Time that the owners have to approve the wallet."
+    "--expires",
+    default="24h",
+    show_default=True,
+    help="How long the wallet proposal stays open for the owners' approval.",
 )
 def create(
     call: Call,
@@ -98,10 +109,11 @@ def create(
     timeout: str,
     expires: str,
 ) -> None:
-    """Create a FROST or MuSig2 wallet, optionally with co-signers and recovery leaves (client).
+    """Create a FROST or MuSig2 wallet, optionally with co-signers and recovery scripts. Run this on a client.
 
     Each node's owner compares the proposal's fingerprint and approves it with `assent approve`. A recovery leaf is
-    miniscript with names as keys, for example --leaf 'inheritance=and_v(v:pk(heir),older(52560))'.
+    a Taproot script path, written in miniscript with participants' names as keys, for example
+    --leaf 'inheritance=and_v(v:pk(heir),older(52560))'.
 
     \b
     Examples:
@@ -125,7 +137,7 @@ wallet.add_command(wallets, "list")
     "--yes", "sure", is_flag=True, help="Do not ask to compare the wallets' fingerprints (for scripts)."
 )
 def take(call: Call, *, name: str, sure: bool) -> None:
-    """Import the cluster's wallets from the coordinators (client).
+    """Import the cluster's wallets from the coordinators. Run this on a client.
 
     This imports every wallet that this client lacks, or only the wallet NAME.
     """

@@ -23,10 +23,10 @@ class _Server(ThreadingTCPServer):
 
 
 class ChainServer:
-    """Serves a regtest chain for the duration of a `with` block.
+    """An Electrum server for a regtest chain, which runs for the duration of a `with` block.
 
-    `sent` holds the raw transactions that were broadcast to it, by txid (hex). Hold the lock `turn` while
-    mining.
+    `sent` maps the txid (hex) of each broadcast transaction to its raw bytes. `turn` is a lock that the caller
+    must hold while mining, so that no request sees the chain change.
     """
 
     def __init__(self, chain: RegtestChain, port: int = 0) -> None:

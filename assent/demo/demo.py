@@ -43,7 +43,7 @@ STOLEN_SATS = 2_500_000_000
 FEE_RATE, FEE_SATS = "13sat/vB", 2_000
 _CHAIN_AGE_S = 36 * 3_600
 _KDF_MEMORY_MIB = MINIMUM_COST.memory_kib // 1024
-"""The cheapest key derivation: the demo runs on regtest only, and writes its passphrases to files anyway."""
+"""The cheapest key derivation cost. It is safe because the demo uses regtest and stores its passphrases in files."""
 
 THRESHOLD = 2
 SHOWN_REASONS = 3
@@ -268,7 +268,10 @@ def _wallet(cluster: LocalCluster) -> PublicWallet:
 
 
 def _latest_verdict(cluster: LocalCluster, name: str, *decisions: str) -> RequestShown:
-    """Wait for the node's latest request with one of these decisions. Only the node's owner can see the reasons."""
+    """Poll the node `name` for up to 10 s, and return its latest request whose verdict is one of `decisions`.
+
+    The node is asked directly because only its owner, not the client, can see the reasons for a verdict.
+    """
     deadline = time.monotonic() + 10
     while time.monotonic() < deadline:
         for entry in reversed(cluster.node(name).find("")):

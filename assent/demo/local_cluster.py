@@ -181,7 +181,10 @@ class LocalCluster:
     def make_wallet(
         self, name: str, threshold: int, *more: str, tell: Callable[[str], None] = lambda text: None
     ) -> Mapping[str, object]:
-        """Run `wallet create` with the options in `more`, approve and back up as each owner, and return its JSON."""
+        """Run `assent wallet create` with the extra options `more`, and return its JSON output.
+
+        On behalf of each node's owner, approve the wallet and confirm its backup.
+        """
         process = self.begin(CLIENT, "wallet", "create", "--name", name, "--threshold", str(threshold), *more)
         try:
             for node, proposal in self._each_pending(process, WalletProposed):
@@ -199,7 +202,7 @@ class LocalCluster:
     def _each_pending(
         self, client: subprocess.Popen[bytes], kind: type[Matter]
     ) -> Iterator[tuple[str, Matter]]:
-        """Yield each node once, as soon as it has a pending item of this kind. Raise the error if `client` fails."""
+        """Yield each node's name and its first pending item of this kind, as they appear. Raise if `client` fails."""
         waiting = set(self.nodes)
         while waiting:
             if client.poll() not in {None, 0}:
@@ -211,7 +214,7 @@ class LocalCluster:
             time.sleep(0.05)
 
     def pending(self, name: str) -> list[Mapping[str, object]]:
-        """Return what waits for the approval of a node's owner, as JSON objects."""
+        """Return the items that wait for the decision of the owner of the node `name`, as JSON objects."""
         return [to_builtins(entry) for entry in self.node(name).pending()]
 
     def approve(self, name: str, subject: str) -> None:

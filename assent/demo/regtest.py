@@ -87,7 +87,9 @@ class RegtestChain:
         return block_hash
 
     def _time_s(self, height: int) -> int:
-        """Return a block's timestamp: ten minutes after the previous one, but never ahead, which Core would reject."""
+        """Return the timestamp for a new block: ten minutes after its parent, but not in the future, which Core
+        rejects.
+        """
         planned_s, now_s = self._begun_s + height * _SPACING, int(time.time())
         if planned_s <= now_s:
             return planned_s
@@ -218,7 +220,7 @@ def _coinbase(height: int, script: bytes, commitment: bytes) -> bytes:
 
 
 def _without_witness(coinbase: bytes) -> bytes:
-    """Return the coinbase as its txid hashes it: without the marker, the flag and the 34 witness bytes."""
+    """Return the coinbase as serialised for its txid: without the segwit marker, the flag and the 34 witness bytes."""
     return coinbase[:4] + coinbase[6:-38] + coinbase[-4:]
 
 

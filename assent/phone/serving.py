@@ -1,4 +1,4 @@
-"""The process that `assent run` starts for phones. It has the client's key, but no share.
+"""The wallet service process that `assent run` starts for phones. It holds the client's key, but no key share.
 
 Each payment is signed and broadcast in a subprocess of its own. Unfinished payments are retried every minute.
 """
@@ -30,13 +30,13 @@ WAIT_S = 600.0
 
 
 class RetryFailed(Event, frozen=True):
-    """The unfinished payments could not be read, so none was retried in this round."""
+    """The service could not read the phones' unfinished payments, so it resumed none. It tries again in a minute."""
 
     level: ClassVar[Level] = Level.WARNING
     reason: str
 
     def describe(self) -> str:
-        """Return the reason."""
+        """Return the warning, with the reason for the failure."""
         return f"cannot resume the payments from phones, and will retry: {self.reason}"
 
 
@@ -79,7 +79,7 @@ def serve(
 
 
 def finish_payment(progress: Progress, datadir: DataDir, keys: Keys, wallet_id: bytes, number: int) -> None:
-    """Sign and broadcast one payment from a phone. This runs in a subprocess of `serve`."""
+    """Have the nodes sign a phone's stored payment `number`, and broadcast it. This runs in a subprocess of `serve`."""
     with open_wallet(progress, datadir, keys, wallet_id) as (client, wallet):
         remote_payment.finish(client, wallet, number, WAIT_S)
 
@@ -99,7 +99,7 @@ class _Workers:
     _recent: dict[tuple[bytes, int], _Worker] = field(default_factory=dict)
 
     def start_due(self) -> None:
-        """Start a subprocess for each unfinished payment, unless one is running or started in the last minute."""
+        """Start a subprocess for each unfinished payment, unless it has one that is running or under a minute old."""
         now_s = time.monotonic()
         if now_s < self.due_s:
             return
@@ -118,7 +118,7 @@ class _Workers:
                 self._recent[wallet_id, number] = _Worker(process, now_s)
 
     def close(self) -> None:
-        """Kill all subprocesses. The next start resumes their payments."""
+        """Kill all subprocesses. Their payments are resumed when the service starts again."""
         for worker in self._recent.values():
             worker.process.kill()
             worker.process.wait()

@@ -1,4 +1,4 @@
-"""Answer a phone's wallet requests on the first device: show the balance, draft a payment, and accept it."""
+"""Answer phones' requests to show the balance, draft a payment or pay, on the device that ran `assent start`."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def open_wallet(
         }
         if wallet_id not in wallets:
             raise StateError(
-                "the first device does not have this wallet yet; run `assent wallet take` there",
+                "the device that ran `assent start` does not have this wallet yet; run `assent wallet take` there",
                 code="unknown-wallet",
             )
         with synced_wallet(progress, datadir, wallets[wallet_id], party) as wallet:
@@ -62,10 +62,11 @@ def open_wallet(
 
 @dataclass(slots=True)
 class PhoneWalletService:
-    """The handler of phone requests. `payers` names the nodes that may pay; None allows all members of a wallet.
+    """Answers phones' balance and payment requests.
 
-    Approvers may only view the wallet. A signing request carries this client's name, so a policy could not detect
-    that the approver had also made the payment.
+    `payers` names the nodes that may pay; None allows all members of a wallet. Approvers may only view the
+    wallet: every signing request goes out under this client's name, so a policy could not stop an approver from
+    approving their own payment.
     """
 
     progress: Progress
@@ -77,7 +78,7 @@ class PhoneWalletService:
     _accepted: dict[bytes, bytes] = field(default_factory=dict)
 
     def answer(self, message: bytes) -> bytes:
-        """Return the signed answer to a phone request. Raise AuthenticationError if it is not authentic."""
+        """Return the signed answer to a phone's request. Raise AuthenticationError if the request is not authentic."""
         sender, request = read_phone_request(message, self.roster)
         try:
             # A gateway that replays a request must not get a signed refusal of a payment that is in progress.
@@ -127,7 +128,7 @@ def _holdings(wallet: SyncedWallet) -> Holdings:
 
 
 def _recent_history(wallet: SyncedWallet) -> tuple[Movement, ...]:
-    """Return the last day's unsigned payments from phones, then the newest transactions."""
+    """Return the phones' payments of the last day that are not on the network yet, then the newest transactions."""
     notes, unsent = wallet.labels.of("tx") | lockup_notes(wallet), wallet.payments.unsent()
     entries = [
         Movement(

@@ -35,7 +35,7 @@ __all__ = ["join"]
 def join(call: Call, *, treasurer: bool, kdf_memory: int | None, socks: str, invitation: str) -> None:
     """Add this device to a wallet that another device is creating.
 
-    INVITATION is shown by `assent start` on the first device, and is asked for if omitted. If this command is
+    INVITATION is the text that `assent start` shows on that device; you are prompted if you omit it. If this command is
     interrupted, run it again to resume.
 
     \b

@@ -1,4 +1,4 @@
-"""The phone options of `assent start`, which become the coordinator's gateway settings (config key `door`)."""
+"""The options of `assent start` that configure the gateway through which phones connect (config key `door`)."""
 
 from __future__ import annotations
 
@@ -35,7 +35,11 @@ class PhoneOptions:
     key: Path | None = None
 
     def config(self, network: str) -> GatewayConfig | None:
-        """Return the gateway settings, or None without --phone. Prompt for the page's URL if this network needs one."""
+        """Return the gateway settings, or None without --phone.
+
+        Prompt for the phone app's URL if --page is missing, except on test networks, where this device serves
+        the app.
+        """
         given = (self.page, self.door, self.certificate, self.key)
         if not self.wanted:
             if any(given):

@@ -33,7 +33,7 @@ __all__ = [
 ]
 
 MARK = "    | "
-"""The prefix of each line that another party wrote."""
+"""The prefix shown before each line of another device's custom policy, so that it cannot pass for our output."""
 
 WIDTH = 80
 _COLUMN_WIDTHS = (32, 18, 24)
@@ -69,7 +69,7 @@ def custom_policy_lines(text: str) -> list[str]:
 
 
 def plan_lines(review: PlanReview, *, verbose: bool = False) -> list[str]:
-    """Return the summary of a plan: the wallet, who must approve which payments, and where to read the policies."""
+    """Return the pairing plan's summary: the wallet, who must approve which payments, and where to read policies."""
     plan = review.comparison.plan
     charter, roster = plan.charter, plan.roster
     names = ", ".join(node.name for node in roster.nodes)
@@ -92,7 +92,9 @@ def _notes(review: PlanReview) -> list[str]:
         ["The first row that fits applies. Fees come on top of a payment's limit."] if len(scopes) > 1 else []
     )
     if any(scope.budgets for scope in scopes):
-        notes.append("Each device signs without asking until its own part of a budget is used up.")
+        notes.append(
+            "Each device signs without asking until it has used up its own fraction of a spending budget."
+        )
     if review.custom:
         notes.append(
             f"Custom policies, shown above, are assumed to sign everything: {', '.join(review.custom)}."
@@ -113,7 +115,7 @@ def _notes(review: PlanReview) -> list[str]:
 
 
 def table_lines(rows: Sequence[Row]) -> list[str]:
-    """Return the approval table as lines of at most `WIDTH` columns."""
+    """Return the table of who must approve which payments, as lines of at most `WIDTH` columns."""
     lines = _row_lines([[heading] for heading in _HEADINGS])
     lines += _row_lines([["-" * width] for width in _COLUMN_WIDTHS])
     for row in rows:
@@ -161,7 +163,7 @@ def _approvers(approvers: Approvers) -> str:
 
 
 def code_lines(comparison: Compare) -> list[str]:
-    """Return the words that every device must show, and this device's own confirmation code."""
+    """Return the lines that show the words common to all devices in a pairing, and this device's confirmation code."""
     return [
         f"    {' '.join(comparison.common_words):{_CODE_WIDTH}}on every screen (check that they match)",
         f"    {' '.join(comparison.own_code):{_CODE_WIDTH}}only on this one (its confirmation code)",

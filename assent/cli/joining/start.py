@@ -22,7 +22,7 @@ __all__ = ["start"]
 @click.option(
     "--set-up",
     type=click.Choice(list(SET_UPS)),
-    help=f"Who owns the devices, which selects their built-in policies (default: {ONE_OWNER}).",
+    help=f"Ownership model of the devices; it selects their built-in policies (default: {ONE_OWNER}).",
 )
 @click.option("--wallet", default="", metavar="NAME", help=f"Name of the wallet (default: {DEFAULT_WALLET}).")
 @click.option(
@@ -38,7 +38,7 @@ __all__ = ["start"]
 @click.option(
     "--treasurers",
     type=click.IntRange(LEAST_TREASURERS),
-    help="Number of treasurers, with --set-up company (default: ask).",
+    help="With --set-up company: number of treasurers, who approve payments but hold no key share (default: ask).",
 )
 @click.option(
     "--listen",
@@ -82,7 +82,7 @@ def start(
     """Create a wallet on this device and invite the other devices.
 
     Each other device runs `assent join` with the invitation shown here. If this command is interrupted, run it again
-    to resume. Until an owner has approved the wallet, running it with other options starts over with those.
+    to resume. To change the options, run it again with the new ones; this works until an owner has approved the wallet.
 
     \b
     Examples:

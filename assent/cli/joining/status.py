@@ -9,7 +9,7 @@ __all__ = ["awaited"]
 
 
 def awaited(datadir: DataDir) -> tuple[dict[str, object], str] | None:
-    """Return the JSON fields and text that describe an unfinished set-up, or None if there is none."""
+    """Return the JSON fields and text that describe this device's unfinished pairing, or None if there is none."""
     status = setup_status(datadir)
     if status is None:
         return None

@@ -29,7 +29,7 @@ _COUNT_PROMPTS = {
 
 
 class TerminalOwner:
-    """The `Owner` of a device, at a terminal."""
+    """Prompts the device's owner at a terminal during pairing. It implements the `Owner` protocol."""
 
     def __init__(self, call: Call) -> None:
         """Raise UsageError unless stdin and stderr are terminals."""
@@ -55,14 +55,14 @@ class TerminalOwner:
         return _prompt("What is this device called", suggestion)
 
     def count(self, what: Count, default: int, least: int, most: int) -> int:
-        """Prompt for a number until it is within the range."""
+        """Prompt for the number of devices, signers or treasurers, until it is between `least` and `most`."""
         number: int = click.prompt(
             _COUNT_PROMPTS[what], default=default, type=click.IntRange(least, most), err=True
         )
         return number
 
     def new_passphrase(self) -> bytes:
-        """Read a new passphrase, twice if it is typed."""
+        """Read a new passphrase. At a prompt, the user must type it twice."""
         return self._call.passphrase.read("A passphrase for this device", confirm=True)
 
     def unlock(self, datadir: DataDir) -> tuple[bytes, Seed]:
@@ -70,7 +70,7 @@ class TerminalOwner:
         return self._call.open_seed(datadir)
 
     def record_seed_phrase(self, name: str, words: Sequence[str]) -> None:
-        """Show the seed phrase, clear the screen and ask for two random words, until they are right."""
+        """Show the seed phrase, clear the screen, and ask for two of its words. Repeat until both are right."""
         while True:
             self._talk(
                 f"\nWrite these 24 words on paper, in order. They are the seed phrase that restores\n`{name}`, and "
@@ -89,7 +89,10 @@ class TerminalOwner:
         self._talk("\n".join(invite_lines(invite)))
 
     def review_plan(self, review: PlanReview) -> bool:
-        """Ask about each custom policy, then print the summary and the codes."""
+        """Have the owner confirm each custom policy, then print the pairing plan and confirmation code.
+
+        Return False if the owner rejects a policy.
+        """
         for name, text in review.custom.items():
             self._talk(f"\n{name}'s policy is not a built-in one. Read all of it:\n", Level.WARNING)
             click.echo("\n".join(custom_policy_lines(text)), err=True)  # `talk` would convert its amounts
@@ -105,7 +108,7 @@ class TerminalOwner:
         return True
 
     def confirmation_code(self, name: str, *, is_retry: bool) -> str | None:
-        """Prompt for another device's code. The answer `no` gives None."""
+        """Prompt for the confirmation code that the device `name` shows. Return None if the user types `no`."""
         if is_retry:
             self._talk(f"That is not the code expected from {name}. Check its screen again.", Level.WARNING)
         typed = _prompt(f"Confirmation code shown on {name} (or no)")

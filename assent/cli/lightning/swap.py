@@ -40,7 +40,12 @@ def swap() -> None:
 @common
 @wallet_option
 @click.argument("text", metavar="INVOICE")
-@click.option("--provider", default="", metavar="URL", help="Swap provider (default: the last one used).")
+@click.option(
+    "--provider",
+    default="",
+    metavar="URL",
+    help="URL of the submarine swap provider (default: the last provider used).",
+)
 def offer(call: Call, *, wallet: str, text: str, provider: str) -> None:
     """Get, verify and store a provider's offer to pay an invoice.
 
@@ -66,7 +71,7 @@ def listed(call: Call, *, wallet: str) -> None:
 @wallet_option
 @_id_argument
 def show(call: Call, *, wallet: str, name: str) -> None:
-    """Show one swap, with its receipt once the invoice is paid."""
+    """Show the swap with this ID. Once its invoice is paid, this includes the preimage as proof of payment."""
     with watching(call, wallet) as synced:
         _print(call, show_swap(synced, name))
 
@@ -95,13 +100,13 @@ def claimed(call: Call, *, wallet: str, name: str, tx: str) -> None:
     "lockups",
     multiple=True,
     metavar="TX",
-    help="Transaction that funded the swap, as hex or in a file; repeatable (default: found on the chain).",
+    help="Transaction that funded the swap, as hex or in a file; repeatable (default: look it up on the chain).",
 )
 @click.option(
     "--fee",
     default="",
     metavar="RATE",
-    help="Fee rate, such as 3sat/vB. A higher one replaces an earlier refund.",
+    help="Fee rate, such as 3sat/vB. Give a higher rate to replace an earlier, unconfirmed refund (RBF).",
 )
 @click.option(
     "--wait", default="10m", show_default=True, metavar="DURATION", help="How long to wait for the nodes."

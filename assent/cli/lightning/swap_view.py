@@ -54,5 +54,9 @@ def list_entry(output: Output, swap: SwapInfo) -> list[str]:
 
 
 def _state(swap: SwapInfo) -> str:
-    """Return the state for people. JSON reports `claimed` as `locked`, so that scripts keep waiting for the receipt."""
+    """Return the swap's state for display, which is `claimed` if the provider took the coins but no preimage is
+    known.
+
+    JSON reports that case as `locked`, so that scripts keep waiting for the preimage.
+    """
     return "claimed" if swap.details.claims_without_receipt else swap.state

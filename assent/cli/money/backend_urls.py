@@ -30,7 +30,7 @@ _FORMS = (
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """How to authenticate to a backend, or to authenticate it."""
+    """The cookie or password file for Bitcoin Core's RPC, and the pinned certificate hash for an Electrum server."""
 
     cookie_file: Path | None = None
     password_file: Path | None = None
@@ -38,7 +38,7 @@ class Credentials:
 
 
 def backends_of(urls: Sequence[str], network: Network, credentials: Credentials) -> tuple[BackendConfig, ...]:
-    """Parse backend URLs; the single word `default` means none. Raise UsageError for an invalid URL."""
+    """Parse chain backend URLs, or return () for the single word `default`. Raise UsageError for an invalid URL."""
     backends = (
         ()
         if list(urls) == ["default"]
@@ -54,7 +54,9 @@ def backends_of(urls: Sequence[str], network: Network, credentials: Credentials)
         credentials.certificate
         and sum(isinstance(backend, ElectrumBackend) and backend.secure for backend in backends) != 1
     ):
-        raise UsageError("--certificate is for one Electrum server: give one ssl:// URL")
+        raise UsageError(
+            "--certificate pins the certificate of a single Electrum server; give exactly one ssl:// URL"
+        )
     return tuple(dict.fromkeys(backends))
 
 

@@ -83,7 +83,7 @@ def history(call: Call, *, wallet: str) -> None:
 
 
 def _report_freshness(output: Output, wallet: SyncedWallet) -> dict[str, object]:
-    """Print how current the wallet's data is, and return the same as JSON fields."""
+    """Print the block height to which the wallet is synced, or why syncing failed, and return that as JSON fields."""
     state = holdings.freshness(wallet)
     height = state.height or 0
     facts = {"height": height, "online": state.tip_time is not None, "trouble": state.trouble}

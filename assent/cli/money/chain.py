@@ -66,7 +66,10 @@ def test(call: Call, *, node: bool) -> None:
     help="Pin the Electrum server's TLS certificate by its SHA-256 hash.",
 )
 @click.option(
-    "--socks", default="", metavar="HOST:PORT", help="Also set the SOCKS5 proxy (Tor); `none` removes it."
+    "--socks",
+    default="",
+    metavar="HOST:PORT",
+    help="Also save this SOCKS5 proxy, such as Tor, in config.yaml; `none` removes the saved proxy.",
 )
 @_node_option
 def use(
@@ -82,8 +85,9 @@ def use(
     """Test a chain backend, and save it in config.yaml if it works.
 
     A URL is HOST:PORT for a Bitcoin node that serves block filters, http://127.0.0.1:8332 for Bitcoin Core's RPC, or
-    ssl://HOST:PORT (or tcp://) for an Electrum server. Several must agree with each other. `default` removes the
-    setting: a client then uses public nodes, and a signing node uses none.
+    ssl://HOST:PORT (or tcp://) for an Electrum server. If you give several, they must agree about the chain.
+
+    The URL `default` removes the setting. A client then uses public Bitcoin nodes, and a signing node uses no backend.
 
     \b
     Examples:

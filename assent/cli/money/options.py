@@ -1,4 +1,4 @@
-"""Options and set-up that the commands about money share."""
+"""Options and helpers shared by the commands that show or move a wallet's funds."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ wait_option = click.option(
     default="10m",
     show_default=True,
     metavar="DURATION",
-    help="How long to wait for approvals and for confirmation.",
+    help="How long to wait for the owners' approvals and for the transaction to confirm.",
 )
 
 
 def fee_options(within: int) -> Callable[[_Command], _Command]:
-    """Return a decorator that adds `--fee` and `--within`, with this default confirmation target."""
+    """Return a decorator that adds `--fee` and `--within`. `within` is the default confirmation target, in blocks."""
     fee = click.option(
         "--fee",
         default="",

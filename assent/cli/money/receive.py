@@ -54,8 +54,8 @@ def receive(call: Call, *, wallet: str, name: str, qr: bool) -> None:
 def label(call: Call, *, what: str, name: str, wallet: str, frozen: bool | None) -> None:
     """Label an address, a coin or a transaction.
 
-    WHAT is an address, TXID:INDEX or a TXID. Without a NAME, the label is removed. `assent pay` accepts the label of
-    an address as a payee.
+    WHAT is an address, TXID:INDEX or a TXID. NAME is the label; omit it to remove the label. `assent pay` accepts the
+    label of an address as a payee.
 
     \b
     Examples:

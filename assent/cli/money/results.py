@@ -36,7 +36,7 @@ def _print_payment(output: Output, result: PaymentResult) -> None:
 
 
 def print_preview(output: Output, preview: Preview) -> None:
-    """Print each node's forecast on stderr, and the draft's summary on stdout."""
+    """Print a dry run: each node's predicted verdict on stderr, and the draft transaction's summary on stdout."""
     for forecast in preview.verdicts:
         _print_forecast(output, forecast)
     coins = f"{len(preview.coins)} coin{'s' if len(preview.coins) > 1 else ''}"

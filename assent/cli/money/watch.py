@@ -25,7 +25,7 @@ __all__ = ["watch"]
     type=click.IntRange(min=0),
     default=0,
     metavar="CURSOR",
-    help="Resume after the line with this cursor (default: from the start).",
+    help="Resume after the output line whose `cursor` field has this value (default: from the start).",
 )
 @click.option(
     "--confirmations",
@@ -39,7 +39,11 @@ __all__ = ["watch"]
     "--every", default="10s", show_default=True, metavar="DURATION", help="How often to check for blocks."
 )
 @click.option("--once", is_flag=True, help="Print what has happened so far, then exit.")
-@click.option("--relay", is_flag=True, help="Also report unconfirmed deposits, which are unverified.")
+@click.option(
+    "--relay",
+    is_flag=True,
+    help="Also report unconfirmed deposits as the network relays them. They are not verified and may never confirm.",
+)
 def watch(
     call: Call, *, wallet: str, after: int, confirmations: int, every: str, once: bool, relay: bool
 ) -> None:
@@ -54,7 +58,10 @@ def watch(
       assent watch --after 42 --once
     """
     if relay and once:
-        raise UsageError("--relay reports only what is announced while the command runs; leave out --once")
+        raise UsageError(
+            "--relay cannot be combined with --once, because it reports only transactions "
+            "relayed while the command runs"
+        )
     every_s, config = duration_s(every, "--every"), read_config(call.locate("client"))
     with watching(call, wallet) as synced:
         stream = watch_wallet(

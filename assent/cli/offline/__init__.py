@@ -1,1 +1,1 @@
-"""The `assent offline` commands for an air-gapped signer, and the transfer of their bundles."""
+"""The `assent offline` commands, which carry data (bundles) to and from an air-gapped signer by file or QR code."""

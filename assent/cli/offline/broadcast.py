@@ -1,4 +1,4 @@
-"""The end of a round trip: broadcast a payment that was started on this device, or print any other transaction."""
+"""Handle a transaction that an air-gapped signer has signed: broadcast it if this device started it, else print it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from assent.events import Level
 
 
 def finish_payment(call: Call, signed: SignedByOffline) -> None:
-    """Resume the matching payment, which fetches and verifies the signatures itself before it broadcasts."""
+    """Resume and broadcast this device's payment with the signed txid. If there is none, print the transaction.
+
+    The resumed payment fetches and verifies the signatures itself before it broadcasts.
+    """
     match = find_payment(call.locate("client"), signed.wallet_id, signed.txid)
     if match is None:
         call.output.talk(

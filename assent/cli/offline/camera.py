@@ -49,7 +49,9 @@ def codes_in(picture: bytes) -> tuple[str, ...]:
 
 
 def scan(output: Output, device: str) -> bytes:
-    """Scan QR codes until they form a complete bundle. On a terminal, show a rough preview to help aim the camera."""
+    """Scan QR codes until all frames of an air-gap bundle are read, and return it. A terminal shows a camera
+    preview.
+    """
     _import_libraries()
     collector, status, printed = Collector(), "Show the QR codes to the camera. Press Ctrl-C to cancel.", ""
     is_terminal = os.isatty(2)
@@ -70,10 +72,10 @@ def scan(output: Output, device: str) -> bytes:
 
 
 def _add_code(collector: Collector, code: str) -> tuple[Collector, str]:
-    """Add a code and return the collector with a status line.
+    """Add a scanned QR code, and return the collector to continue with and a status line.
 
-    An unrelated code does not end the scan. A new series restarts it, because the sender may change format or
-    size.
+    An unrelated code does not end the scan. A frame of a different QR sequence starts a new collector, because
+    the sender may have changed the format or size.
     """
     try:
         progress = collector.add(code)

@@ -1,4 +1,4 @@
-"""The `assent offline` command group: the online and the air-gapped end of a round trip."""
+"""The `assent offline` command group, with the commands for both the online device and the air-gapped signer."""
 
 from __future__ import annotations
 
@@ -14,6 +14,6 @@ from assent.cli.offline.signing import join, sign
 def offline() -> None:
     """Sign with an air-gapped signer, by file or QR codes.
 
-    A round trip has three steps: `export` on an online device, `sign` on the air-gapped signer, and `import` on the
+    Signing takes three steps: `export` on an online device, `sign` on the air-gapped signer, and `import` on the
     online device. See `assent pages air-gapped-signer`.
     """

@@ -32,18 +32,18 @@ from cluster.requests.subject import request_number
     "others",
     multiple=True,
     metavar="NAME",
-    help="Another air-gapped signer that will sign too (repeatable).",
+    help="Name of another air-gapped signer that will sign the same request (repeatable).",
 )
 @click.option(
     "--drill",
     is_flag=True,
-    help="Add a challenge to test the signer's key shares; `import` checks the answer.",
+    help="Also ask for a test signature from each of the signer's key shares; `assent offline import` checks them.",
 )
 @giving_options
 def export(
     call: Call, *, request: str, to: str, others: tuple[str, ...], drill: bool, giving: Giving
 ) -> None:
-    """Create the bundle with which an air-gapped signer signs a request.
+    """Export a bundle: the data that an air-gapped signer needs to check and sign a request.
 
     ID is at least the first 8 hex digits of the request's id. Without ID, the bundle has everything else that is
     pending for the signer: pairing, key generation steps and policy changes.
@@ -65,7 +65,7 @@ def export(
 
 
 def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle) -> None:
-    """Print what a bundle is for and what to do with it, and output it in the requested forms."""
+    """Output a bundle for an air-gapped signer as a file, text or QR codes, and print the user's next steps."""
     signer, request_id, talk = bundle.signer, bundle.request_id, call.output.talk
     facts: dict[str, object] = {"state": "exported", "for": signer, "good_until_ms": bundle.expires_at_ms}
     if request_id is not None:

@@ -24,7 +24,7 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
     """Read an air-gapped signer's answer, and finish the payment.
 
     SOURCE is the answer's file, or images of its QR codes. Without SOURCE, paste it as text. During pairing or key
-    generation, this command outputs the next bundle. Importing an answer twice is harmless.
+    generation, this command outputs the next bundle to take to the signer. Importing an answer twice is harmless.
 
     \b
     Examples:
@@ -42,7 +42,7 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
                 give_bundle(call, giving, bundle)
         case _:
             raise UsageError(
-                "this bundle is for the air-gapped signer; read it there with `assent offline sign`",
+                "this bundle is addressed to the air-gapped signer; read it there with `assent offline sign`",
                 code="wrong-direction",
             )
 

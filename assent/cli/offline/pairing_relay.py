@@ -1,4 +1,4 @@
-"""`assent offline export` and `assent offline import` on the first device, while a pairing is in progress."""
+"""`assent offline export` and `import` during pairing, on the device that ran `assent start`."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from cluster.storage.datadir import DataDir
 
 
 def is_open(datadir: DataDir) -> bool:
-    """Return True if these commands should relay pairing messages instead of signing bundles."""
+    """Return True if a pairing is in progress, so that `offline export` and `import` must carry pairing messages."""
     return is_pairing(datadir)
 
 
@@ -19,7 +19,11 @@ def export(call: Call, giving: Giving) -> None:
 
 
 def hand_in(call: Call, giving: Giving, message: bytes) -> bytes | None:
-    """Import a signer's answer and output its next bundle. If it has finished pairing, return its identity key."""
+    """Import an air-gapped signer's pairing message.
+
+    Return the signer's identity key if it has finished pairing. Otherwise output its next bundle and return
+    None.
+    """
     result = import_answer(call.locate(), message, call.output.report)
     if isinstance(result, SignerPaired):
         return result.identity
@@ -28,7 +32,10 @@ def hand_in(call: Call, giving: Giving, message: bytes) -> bytes | None:
 
 
 def file_for(offline: tuple[str, ...]) -> str:
-    """Return the bundle's file name. A lone signer keeps it during key generation, so one command fits both."""
+    """Return the file name of a pairing bundle for the air-gapped signers named in `offline`.
+
+    For a single signer this is also the name used in key generation, so the user can repeat the same command.
+    """
     return f"to-{offline[0] if len(offline) == 1 else 'offline'}.bundle"
 
 

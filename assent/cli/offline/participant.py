@@ -9,7 +9,9 @@ from cluster.offline.envelope import ServerEnvelope
 
 
 def take_part(call: Call, bundle: ServerEnvelope, kdf_memory: int | None) -> tuple[str, bytes]:
-    """Process one pairing bundle at the terminal. Return this device's name and its message for the server."""
+    """Process one pairing bundle, prompting the owner. Return this device's name and its reply to the pairing
+    server.
+    """
     answer = answer_pairing(
         call.datadir, call.network, bundle, TerminalOwner(call), call.output.report, kdf_memory
     )

@@ -33,7 +33,7 @@ _TRIES = 3
 
 @dataclass(frozen=True, slots=True)
 class OwnerPrompts:
-    """The terminal implementation of `cluster.offline.owner.Owner`.
+    """Prompts the owner of an air-gapped signer at its terminal. It implements `cluster.offline.owner.Owner`.
 
     `paired_charters` holds the digests of the charters that the owner already approved during pairing.
     """
@@ -47,7 +47,7 @@ class OwnerPrompts:
         self.output.talk(text, level)
 
     def accepts_loss(self, why: str) -> bool:
-        """Warn of a rollback. Return True if the owner continues with all budgets counted as spent."""
+        """Warn that this device's data was rolled back. Return True if the owner continues with all budgets used up."""
         self.tell(
             f"{why}.\nThis device has no record of what it signed since. Stop here unless you restored a backup.",
             Level.WARNING,
@@ -74,7 +74,10 @@ class OwnerPrompts:
         self.tell(f"  match words: {request_words(subject.request_id)}\n")
 
     def confirms(self, ticket: Ticket) -> Answer:
-        """Ask for the amount and the end of each address. Three mismatches abort; only `no` rejects the request."""
+        """Have the owner approve a payment by typing its amount and the last characters of each address.
+
+        Typing `no` rejects the request. Three wrong entries raise Refused, which leaves the request undecided.
+        """
         self.tell(
             "Copy your answers from the invoice or the payee's message, not from this screen. `no` rejects."
         )
@@ -91,12 +94,16 @@ class OwnerPrompts:
                 return True
             self.tell("That does not match this payment.", Level.WARNING)
         raise Refused(
-            "nothing was signed; if you typed the payment that you intended, an online device has altered it",
+            "nothing was signed, because your entries do not match this payment; "
+            "if they were correct, an online device has altered the payment",
             code="payment-mismatch",
         )
 
     def pool_words(self, words: str) -> bool:
-        """Return True if the owner types the pool words from their paper within three tries."""
+        """Return True if the owner types `words` within three tries.
+
+        The signer showed these words after it last used its nonce pool. A mismatch suggests a rolled-back disk.
+        """
         for tries_left in reversed(range(_TRIES)):
             if click.prompt("The last pool words on your paper", err=True).lower().split() == words.split():
                 return True
@@ -115,7 +122,7 @@ class OwnerPrompts:
         return confirmed_by_user("Does every other owner see the same fingerprint? Type yes")
 
     def keeps_copy(self, plan: WalletProposal) -> bytes:
-        """Store a new wallet's backup on this device, and return the acknowledgement of that copy."""
+        """Store a new wallet's backup on this device, and return the acknowledgement that a backup exists."""
         file, acknowledgement = self.signer.store_backup(plan)
         self.tell(
             f"wrote the wallet's backup to {one_line(str(file))}; `assent offline backup` writes more copies"

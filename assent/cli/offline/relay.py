@@ -16,7 +16,7 @@ __all__ = ["open_relay"]
 
 @contextmanager
 def open_relay(call: Call) -> Iterator[Relay]:
-    """Yield the relay for this device's role. Only a client is asked for its passphrase."""
+    """Yield a connection to the coordinators through this device's node or client. A client needs its passphrase."""
     datadir = call.locate()
     role = read_config(datadir).role
     if role == "node":

@@ -1,4 +1,4 @@
-"""Transfer bundles through the terminal: show QR codes and read pasted text, then restore the terminal's state."""
+"""Show air-gap bundles as QR codes in the terminal, and read pasted ones. The terminal's state is restored after."""
 
 from __future__ import annotations
 
@@ -37,8 +37,9 @@ def check_terminal() -> None:
 
 
 def animate(bundle: bytes, form: str) -> Series:
-    """Cycle through the QR frames at the largest size that fits, until a key is pressed. Return the last series
-    shown.
+    """Show a bundle as animated QR codes of the largest size that fits, until a key is pressed.
+
+    Return the frame sequence that was shown last; it changes when the terminal is resized.
     """
     check_terminal()
     try:
@@ -67,8 +68,9 @@ def _frame_lines(shown: Series, step: int) -> list[str]:
 
 
 def pasted(output: Output, *, max_bytes: int) -> bytes:
-    """Read a bundle that is pasted or typed by a scanner. Discard leftover input, so that it cannot answer a
-    later prompt.
+    """Read a bundle that the user pastes, or that a barcode scanner types.
+
+    Leftover input is discarded, so that it cannot answer a later prompt.
     """
     typed = b""
     with _keyboard() as keys:
@@ -120,7 +122,8 @@ def _keyboard() -> Iterator[int]:
 @contextmanager
 def own_screen() -> Iterator[None]:
     """Switch to the alternate screen with a hidden cursor, and switch back afterwards."""
-    # the Linux console has no alternate screen, and may still show a fingerprint
+    # The Linux console has no alternate screen, so let the user finish reading a fingerprint before it is
+    # cleared.
     if os.environ.get("TERM") == "linux":
         with _keyboard() as keys:
             _write("Press any key to continue; the screen will be cleared.\n")

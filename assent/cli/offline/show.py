@@ -1,4 +1,6 @@
-"""The air-gapped signer's commands that need no bundle: `address`, `backup` and `status`."""
+"""`assent offline address`, `backup` and `status`, which run on the air-gapped signer without any input from
+outside.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +72,7 @@ def backup(call: Call, *, wallet: str, file: Path) -> None:
 @common
 @passphrase_options
 def status(call: Call) -> None:
-    """Show this signer's wallets, the nonces left in their pools, and its pending policy changes."""
+    """Show this signer's wallets, how many pre-generated nonces each has left, and the pending policy changes."""
     with open_signer(call.locate(), call.unlock) as signer:
         current = signer.status()
     changes = [change_id.hex() for change_id in current.pending_changes]

@@ -34,23 +34,28 @@ from cluster.offline.envelope import (
 @taking_options
 @giving_options
 @click.option(
-    "--policy", type=click.Path(path_type=Path), help="Also propose this profile as this device's policy."
+    "--policy",
+    type=click.Path(path_type=Path),
+    help="Profile file to propose as this air-gapped signer's new policy.",
 )
 @click.option(
     "--pool",
     type=click.IntRange(1, MAX_POOL),
-    help="Also generate a pool of this many nonces. Read `assent pages howto/air-gapped-signer` first.",
+    help="Also pre-generate this many signing nonces (a nonce pool). Read `assent pages "
+    "howto/air-gapped-signer` first.",
 )
 @click.option(
-    "--older", is_flag=True, help="Accept the bundle even if this device has already seen a newer one."
+    "--older",
+    is_flag=True,
+    help="Accept the input bundle even if this signer has already processed a more recent bundle.",
 )
 def sign(
     call: Call, *, taking: Taking, giving: Giving, policy: Path | None, pool: int | None, older: bool
 ) -> None:
-    """Verify a bundle, ask the owner to confirm it, and write the answer.
+    """On the air-gapped signer: verify a bundle from `assent offline export`, ask for approval, and write the answer.
 
-    SOURCE is a bundle file, or images of its QR codes. Without SOURCE, paste the bundle as text. After an
-    interruption, the same bundle gives the same signatures.
+    SOURCE is a bundle file, or images of its QR codes. Without SOURCE, paste the bundle as text. If the command
+    is interrupted, run it again with the same bundle; it returns the same signatures.
 
     \b
     Examples:
@@ -72,7 +77,7 @@ def sign(
     "--kdf-memory", type=int, help="Memory for passphrase hashing, in MiB (default: 256, minimum: 19)."
 )
 def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) -> None:
-    """Join a new wallet as an air-gapped signer, in several round trips.
+    """Join a new wallet as an air-gapped signer, by exchanging several bundles (files or QR codes).
 
     Run this command with each bundle, and give each answer to `assent offline import` on the device that ran
     `assent start`. The signer may be switched off between steps.
@@ -121,5 +126,7 @@ def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: RunOption
     output.give(facts, "")
     if result.state == "refused":
         raise Refused(
-            "this device did not sign; import its answer to inform the other nodes", code="offline-refused"
+            "this device did not sign; run `assent offline import` with its answer on an "
+            "online device to inform the nodes",
+            code="offline-refused",
         )

@@ -1,4 +1,4 @@
-"""Output and input of bundles: as a file, as text, as QR codes, or through a camera."""
+"""Write and read the bundles exchanged with an air-gapped signer: as a file, as text, or as QR codes."""
 
 from __future__ import annotations
 
@@ -25,13 +25,15 @@ from cluster.settings.user_files import STANDARD_INPUT, read_user_file
 __all__ = ["Giving", "giving_options", "give", "Taking", "taking_options", "take"]
 
 _MAX_FILE_BYTES = 32 * 1024**2
-"""Large enough for a photograph, or for the largest bundle as UTF-16 text."""
+"""The size limit of an input file. It fits a photograph of a QR code, or the largest bundle as UTF-16 text."""
 _PATH = click.Path(path_type=Path)
 
 
 @dataclass(frozen=True, slots=True)
 class Giving:
-    """The requested output forms of a bundle. With none set, it is written to a file in the current directory."""
+    """The options that say how to output an air-gap bundle. With none set, it goes to a file in the current
+    directory.
+    """
 
     out: Path | None = None
     qr: str | None = None
@@ -40,7 +42,10 @@ class Giving:
 
 
 def giving_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the output options, passed to the command as `giving`. Unusable outputs fail before the command runs."""
+    """Add `--out`, `--qr`, `--page` and `--text`, which the command receives as one `Giving` named `giving`.
+
+    An unwritable file or an unsuitable terminal raises an error before the command runs.
+    """
 
     @click.option(
         "--out",

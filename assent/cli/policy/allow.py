@@ -21,10 +21,18 @@ __all__ = ["policy_allow"]
 @passphrase_options
 @click.option("--name", "note", default="", help="The payee's name, written as a comment in the profile.")
 @click.option(
-    "--list", "list_name", default="", help="Name of the payee list to extend, if there are several."
+    "--list",
+    "list_name",
+    default="",
+    help="Name of the policy's payee list to add the payee to (needed only if there are several lists).",
 )
 @policy_wallet_option
-@click.option("--timeout", default="10m", show_default=True, help="How long to wait for the other owners.")
+@click.option(
+    "--timeout",
+    default="10m",
+    show_default=True,
+    help="How long to wait for the other nodes' owners to consent.",
+)
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 @click.argument("payee", metavar="ADDRESS")
 def policy_allow(
@@ -33,8 +41,8 @@ def policy_allow(
     """Add a payee to the active policy.
 
     ADDRESS is a Bitcoin address, node:KEY for a Lightning node, or the descriptor of the payee's wallet. Run the
-    command on each node that should sign. While it runs, it consents to the other nodes' changes that add the same
-    payee and nothing else.
+    command on each node that should sign. While the command waits, it automatically consents to any other node's
+    policy change that only adds the same payee.
 
     \b
     Examples:

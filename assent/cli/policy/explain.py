@@ -1,4 +1,4 @@
-"""`assent explain`, and the `assent policy` commands that describe, test, simulate and shadow one profile."""
+"""`assent explain`, and `assent policy explain`, `test`, `simulate` and `shadow`, which examine a single profile."""
 
 from __future__ import annotations
 
@@ -53,8 +53,10 @@ def explain_policy(call: Call, *, file: Path | None, base: Path | None, wallet: 
 
 
 def _prose(sentences: tuple[Sentence, ...], amounts: Callable[[str], str]) -> list[str]:
-    """Group the sentences under their headings. Each starts with its line in the profile, unless it states a
-    default.
+    """Return the sentences as wrapped lines, grouped under headings.
+
+    Each sentence is prefixed with the profile's line number that it explains. A sentence about a default has
+    none.
     """
     rows: list[str] = []
     part = ""
@@ -194,12 +196,12 @@ def _utc_time(at_ms: int) -> str:
     return (_EPOCH + timedelta(milliseconds=at_ms)).strftime("%Y-%m-%d %H:%M UTC")
 
 
-@click.command("shadow", short_help="Try a draft profile on live requests, without effect.")
+@click.command("shadow", short_help="Evaluate a draft profile on live requests, without enforcing it.")
 @common
 @passphrase_options
 @base_option
 @policy_wallet_option
-@click.option("--off", is_flag=True, help="End shadow mode.")
+@click.option("--off", is_flag=True, help="Stop evaluating the draft profile.")
 @click.option(
     "--report", is_flag=True, help="List the requests on which the draft and the active policy disagreed."
 )
@@ -221,7 +223,8 @@ def shadow_policy(
     texts = Texts("") if file is None else read_profile_files(file, base, node.datadir.network)
     if off and not node.shadow_report():
         raise StateError(
-            "no draft is running in shadow mode, so there is nothing to end", code="no-shadow-draft"
+            "no draft profile is being evaluated (shadow mode), so --off has nothing to stop",
+            code="no-shadow-draft",
         )
     node.set_shadow(texts, owner_signer(call, node), wallet=wallet)
     digest = None if off else profile_of(texts).digest.hex()

@@ -51,8 +51,9 @@ class _History(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def read_history(file: Path, draft: Profile) -> tuple[Event, ...]:
-    """Return the payments in a history file as events. Raise ConfigError, with the file and JSON path, if it is
-    invalid.
+    """Return the payments in a JSON history file as events for the policy simulator.
+
+    Raise ConfigError, naming the file and JSON path, if the file is invalid.
     """
     try:
         history = msgspec.json.decode(read_settings_text(file), type=_History, strict=True)

@@ -43,8 +43,8 @@ def policy() -> None:
 def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> None:
     """Propose the profile in FILE as this node's policy.
 
-    A profile that only tightens the rules becomes active at once. A looser one becomes active when everyone named in
-    the current policy has consented and the cooldown is over. The node stores a copy, so later edits to FILE have no
+    A profile that only tightens the rules becomes active at once. A looser profile first needs the consents and the
+    waiting period (cooldown) that the current policy requires. The node stores a copy, so later edits to FILE have no
     effect.
 
     \b
@@ -72,7 +72,11 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
 @policy.command("show", short_help="Print the active policy, or its budgets.")
 @common
 @policy_wallet_option
-@click.option("--budgets", is_flag=True, help="Show how much of each budget is used and left instead.")
+@click.option(
+    "--budgets",
+    is_flag=True,
+    help="Instead of the policy, show how much of each spending budget is used and how much is left.",
+)
 def policy_show(call: Call, *, wallet: str, budgets: bool) -> None:
     """Print the active policy exactly as it was written.
 
@@ -95,7 +99,7 @@ def policy_show(call: Call, *, wallet: str, budgets: bool) -> None:
 @click.option(
     "--base",
     type=click.Path(path_type=Path),
-    help="File of the profile that the new file extends (default: NAME.yaml in the same directory).",
+    help="File of the base profile that NEW names in `extends: NAME` (default: NAME.yaml next to NEW).",
 )
 @policy_wallet_option
 @click.argument("old", metavar="[OLD]", type=click.Path(path_type=Path))

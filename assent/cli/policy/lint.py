@@ -32,7 +32,7 @@ _FILES = click.argument("files", nargs=-1, required=True, type=click.Path(path_t
 _BASE = click.option(
     "--base",
     type=click.Path(path_type=Path),
-    help="File of the profile that FILES extend (default: NAME.yaml in the same directory).",
+    help="File of the base profile that FILES name in `extends: NAME` (default: NAME.yaml next to each file).",
 )
 _THRESHOLD = click.option(
     "--threshold",
@@ -44,15 +44,16 @@ _THRESHOLD = click.option(
 _ROLES = click.option(
     "--roles",
     default="",
-    help="Comma-separated role of each file's node, such as home,phone,offline (default: the profiles' names).",
+    help="Comma-separated node roles, one for each of FILES in order, such as "
+    "home,phone,offline (default: profile names).",
 )
 
 
 def read_profiles(files: Sequence[Path], base: Path | None) -> list[Profile]:
-    """Parse profile files. One with `extends: NAME` is read with `base`, or else with NAME.yaml in its
-    directory.
+    """Parse profile files. Raise ConfigError, with the file and line, if a profile is invalid.
 
-    Raises ConfigError, with the file and line, if a profile is invalid.
+    For a profile with `extends: NAME`, the base profile is the file `base`, or else NAME.yaml in the same
+    directory.
     """
     return [profile_of(read_profile_files(file, base, None, shared_base=True), str(file)) for file in files]
 
@@ -157,7 +158,7 @@ def lint(
 
 
 def _wallet(profile: Profile, members: tuple[str, ...], threshold: int) -> WalletFacts | None:
-    """Return the wallet that these nodes would hold, or None if only one node is known."""
+    """Return a hypothetical wallet of these nodes to lint against, or None if there is only one node."""
     if len(members) == 1:
         return None
     if threshold > len(members):
@@ -184,11 +185,11 @@ def _names(file: Path) -> Names:
     from policy.linting.remarks import Names
 
     roster = read_roster(file)
-    held = Counter(role for person in roster.people for role in person.roles)
+    approvers_per_role = Counter(role for person in roster.people for role in person.roles)
     return Names(
         frozenset(node.role for node in roster.nodes),
         frozenset(client.name for client in roster.clients),
-        dict(held),
+        dict(approvers_per_role),
     )
 
 

@@ -24,14 +24,16 @@ __all__ = ["policy_new"]
     "--friend", "friends", multiple=True, help="Address that the policy pays without asking; repeatable."
 )
 @click.option(
-    "--rescue", default="", help="Address of another wallet of yours, to which a rescue may move the funds."
+    "--rescue",
+    default="",
+    help="Address in another wallet of yours, to which `assent rescue` may sweep the funds in an emergency.",
 )
 @click.option(
     "--list",
     "lists",
     multiple=True,
     metavar="NAME=ADDRESS",
-    help="Address for another payee list of the policy; repeatable.",
+    help="Add ADDRESS to the policy's payee list NAME, for lists other than --friend and --rescue; repeatable.",
 )
 @click.option(
     "--out",

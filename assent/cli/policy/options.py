@@ -11,10 +11,11 @@ __all__ = ["base_option", "policy_wallet_option"]
 base_option = click.option(
     "--base",
     type=click.Path(path_type=Path),
-    help="File of the profile that FILE extends (default: NAME.yaml in the same directory, for `extends: NAME`).",
+    help="File of the base profile that FILE names in `extends: NAME` (default: NAME.yaml next to FILE).",
 )
 policy_wallet_option = click.option(
     "--wallet",
     default="",
-    help="Use this wallet's own policy (default: the policy for all wallets without their own).",
+    help="Name of the wallet whose policy to use (default: the policy shared by all wallets "
+    "that have none of their own).",
 )

@@ -19,7 +19,7 @@ __all__ = ["answer_change", "show_changes"]
 
 
 def show_changes(call: Call) -> None:
-    """Print the changes that nodes have announced, and the replies that this approver may give to each."""
+    """Print the policy changes that nodes have announced, and whether this approver may consent to or cancel each."""
     with as_person(call) as (connection, roster):
         result = list_changes(connection, roster, call.output.report)
     blocks = [call.output.amounts(change_shown(change)) for change in result.changes]
@@ -33,7 +33,10 @@ def show_changes(call: Call) -> None:
 
 
 def answer_change(call: Call, typed_id: str, *, consent: bool, skip_prompt: bool) -> None:
-    """Show a change, send a signed consent or cancellation, and print whether its node confirmed it."""
+    """Show a policy change, send the approver's signed consent or cancellation, and print the result.
+
+    Raise an error if the node that proposed the change has not confirmed the reply.
+    """
     prefix = hex_prefix(typed_id, "assent policy changes", "CHANGE-ID")
     with as_person(call) as (connection, roster):
         view = find_change(connection, prefix, call.output.report)

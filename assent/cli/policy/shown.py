@@ -14,12 +14,12 @@ NO_CHANGES = "no change of a policy is known here"
 
 
 def confirm_consent(call: Call, *, skip: bool) -> None:
-    """Ask the user to confirm a consent, unless `skip` is set. Raise Refused if they decline."""
+    """Ask the user whether to consent to a policy change, unless `skip` is set. Raise Refused if the user declines."""
     confirm(call, "Consent to this change?", "no consent given", skip=skip)
 
 
 def change_shown(change: ChangeShown) -> str:
-    """Format a change. For another node's change, looser rules come first, so that tighter ones cannot bury them."""
+    """Format a policy change. If another node proposed it, loosened rules come first, so that they are not missed."""
     if change.version is None:
         return f"change {change.id}: {change.state}"
     wallet = change.wallet or "every wallet without its own"
