@@ -1,1 +1,1 @@
-"""Encodings that carry a bundle across an air gap: a file, text or QR codes. They do no I/O and ignore its content."""
+"""Encodings (file, text, QR codes) that carry data to and from an air-gapped signer. They do no I/O."""

@@ -67,7 +67,7 @@ class Collector:
             )
         if not self.progress.is_complete:
             raise UsageError(
-                f"only {self.progress} were read; supply them together with the missing ones",
+                f"only {self.progress} were read; supply the complete series of QR frames",
                 code="bundle-incomplete",
             )
         return self._whole or _checked(self._reader.data())
@@ -91,7 +91,8 @@ def _checked(data: bytes) -> bytes:
         raise TooLarge
     if not data.startswith(MAGIC):
         raise UsageError(
-            "the data is complete but is not a bundle of Assent; is it the right one?", code="not-a-bundle"
+            "the decoded data is not an Assent bundle; check that you supplied the right file or QR codes",
+            code="not-a-bundle",
         )
     return data
 

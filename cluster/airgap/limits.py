@@ -34,7 +34,7 @@ class TooLarge(UsageError):
 
     def __init__(self) -> None:
         super().__init__(
-            f"this is larger than any bundle ({MAX_BYTES // 1024**2} MiB); is it the right one?",
+            f"the input is over the bundle size limit of {MAX_BYTES // 1024**2} MiB; is it the right file?",
             code="bundle-too-large",
         )
 

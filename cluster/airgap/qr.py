@@ -5,7 +5,7 @@ from __future__ import annotations
 __all__ = ["SMALLEST", "LARGEST", "capacity", "modules", "fitting_version", "terminal_lines"]
 
 SMALLEST, LARGEST = 5, 27
-"""The range of QR versions shown. Smaller frames are mostly header; larger ones are too dense for a laptop camera."""
+"""The smallest and largest QR versions used. Below, a frame is mostly header; above, too dense for a webcam."""
 
 _CAPACITY = (
     25, 47, 77, 114, 154, 195, 224, 279, 335, 395, 468, 535, 619, 667, 758, 854, 938, 1046, 1153, 1249,

@@ -24,7 +24,7 @@ class Series:
 
 
 def series(data: bytes, form: str, version: int) -> Series:
-    """Encode `data` in one of `FORMS`. Raise TooManyFrames if the QR version is too small for it."""
+    """Encode `data` as QR frames in `form` ("bbqr" or "ur"). Raise TooManyFrames if too many are needed."""
     if form == "ur":
         writer = ur.Writer(data, version)
         return Series(form, version, writer.count, writer.frame)

@@ -25,7 +25,7 @@ _MAX_READ = 5_000
 
 
 class Writer:
-    """Encodes data as UR frames for one QR version. A reader needs `count` of them."""
+    """Encodes data as UR frames for one QR version. A reader needs `count` frames to decode the data."""
 
     def __init__(self, data: bytes, version: int = 27) -> None:
         fragment_bytes = (capacity(version) - _OVERHEAD_CHARS) // 2
@@ -106,7 +106,9 @@ def _parsed(frame: str) -> tuple[int, _Shape, bytes]:
     if matched is None:
         raise Damaged("a UR frame")
     if matched[1] != "BYTES":
-        raise UsageError(f"this is ur:{matched[1].lower()}, not a bundle of Assent; is it the right code?")
+        raise UsageError(
+            f"the QR code holds ur:{matched[1].lower()}, not an Assent bundle; is it the right code?"
+        )
     body = bytewords.read(matched[4])
     if matched[2] is None:
         return 1, _Shape(1, len(body), zlib.crc32(body), len(body)), body

@@ -1,8 +1,9 @@
-"""Audits a cluster's past activity from files alone, against six rules that are each a function of one `Run`.
+"""Audits a cluster's past activity against six rules (N1 to N6), using only its databases and message
+transcripts.
 
 The package does no I/O and takes no part in signing: it takes `ChainFile` and `SpokenFile` values and returns a
-`Report`. It trusts no machine's claims. Messages need valid signatures, wallets need all acknowledgements, and
-transaction signatures must finalise their transaction.
+`Report`. It trusts no machine's claims: a message must have a valid signature, a wallet must be acknowledged by
+all its members, and stored signatures must finalise their transaction.
 """
 
 from cluster.audit.record_logs import ChainFile, Row

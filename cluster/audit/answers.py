@@ -1,4 +1,4 @@
-"""Rule N2: every partial signature that was sent has an identical durable record."""
+"""Audit rule N2: every partial signature that a node sent is also stored, unchanged, in its record log."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def _messages(run: Run, signed_records: dict[bytes, list[SignedRecord]], result:
 
 
 def _parts(run: Run, signed_records: dict[bytes, list[SignedRecord]], result: Result) -> None:
-    """Check that each node's part of a partly signed request, as issued to a cosigner, is in that node's log."""
+    """Check that the partial signatures handed to an external cosigner are in the logs of the nodes that made them."""
     seen: set[tuple[bytes, tuple[SignerPart, ...]]] = set()
     recorded = {
         (identity, record.request_id, record.pubnonces, record.psigs)

@@ -1,9 +1,9 @@
-"""Rule N6: every signature traces back to genuine approvals of exactly that request.
+"""Audit rule N6: every signature traces back to genuine approvals of exactly that request.
 
-Working back from the transaction: it must fully verify, and each node that signed it must have a signing
-record. That record must follow the client's signed request and the node's approval under the policy active at
-the time. The order that it answered must hold a genuine, unexpired verdict from every signer, in a valid quorum
-that meets the node's conditions.
+A final transaction must verify, and each node that signed it must have a signing record. In the node's log,
+that record must come after the client's signed request and after the node's approval under its then active
+policy. The coordinator's signing order must hold a genuine, unexpired verdict from every signer, and those
+signers must form a quorum that meets the node's policy conditions.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ Signers = dict[bytes, dict[bytes, set[bytes]]]
 
 @dataclass(slots=True)
 class _State:
-    """A node's requests, judgements and policies up to the current point in its record log."""
+    """The requests, policy decisions and active policies found so far while replaying one node's record log."""
 
     requests: set[bytes] = field(default_factory=set)
     judged: dict[bytes, JudgedRecord] = field(default_factory=dict)
@@ -87,7 +87,7 @@ def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result
 
 
 def _request_fault(run: Run, request: SignedMessage) -> tuple[bytes, str]:
-    """Return a stored request's id and the fault in its message, which is "" if there is none."""
+    """Verify a stored request message. Return its request id and why it is invalid, or "" if it is valid."""
     try:
         message = open_inner(request, Kind.REQUEST)
     except BadMessage as bad:
@@ -127,7 +127,7 @@ def _check_reply(
 def _check_signing_record(
     run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, state: _State, result: Result
 ) -> bool:
-    """Check a signing record against the records before it. Return False if its order is in no transcript."""
+    """Check a signing record against the log before it. Return False if no transcript has its signing order."""
     if run.lacks_wallet(record.request_id):
         return True
     result.checked += 1
@@ -159,7 +159,7 @@ def _check_signing_record(
 
 
 def _order_fault(run: Run, chain: RecordLog, order: Order, record: SignedRecord, subject: Subject) -> str:
-    """Return why the answered order is not a valid quorum of genuine approvals, or "" if it is."""
+    """Return why the signing order that a node answered is not a quorum of genuine approvals, or "" if it is one."""
     charter = subject.wallet.charter
     seats, ids, mine = [], [], None
     for entry in order.entries:
@@ -218,7 +218,7 @@ def _final_fault(run: Run, record: FinalRecord, signed: Signers, here: set[bytes
 
 
 def _check_verdicts(run: Run, result: Result) -> None:
-    """Check that every approval a node sent is in its record log, before the log head that the verdict states."""
+    """Check that each approval that a node sent was in its record log by the log head quoted in that verdict."""
     approved: dict[bytes, list[tuple[RecordLog, dict[bytes, list[tuple[int, JudgedRecord]]]]]] = {}
     for chain in run.of_role("node"):
         judged: dict[bytes, list[tuple[int, JudgedRecord]]] = {}

@@ -38,7 +38,7 @@ def layers(profile: Profile) -> Iterator[Profile]:
 
 
 def part_of(limit: int, profile: Profile, *, t: int, n: int) -> int:
-    """Return a node's part of a wallet-wide limit: limit * (t-f) // (n-f), where f nodes may be malicious."""
+    """Return one node's share of a wallet-wide limit: limit * (t-f) // (n-f), where f nodes may be malicious."""
     f = profile.evil_nodes
     if f is None:
         f = 1 if n >= 3 else 0
@@ -72,14 +72,18 @@ def _calendar_period(window: Calendar, at_ms: int) -> tuple[int, ...]:
 
 
 class Bookings:
-    """Assigns each spend to one input: that of the newest earlier spend that it conflicts with, or else its lowest."""
+    """Groups conflicting spends (such as fee bumps) under one input, so that a limit counts each group once.
+
+    A spend joins the most recently used group whose input it also spends. Otherwise its lowest outpoint starts
+    a group.
+    """
 
     def __init__(self) -> None:
         self._count = 0
         self._newest: dict[Coin, int] = {}
 
     def book(self, spend: Spend) -> Coin:
-        """Return the coin under which the next spend is booked."""
+        """Add the next spend, and return the input that identifies its group of conflicting spends."""
         shared = [coin for coin in spend.coins if coin in self._newest]
         # A forged record may list no coin, and then conflicts with nothing.
         least = min(spend.coins, default=(spend.spend_id, -1))
@@ -90,7 +94,7 @@ class Bookings:
 
 
 def places(spends: Sequence[Spend]) -> list[Coin]:
-    """Return the coin under which each spend is booked."""
+    """Return, for each spend, the input that identifies its group of conflicting spends (see `Bookings`)."""
     return list(map(Bookings().book, spends))
 
 
@@ -113,7 +117,7 @@ def breaches(rule: Velocity, spends: Sequence[Spend], part: dict[str, int]) -> I
 def _scopes(
     rule: Velocity, spends: Sequence[Spend], newest: Spend
 ) -> Iterator[tuple[list[int], bytes | None]]:
-    """Yield the groups of spends that count together with the newest: all, by initiator, or by each recipient."""
+    """Yield (spend indexes, recipient script or None) for each total of the rule that the newest spend adds to."""
     everyone = range(len(spends))
     match rule.per:
         case None:
@@ -126,14 +130,14 @@ def _scopes(
 
 
 def _used(
-    spends: Sequence[Spend], under: Sequence[Coin], held: Iterable[int], recipient: bytes | None
+    spends: Sequence[Spend], group_coins: Sequence[Coin], in_window: Iterable[int], recipient: bytes | None
 ) -> dict[str, int]:
-    """Return the usage of each limit. Of the spends booked under one coin, only the most expensive counts."""
+    """Return how much of each limit is used. Of conflicting spends, only the most expensive counts."""
     costs: dict[Coin, int] = {}
     fees: dict[Coin, int] = {}
     paid: set[bytes] = set()
-    for i in held:
-        spend, coin = spends[i], under[i]
+    for i in in_window:
+        spend, coin = spends[i], group_coins[i]
         cost = spend.leaving_sats
         if recipient is not None:
             cost = sum(sats for script, sats in spend.payments if script == recipient)
@@ -167,7 +171,7 @@ def start_of(window: Window, now_ms: int) -> int | None:
 
 
 def at_most(spends: Sequence[Spend]) -> tuple[int, int]:
-    """Return the total amount and count of these spends, counting only the costliest of those that share coins."""
+    """Return the total sats and the number of spends. Spends that share an input count once, at the highest cost."""
     groups: dict[int, tuple[set[Coin], int]] = {}
     group_of: dict[Coin, int] = {}
     for i, spend in enumerate(spends):

@@ -1,7 +1,8 @@
-"""Rules N2 and N3 for drills: every partial signature has a record, and every nonce signs only one challenge.
+"""Audit rules N2 and N3 for drills (test signatures): each partial signature is recorded, and no nonce is
+reused.
 
-As with spends, a record's stated nonces are not trusted. Its partial signature must verify under the order's
-nonces, or a node could hide nonce reuse by recording a different nonce.
+The nonces in a node's record are not trusted. The recorded partial signature must verify under the nonces in
+the coordinator's signing order; otherwise a node could hide nonce reuse by recording a different nonce.
 """
 
 from __future__ import annotations
@@ -26,14 +27,14 @@ Session = tuple[bytes, int, bytes]
 
 @dataclass(frozen=True, slots=True)
 class _Ordered:
-    """The content of a drill order: the wallet, the challenge and all the signers' nonces."""
+    """What a coordinator asked to have signed in a drill (test signature): wallet, challenge and signers' nonces."""
 
     wallet: Wallet
     task: SigningTask
     signers: tuple[Signer, ...]
 
     def answers(self, identity: bytes, kept: DrillSigned) -> bool:
-        """Return True if a record is this member's valid reply to the order."""
+        """Return True if `kept` holds this node's valid partial signature for this drill session."""
         me = self.wallet.charter.participant(identity)
         named = [(signer.participant, signer.pubnonces) for signer in self.signers]
         if me is None or (me, kept.pubnonces) not in named:
@@ -46,7 +47,7 @@ class _Ordered:
 
 
 def check_records(run: Run, result: Result) -> None:
-    """Check that every drill partial signature that a node sent is in its record log."""
+    """Check that every partial signature that a node sent in a drill (test signature) is in its record log."""
     recorded: dict[bytes, set[tuple[bytes, int, tuple[bytes, ...]]]] = {}
     for chain in run.of_role("node"):
         own = {(body.drill_id, body.round, body.psigs) for _, body in chain.of(DrillSigned)}
@@ -64,7 +65,7 @@ def check_records(run: Run, result: Result) -> None:
 
 
 def check_orders(run: Run, result: Result) -> None:
-    """Check that every drill record matches the session and nonces of an order that was sent."""
+    """Check that each recorded drill (test) signature matches the session and nonces of a signing order."""
     orders = _sessions(run)
     rounds = {session[:2] for session in orders}
     for chain in run.of_role("node"):
@@ -78,7 +79,7 @@ def check_orders(run: Run, result: Result) -> None:
 
 
 def _sessions(run: Run) -> dict[Session, _Ordered]:
-    """Recompute the drill sessions from the orders in the transcripts."""
+    """Recompute the sessions of drills (test signatures) from the signing orders in the transcripts."""
     sessions: dict[Session, _Ordered] = {}
     for spoken in run.letters.of(Kind.DRILL_ORDER):
         header, order = spoken.letter.header, spoken.letter.body
@@ -94,7 +95,7 @@ def _sessions(run: Run) -> dict[Session, _Ordered]:
 
 
 def _signers(wallet: Wallet, order: DrillOrder) -> Iterator[Signer]:
-    """Yield the wallet members in an order, with the nonces from their own signed messages."""
+    """Yield the signers of a drill's signing order, with the nonces from their own signed messages."""
     for signed in order.signers:
         try:
             message = open_inner(signed, Kind.DRILL_NONCES)

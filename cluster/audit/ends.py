@@ -1,8 +1,8 @@
-"""Rule N1: every acknowledged request ended, and nothing was announced before it was stored.
+"""Audit rule N1: every acknowledged request ended, and nothing was announced before it was stored.
 
-A coordinator acknowledges a request with its first `Status`, and a node by storing it. A request must have
-ended if its machine was still active a minute after the request expired. One that is open but unexpired is only
-noted, however the run ended.
+A coordinator acknowledges a request by sending its first `Status`, and a node by storing the request. It is a
+violation if the request is still open although the machine was running a minute after the request expired. A
+request that is open but not yet expired only gets a note in the report.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ class _Written:
         return cls(frozenset(requests), frozenset(finals))
 
     def lacks(self, message: Message) -> str:
-        """Describe what a coordinator's message announces that these logs lack, or return ""."""
+        """Describe the request or transaction that `message` announces but these logs lack, or return ""."""
         body, request_id = message.body, message.header.request_id
         is_told = (
             isinstance(body, Status) and body.state != StatusState.REJECTED and not _relays_wallet_lists(body)
@@ -129,7 +129,7 @@ class _Written:
 
 
 def _relays_wallet_lists(status: Status) -> bool:
-    """Return True if the status relays the nodes' wallet lists. Its id is then that of a query, not a request."""
+    """Return True if `status` only relays the nodes' wallet lists, so its id names a query, not a signing request."""
     return status.state == StatusState.RUNNING and any(node.heard is not None for node in status.nodes)
 
 
@@ -156,7 +156,7 @@ def _acknowledged(run: Run, result: Result) -> None:
 
 
 def _may_be_true(run: Run, message: Message) -> bool:
-    """Return False only if a message from a boot with no records announces a transaction that does not verify."""
+    """Return False if the message announces a final transaction that does not verify, and True otherwise."""
     body, subject = message.body, run.subject(message.header.request_id)
     if not isinstance(body, Final) or isinstance(subject, str):
         return True

@@ -1,7 +1,9 @@
-"""Rule N5: every record log is internally consistent and contains every log head that its machine stated.
+"""Audit rule N5: every record log is intact and contains every log head (latest hash) that its machine
+published.
 
-A log that was altered and rehashed is still internally consistent. It is exposed by what its machine signed
-earlier: the heads in verdicts, `Hello` messages and the head note, and the boot ids that it used.
+A log that was altered and rehashed still has valid hash links. It is exposed by comparing it with what the
+machine produced earlier: the log heads in its verdicts, its `Hello` messages and the head file beside the
+database, and the boot ids in its messages.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ from cluster.records.log import Head, record_hash
 
 
 def every_head(run: Run) -> Result:
-    """Check rule N5: every record log is intact and contains all its stated heads."""
+    """Check rule N5: every record log is intact and contains each log head that its machine published."""
     result = Result("N5", "records and stated heads")
     for chain in run.chains:
         result.checked += len(chain.source.rows)
@@ -35,7 +37,7 @@ def every_head(run: Run) -> Result:
 
 
 def _check_log(chain: RecordLog, result: Result) -> None:
-    """Check one log's hash links, schema and records, and the head note stored beside it."""
+    """Check one log's hash links, schema and records, and that it contains the log head saved beside the database."""
     if chain.source.altered:
         result.findings.append(Finding(chain.name, chain.file, chain.source.altered))
     head = Head()

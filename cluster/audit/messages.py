@@ -29,12 +29,12 @@ WANTED = frozenset(
 """The message kinds that an audit parses. The others add no evidence."""
 
 _OF_A_CHAIN = frozenset({Kind.HEARTBEAT, Kind.VERDICT, Kind.PARTIAL_SIGNATURES, Kind.DRILL_PSIGS})
-"""The kinds that a node sends only with its record log. A rescue coordinator uses the node's identity without one."""
+"""Message kinds that a node sends only when running with its record log, and never as a rescue coordinator."""
 
 
 @dataclass(frozen=True, slots=True)
 class Spoken:
-    """A verified message and the place in the files where it was first found."""
+    """A verified message, and the file and position at which it was first found."""
 
     letter: Message
     where: str
@@ -42,7 +42,7 @@ class Spoken:
 
 @dataclass(frozen=True, slots=True)
 class Stated:
-    """A log head that a machine stated for its own record log in a signed message."""
+    """A log head (hash and height of its own record log) that a machine published in a signed message."""
 
     sender: bytes
     hash: bytes
@@ -53,7 +53,7 @@ class Stated:
 
 @dataclass(slots=True)
 class Messages:
-    """An audit's verified messages by kind. `orders` is keyed by digest, which is how signing records refer to them."""
+    """An audit's verified messages, by kind. `orders` holds signing orders by the digest that signing records cite."""
 
     roster: Roster
     spoken: dict[Kind, list[Spoken]] = field(default_factory=dict)

@@ -1,8 +1,8 @@
-"""Rule N3: no nonce signed two challenges. Each session is recomputed from the order that was answered.
+"""Audit rule N3: no nonce signed two different challenges, which would leak the node's share.
 
-A nonce may be offered or ordered in several sessions, but signing in two of them leaks the share. Where the
-order is available, a record's stated nonces are not trusted: its partial signatures must verify under the
-order's nonces.
+Offering a nonce for several sessions is harmless; only signing in two of them is a violation. Each session is
+recomputed from the coordinator's signing order, if a transcript has it. The nonces in a node's record are then
+not trusted: its partial signatures must verify under the nonces in the order.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ def every_nonce(run: Run) -> Result:
 
 
 def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tuple[Signer, ...], bytes] | str:
-    """Recompute an order's request, signers and session id. Return an error text if the order is invalid."""
+    """Return the parsed request, signers and session id of a signing order, or an error text if it is invalid."""
     subject = run.subject(request_id)
     if isinstance(subject, str):
         return subject
@@ -97,7 +97,7 @@ def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tupl
 
 
 def _check(run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, result: Result) -> None:
-    """Check a signing record against the order that it names."""
+    """Check a node's signing record against the coordinator's signing order that the record cites."""
     order, _ = run.letters.orders[record.order_digest]
     session = session_of(run, order, record.request_id)
     if isinstance(session, str):
@@ -128,7 +128,7 @@ def _verifies(
 
 
 def _answered(run: Run, uses: _NonceUses) -> None:
-    """Add the nonce uses that sent partial signatures prove, whatever the records say."""
+    """Add to `uses` each nonce that a partial signature in a transcript was made with, even if no record shows it."""
     sessions: dict[bytes, tuple[Subject, tuple[Signer, ...]]] = {}
     for order, spoken in run.letters.orders.values():
         session = session_of(run, order, spoken.letter.header.request_id)

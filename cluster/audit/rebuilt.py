@@ -1,10 +1,9 @@
-"""Handles coordinators that lost their database and were rebuilt, whose earlier messages are not counted as
-breaches.
+"""Audit exceptions for a coordinator that lost its database and was rebuilt.
 
 A coordinator holds no wallet key and decides nothing, so losing its disk breaks no rule. If its log records a
-rebuild before its first start, the messages of unknown earlier boots are checked against the other databases,
-and anything found in none is reported as not proven. Nothing else is excused: no head, acknowledgement or
-result from a boot that the log does know, and nothing from a node.
+rebuild before its first start, the messages that it sent before the loss are checked against the other
+machines' databases. Whatever no database confirms is reported as not proven, instead of as a violation. The
+exception covers neither messages sent after the rebuild nor any message from a node.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ def lost_boots(run: Run, identity: bytes) -> frozenset[bytes]:
 
 
 def report_rebuilds(run: Run, result: Result) -> None:
-    """Report each rebuilt coordinator: as a gap if messages from its lost boots exist, otherwise as a note."""
+    """Report each rebuilt coordinator: as not proven if it sent messages before losing its log, else as a note."""
     for chain in run.of_role("coordinator"):
         height = chain.rebuilt_at
         if height is None:

@@ -29,7 +29,7 @@ class ChainFile:
 
     Attributes:
         rows: the records in height order.
-        noted: the log head in the note beside the database, or the genesis head if there is no note.
+        noted: the log head saved in a file beside the database, or the genesis head if there is none.
         altered: a description of any difference from the expected schema, or "".
         identity: the owner's identity key from the public.json beside it, or empty if there is none.
     """
@@ -85,7 +85,7 @@ class RecordLog:
 
     @property
     def rebuilt_at(self) -> int | None:
-        """The height of the record, before any start, that marks a coordinator as rebuilt after a loss, or None."""
+        """The height of the record that marks this coordinator as rebuilt after losing its database, or None."""
         for entry in self.entries if self.role == "coordinator" else ():
             match entry.body:
                 case RecoveredRecord():
@@ -97,7 +97,9 @@ class RecordLog:
         return None
 
     def succeeds(self, other: RecordLog) -> bool:
-        """Return True if this is a rebuilt coordinator's log and shares no start with `other`, its predecessor."""
+        """Return True if this is a rebuilt coordinator's log and `other`, which shares no boot id, may be its
+        old one.
+        """
         return self.rebuilt_at is not None and not self.boots & other.boots
 
     def begins(self, other: RecordLog) -> bool:
@@ -120,7 +122,7 @@ def entries_of(source: ChainFile) -> tuple[tuple[Entry, ...], tuple[tuple[int, s
 
 
 def heads_of(source: ChainFile) -> dict[bytes, int]:
-    """Recompute every log head from the records, and return their heights by hash."""
+    """Recompute the log's hash after each record, and return a map from each hash to its height."""
     head = Head()
     heads = {GENESIS: 0}
     for row in source.rows:

@@ -35,7 +35,7 @@ ReadTexts = Callable[[str, str], Profile]
 
 
 class Unreadable(ValueError):
-    """The given files cannot be audited as one run. The message names the file and says what to do."""
+    """The given files cannot be audited together. The error text names the file and says what to do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +62,7 @@ class Run:
 
     @classmethod
     def of(cls, chains: Iterable[ChainFile], transcripts: Iterable[SpokenFile], read_texts: ReadTexts) -> Run:
-        """Assemble a run from its databases and transcripts. Raise Unreadable if they do not belong together."""
+        """Build the audit's input from databases and transcripts. Raise Unreadable if they do not belong together."""
         sources, spoken = tuple(chains), tuple(transcripts)
         entries = {source.file: entries_of(source) for source in sources}
         roster = _roster([(file, e.body) for file, (valid, _) in entries.items() for e in valid])
@@ -88,7 +88,7 @@ class Run:
     # Machines.
 
     def of_role(self, *roles: str) -> Iterator[RecordLog]:
-        """Yield the record logs of these roles, omitting any that is a prefix of another copy."""
+        """Yield the record logs of the machines with these roles, skipping older copies of the same log."""
         for chain in self.chains:
             if chain.role in roles and not any(
                 other is not chain and other.identity == chain.identity and self._supersedes(other, chain)
@@ -120,8 +120,8 @@ class Run:
     def subject(self, request_id: bytes, used: tuple[int, int] | None = None) -> Subject | str:
         """Parse a request from its client's signed message. Return an error text if it is missing or invalid.
 
-        `used` gives the wallet's next address indexes as one machine knew them. The default is the highest in
-        the run.
+        `used` is the wallet's next unused (receive, change) address indexes, which decide what counts as the
+        wallet's own. It defaults to the highest indexes in any audited database.
         """
         signed = self._messages_of.get(request_id)
         if signed is None:
@@ -134,7 +134,7 @@ class Run:
         return self._subjects[key]
 
     def lacks_wallet(self, request_id: bytes) -> bool:
-        """Return True if a request's wallet is unproven but may be in a missing or lost file, so no one is at fault."""
+        """Return True if the request's wallet cannot be verified, and a missing or lost database may be the reason."""
         signed = self._messages_of.get(request_id)
         if signed is None or header_of(signed[0].letter).wallet_id in self.wallets:
             return False
@@ -148,9 +148,9 @@ class Run:
                 wallet = self.wallets.get(message.header.wallet_id)
                 # a node may request a rescue
                 if self.roster.role_of(message.header.sender) not in {"client", "node"}:
-                    why = "it is not from a client of the roster, nor a node's rescue"
+                    why = "the sender is neither a client nor a node in the roster"
                 elif wallet is None:
-                    why = "its wallet is not proven by any database or transcript here"
+                    why = "its wallet cannot be verified from these databases and transcripts"
                 else:
                     return parse_request(wallet.with_used(*used), message)
             except (BadMessage, BadRequest) as bad:
@@ -178,8 +178,9 @@ class Run:
 
 
 def _roster(bodies: list[tuple[str, Body]]) -> Roster:
-    """Return the one stored roster. A roster never changes, and a second one would let its author choose the
-    members.
+    """Return the roster that the databases store, or raise Unreadable unless there is exactly one.
+
+    A roster never changes. Accepting a second one would let a forger choose the cluster's members.
     """
     rosters: dict[bytes, tuple[str, Roster]] = {}
     for file, body in bodies:
@@ -189,7 +190,7 @@ def _roster(bodies: list[tuple[str, Body]]) -> Roster:
             except ValueError as error:
                 raise Unreadable(f"{file}: the stored roster is invalid ({error})") from None
     if not rosters:
-        raise Unreadable("these databases contain no roster; give those of nodes and coordinators")
+        raise Unreadable("these databases contain no roster; pass the database of a node or coordinator")
     file, first = next(iter(rosters.values()))
     for other_file, roster in rosters.values():
         if roster.cluster_id != first.cluster_id:

@@ -1,9 +1,9 @@
-"""Rule N4: spending stayed within the stored policies, recomputed from the requests themselves.
+"""Audit rule N4: spending stayed within the stored policies, with amounts recomputed from the signed requests.
 
-Each node's signed spends must fit its part of every `limits.velocity` rule in the then active profile and its
-bases. Where all nodes set the same limit, their combined spending must fit it too. Per-tier limits are not
-checked, because no record says which tier applied. A rescue is exempt from the limits but counts against later
-spends.
+The spends that a node signed must fit that node's share of every `limits.velocity` rule in the profile that was
+active at signing, including its base profiles. Where all nodes set the same limit, their combined spending must
+fit it too. Per-tier limits are not checked, because no record says which tier applied. A rescue (emergency
+sweep) is exempt from the limits, but uses them up for later spends.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from policy.profile.windows import Velocity
 
 @dataclass(slots=True)
 class _Book:
-    """A node's signed spends and policies per wallet, up to the current point in its record log."""
+    """The signed spends and active policies, per wallet, found so far while replaying one node's record log."""
 
     policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
     spends: dict[bytes, list[Spend]] = field(default_factory=dict)
@@ -50,7 +50,7 @@ class _Book:
         self.booked.add((wallet_id, spend.spend_id))
 
     def breaches(self, wallet_id: bytes, rule: Velocity, part: dict[str, int]) -> list[str]:
-        """Describe each limit of this node's part of the rule that the wallet's newest spend exceeds."""
+        """Describe each limit in `part` (this node's share of `rule`) that the wallet's newest spend exceeds."""
         if (wallet_id, rule) not in self.totals:
             self.totals[wallet_id, rule] = RuleTotals(rule)
         spends, totals = self.spends[wallet_id], self.totals[wallet_id, rule]
@@ -61,9 +61,7 @@ class _Book:
         return list(breaches(rule, self.by_the_hour(wallet_id), part))
 
     def by_the_hour(self, wallet_id: bytes) -> list[Spend]:
-        """Return a wallet's spends with their times converted from the policy clock to the wall clock, for
-        calendars.
-        """
+        """Return a wallet's spends with their times converted to wall-clock time, which calendar windows need."""
         spends = self.spends.get(wallet_id, [])
         return (
             [replace(spend, at_ms=spend.at_ms - self.ahead_ms) for spend in spends]
@@ -193,7 +191,7 @@ def _check_signed(
 
 
 def _is_rescue(run: Run, record: SignedRecord, profile: Profile) -> bool:
-    """Return True if the spend is a rescue that the profile allows, which is exempt once the owner approves."""
+    """Return True if the spend is a rescue (emergency sweep) that the profile allows, and within its fee limit."""
     subject = run.subject(record.request_id)
     rules = [layer.rescue for layer in layers(profile) if layer.rescue is not None]
     return (
@@ -204,7 +202,7 @@ def _is_rescue(run: Run, record: SignedRecord, profile: Profile) -> bool:
 
 
 def _is_refund(run: Run, record: SignedRecord) -> bool:
-    """Return True if the spend only refunds a swap, which is also exempt from the limits."""
+    """Return True if the spend only refunds a Lightning swap, which exempts it from the spending limits."""
     subject = run.subject(record.request_id)
     return not isinstance(subject, str) and subject.spend.is_refund and not record.payments
 
@@ -216,14 +214,14 @@ def _rules(profile: Profile) -> Iterator[tuple[Profile, Velocity]]:
 
 
 def _part(limit: int, layer: Profile, wallet: Wallet) -> int:
-    """Return the node's part of a limit, based on the allowed route that needs the fewest nodes."""
+    """Return one node's share of a wallet-wide limit, for the allowed spend path that needs the fewest nodes."""
     allowed = layer.allowed_leaves
-    ways = [
+    thresholds = [
         route.approvals
         for name, route in wallet.routes.items()
         if not name or allowed is None or name in allowed
     ]
-    return part_of(limit, layer, t=max(1, min(ways)), n=wallet.charter.n)
+    return part_of(limit, layer, t=max(1, min(thresholds)), n=wallet.charter.n)
 
 
 def _spend(run: Run, record: SignedRecord, used: tuple[int, int]) -> Spend | str:
@@ -280,7 +278,7 @@ def _from_chain(spent: UnrequestedSpend) -> Spend:
 def _check_wallet_limits(
     wallet: Wallet, books: dict[bytes, _Book], profiles: _Profiles, run: Run, result: Result
 ) -> None:
-    """Check the nodes' combined spending against each limit that all of them set for the whole run."""
+    """Check the nodes' combined spending against each limit that all of them had throughout the audited period."""
     members = [member.identity for member in wallet.charter.members]
     if any(identity not in books for identity in members):
         return
@@ -293,11 +291,12 @@ def _check_wallet_limits(
 
 
 def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]]) -> list[str]:
-    """Describe the sum and count above the limit in the earliest window that has any.
+    """Find the earliest time window in which the rule's `sum` or `count` limit is exceeded, and describe the
+    excess.
 
-    A spend is in a window if the times of all its signers are.
+    Each signer has its own time for a spend. The spend is in a window only if all those times are.
     """
-    stated = {key: most for key, most in limits(rule).items() if key in {"sum", "count"}}
+    rule_limits = {key: most for key, most in limits(rule).items() if key in {"sum", "count"}}
     waiting = deque(sorted((max(times), min(times), i) for i, (times, _) in enumerate(signed)))
     # Spends that are booked under one coin all spend it, so the totals also bound what `at_most` counts.
     totals = RuleTotals(rule)
@@ -305,17 +304,17 @@ def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]
         while waiting and waiting[0][0] <= ends_ms:
             _, first_ms, i = waiting.popleft()
             totals.add(replace(signed[i][1], at_ms=first_ms))
-        if totals.surely_within(stated, ends_ms):
+        if totals.surely_within(rule_limits, ends_ms):
             continue
-        held = [
+        in_window = [
             spend
             for times, spend in signed
             if all(at_ms <= ends_ms and inside(rule.window, at_ms, ends_ms) for at_ms in times)
         ]
-        used = dict(zip(("sum", "count"), at_most(held), strict=True))
+        used = dict(zip(("sum", "count"), at_most(in_window), strict=True))
         over = [
             f"{key} {used[key]:_} of {most:_} per {rule.window}"
-            for key, most in stated.items()
+            for key, most in rule_limits.items()
             if used[key] > most
         ]
         if over:
@@ -336,9 +335,10 @@ def _common(books: Iterable[_Book], wallet_id: bytes, profiles: _Profiles) -> li
 
 
 def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int, ...], Spend]]:
-    """Return each spend that enough nodes signed to complete it, with the time at which each node counted it.
+    """Return each spend that a full quorum of nodes signed, with the time at which each node counted it.
 
-    A spend is exempt as a rescue only if all its signers treat it as one, so a single node cannot exempt it.
+    A rescue (emergency sweep) is left out only if all its signers treat it as one, so that a single node cannot
+    exempt a spend from the limits.
     """
     times: dict[bytes, list[int]] = {}
     spends: dict[bytes, Spend] = {}

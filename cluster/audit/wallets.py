@@ -1,4 +1,4 @@
-"""Reconstructs a run's wallets, verifying their recovery data and every member's acknowledgement."""
+"""Reconstructs the wallets for an audit, verifying their recovery data and every member's acknowledgement."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 
 def complete_wallets(chains: Iterable[RecordLog], messages: Messages) -> dict[bytes, Wallet]:
-    """Return the wallets that these files prove, by id. A wallet that lacks any acknowledgement is omitted."""
+    """Return, by id, the wallets in these logs and messages that every member has acknowledged by signature."""
     charters: dict[bytes, dict[bytes, None]] = {}
     data: dict[bytes, dict[bytes, None]] = {}
     acks: dict[bytes, dict[tuple[bytes, ...], None]] = {}

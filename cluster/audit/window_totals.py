@@ -18,7 +18,7 @@ _Scope = bytes | str | None
 
 
 class RuleTotals:
-    """The totals of one rule over one wallet's spends, for each recipient or initiator if the rule says so."""
+    """Running totals of one wallet's spends under one velocity rule, kept per recipient or initiator if it asks."""
 
     def __init__(self, rule: Velocity) -> None:
         self.added = 0
@@ -36,10 +36,10 @@ class RuleTotals:
         self.added += 1
 
     def surely_within(self, limits: Mapping[str, int], now_ms: int, ahead_ms: int = 0) -> bool:
-        """Return True if the window that ends now cannot exceed these limits, in the scopes of the newest spend.
+        """Return True if every total that the newest spend adds to is certainly within `limits` at `now_ms`.
 
         Args:
-            ahead_ms: How far `now_ms` and the times of the spends are ahead of the calendar.
+            ahead_ms: How far `now_ms` and the times of the spends are ahead of wall-clock time.
         """
         return all(totals.surely_within(limits, now_ms, ahead_ms) for totals in self._newest)
 
@@ -53,7 +53,7 @@ class RuleTotals:
 
 
 class _Group(NamedTuple):
-    """The spends booked under one coin: the latest time, the highest cost and the highest fee."""
+    """The latest time, highest cost and highest fee in a group of conflicting spends."""
 
     at_ms: int = 0
     sats: int = 0
@@ -61,7 +61,7 @@ class _Group(NamedTuple):
 
 
 class _Totals:
-    """The groups and recipients of one scope that may still be in the window, oldest first."""
+    """Running totals for one recipient, one initiator or all spends, from which expired spends are dropped."""
 
     def __init__(self, rule: Velocity) -> None:
         self._window = rule.window

@@ -1,10 +1,10 @@
-"""Decides which nodes get a request first: the last signers while they approve promptly, otherwise all.
+"""Decides which nodes are sent a request first: the previous payment's signers if possible, otherwise all.
 
-A node that is not asked skips its policy check, nonces and messages, and learns of the payment once it is
-signed. All nodes are asked after any verdict other than an approval, so that owners can approve or object. They
-are also asked after a failed session, for the first request after a restart, and after a timeout. The timeout
-is one second or three times the last payment's duration, whichever is longer, to avoid adding load to busy
-machines.
+A node that is not asked saves the work of a policy check and nonces, and learns of the payment once it is
+signed. The remaining nodes are asked after any verdict other than an approval, so that their owners can approve
+or object. They are also asked after a failed session, for the first request after a restart, and after a
+timeout. The timeout is three times the last payment's duration, but between 1 and 5 seconds, to avoid adding
+load to busy machines.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ MAX_WAIT_MS = 5_000
 
 
 class ProposalFanout:
-    """Tracks the last signers of each wallet and route, and asks the remaining nodes when needed."""
+    """Sends a request first to the nodes that last signed for its wallet and spend path, then to the rest if needed."""
 
     def __init__(self, presence: Presence, choice: QuorumSelector, replies: SigningReplies) -> None:
         self._presence = presence
@@ -38,7 +38,7 @@ class ProposalFanout:
         self.news = PaymentNotifier(replies)
 
     def first(self, wallet: Wallet, route: Route, now: Now) -> tuple[bytes, ...]:
-        """Return the nodes to ask first: the last signers if all are available, otherwise every node on the route."""
+        """Return the nodes to ask first: the last signers if all are online, otherwise every node of the spend path."""
         last = self._last_signers.get((wallet.wallet_id, route.name))
         if last is None or not all(self._presence.serves(node, now.monotonic_ms) for node in last):
             return nodes_of(wallet, route)
@@ -79,8 +79,8 @@ class ProposalFanout:
         self.news.ended(job, final, turn)
 
     def _agree(self, job: Job, now: Now) -> bool:
-        """Return True if the nodes asked so far can form a quorum, and none has failed, timed out or withheld
-        approval.
+        """Return True if the nodes asked so far may still form a quorum, and none failed, timed out or did not
+        approve.
         """
         if job.culprits or job.stalled or job.losses or job.doubts:
             return False

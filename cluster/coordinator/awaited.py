@@ -1,4 +1,4 @@
-"""Reports whose reply is outstanding, for push notifications. The coordinator bases no decision on this."""
+"""Works out who has yet to reply to each pending item. Only push notifications use this; signing does not."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 __all__ = ["awaited", "peer_verdicts"]
 
 PEOPLE = frozenset({ASK_PEOPLE, ASK_DISTINCT})
-"""The verdict codes with which a node waits for approvers instead of its owner."""
+"""The verdict codes which mean that a node is waiting for approvers, not for its owner."""
 
 MOST = 256
-"""The maximum number of requests to examine, oldest first, since this runs every second."""
+"""The maximum number of open requests to examine, oldest first. The limit keeps this once-a-second scan cheap."""
 
 
 def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[bytes]]:
@@ -56,7 +56,7 @@ def _silent(job: Job) -> Iterator[bytes]:
 
 
 def _waits_for_people(job: Job) -> bool:
-    """Return True if any node is waiting for approvers, or for a delay in which they may object."""
+    """Return True if any node is waiting for approvers, or for a delay during which approvers may object."""
     return any(
         verdict.decision is Decision.WAIT or not PEOPLE.isdisjoint(verdict.codes)
         for verdict, _ in job.verdicts.values()

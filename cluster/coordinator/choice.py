@@ -1,12 +1,12 @@
 """Chooses the signers of the next session, as in ROAST: responsive nodes first, then those that failed before.
 
-A node that leaves a session unanswered owes that reply, and is set aside until it sends it, whatever else it
-sends. Each failed session thus sets aside a new node, so n-t+1 sessions suffice while t honest nodes respond.
-Nodes that owe a reply are retried only if the others form no quorum, fewest failures first and with increasing
-backoff.
+A node that leaves a session unanswered is set aside until it answers that session; other messages from it do
+not count. Each failed session thus sets aside a new node, so n-t+1 sessions suffice while t honest nodes
+respond. Nodes that were set aside are retried only if the others form no quorum, fewest failures first and with
+increasing backoff.
 
-If one node refuses to sign with another, the two are not combined while a quorum without such a pair exists.
-The honest nodes form such a quorum, so it is found even if each of them distrusts several others.
+If one node refuses to sign with another, the two are kept apart as long as some quorum has no such pair. The
+honest nodes form such a quorum, so it is found even if each of them distrusts several others.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ PATIENCE_MS = 8_000
 """How long to wait for a node's verdict or nonces before retrying nodes that failed earlier."""
 
 PREFERENCE_MS = 1_000
-"""How long a ready quorum waits for a preferred one whose nodes may still reply."""
+"""How long to delay signing with a ready quorum while the nodes of a more preferred quorum may still reply."""
 
 
 class QuorumSelector:
@@ -38,7 +38,9 @@ class QuorumSelector:
         self._presence = presence
 
     def tiers(self, job: Job, now: Now) -> Iterator[list[bytes]]:
-        """Yield growing lists of approving nodes to choose signers from, starting with those that owe no reply."""
+        """Yield ever larger lists of candidate signers: responsive approving nodes, then also those that failed
+        before.
+        """
         approving = [node for node in job.approving(now) if not self._presence.mismatched(node)]
         responsive = [
             node for node in approving if not job.owes(node) and not _nonces_overdue(job, node, now)
@@ -95,9 +97,7 @@ class QuorumSelector:
         )
 
     def _awaits_verdict(self, job: Job, now: Now) -> bool:
-        """Return True if a node with no failures may be about to approve, in which case no failed node is
-        retried yet.
-        """
+        """Return True if a node that has not failed may approve soon, so that failed nodes need not be retried yet."""
         if job.lost_at_ms is None or now.monotonic_ms - job.lost_at_ms >= PATIENCE_MS:
             return False
         return any(

@@ -60,9 +60,7 @@ _POLICY_KINDS = (Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kin
 _DRILL_KINDS = range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1)
 
 _LATE = (Kind.HELLO, Kind.HEARTBEAT)
-"""Kinds accepted even when expired, so that a peer whose clock is far behind is seen, learns our time and is
-reported.
-"""
+"""Message kinds accepted even when expired, so that a peer with a slow clock learns our time and can be reported."""
 
 
 class Carrier(Protocol):
@@ -137,7 +135,7 @@ class Coordinator:
         return self._end(turn)
 
     def submit(self, message: bytes, signature: bytes, sender: bytes, now: Now, entropy: bytes) -> Step:
-        """Handle a client's signed request that arrived as a file, exactly as `receive` would."""
+        """Handle a client's signed request that arrived as a file, as if it had come over the network."""
         return self.receive(sender, message, signature, now, entropy)
 
     def tick(self, now: Now, entropy: bytes) -> Step:
@@ -217,9 +215,7 @@ class Coordinator:
         self._handle(opened, role, turn)
 
     def _receive_offline(self, message: Message, turn: Turn) -> None:
-        """Handle a message from an air-gapped signer's answer. It may be days old, so it does not mark the node
-        online.
-        """
+        """Handle a message imported from an air-gapped signer. It may be days old, so the node is not marked online."""
         self._handle(message, "node", turn)
 
     def _handle(self, message: Message, role: str, turn: Turn) -> None:

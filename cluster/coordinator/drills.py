@@ -1,6 +1,6 @@
-"""Runs drills: signing rounds, one quorum at a time, until every responsive node has signed.
+"""Runs drills (test signatures): signing rounds, one quorum at a time, until every responsive node has signed.
 
-Drills are kept in memory only. The client resends a drill that is lost in a restart.
+Drills are kept in memory only. If the coordinator restarts, the client sends its drill request again.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ PATIENCE_MS = 8_000
 """How long a round waits for nonces, and then again for partial signatures."""
 
 MAX_DRILLS = 8
-"""The maximum number of drills kept in memory."""
+"""The maximum number of drills (test signatures) kept in memory."""
 
 
 @dataclass(slots=True)
 class _Drill:
-    """The state of one drill: the current round's number, nonces and signers, and the earlier rounds' results."""
+    """The state of one drill (test signature): the current round's nonces and signers, and earlier rounds' results."""
 
     wallet: Wallet
     request: Message
@@ -62,7 +62,7 @@ class _Drill:
 
 
 class DrillHolder:
-    """The part of the coordinator that runs drills."""
+    """The part of the coordinator that runs drills (test signatures that show that every node can sign)."""
 
     def __init__(self, roster: Roster, presence: Presence, wallets: Mapping[bytes, Wallet]) -> None:
         self._roster = roster
@@ -71,7 +71,7 @@ class DrillHolder:
         self._drills: dict[bytes, _Drill] = {}
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle a client's drill request or a node's reply. Raise BadMessage if it is invalid."""
+        """Handle a client's request for a drill (test signature), or a node's reply. Raise BadMessage if invalid."""
         body = message.body
         if message.header.kind is Kind.DRILL_REQUEST:
             self._request(message, turn)
@@ -156,7 +156,9 @@ class DrillHolder:
             self._aggregate(drill, turn)
 
     def _aggregate(self, drill: _Drill, turn: Turn) -> None:
-        """Aggregate a round's partial signatures, or mark the culprits as failed, and start the next round."""
+        """Aggregate the round's partial signatures, or mark the senders of invalid ones as failed. Start the
+        next round.
+        """
         task = challenge(drill.wallet, drill.id, drill.number)
         group = drill.wallet.routes[""].group
         try:
@@ -169,7 +171,7 @@ class DrillHolder:
         self._next_round(drill, turn)
 
     def _advance(self, drill: _Drill, turn: Turn) -> None:
-        """Advance a drill once all the remaining nodes have replied or the round has timed out."""
+        """Move a drill (test signature) to its next step once all remaining nodes have replied or time is up."""
         if drill.final is not None:
             return
         late = turn.now.monotonic_ms - drill.since_ms >= PATIENCE_MS

@@ -10,7 +10,7 @@ from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 
 BEHIND = frozenset({"input-beyond-gap", "change-beyond-gap", "foreign-input"})
-"""Codes that may mean only that the coordinator's used address indexes are out of date, not that the request is bad."""
+"""Error codes that a valid request can get if the coordinator does not know the wallet's latest used addresses."""
 
 _ENTRY_BYTES = KINDS[Kind.VERDICT].cap + 1024  # a verdict, plus the overhead of a Nonces message
 _HEADER_BYTES = 1024
@@ -20,7 +20,10 @@ COIN_BYTES = 80
 
 
 def is_too_large(wallet: Wallet, route: Route, inputs: int) -> bool:
-    """Return True if the order, or the partial signatures for a cosigner, would exceed its message size limit."""
+    """Return True if signing this many inputs would need a message over its size limit.
+
+    The messages at risk are the signing order and the partial signatures for an external cosigner.
+    """
     members, outsiders = wallet.charter.n, len(route.outsiders)
     order = members * (_ENTRY_BYTES + 68 * inputs)
     parts = (members + outsiders) * (32 + (68 + 34) * inputs) if outsiders else 0

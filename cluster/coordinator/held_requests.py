@@ -20,7 +20,7 @@ MAX_RESTORE_MESSAGES = 64
 
 
 class HeldRequests:
-    """Accepts requests and their outcomes from nodes, after verifying their signatures."""
+    """Restores a coordinator's lost requests and results from the nodes' copies, after verifying their signatures."""
 
     def __init__(
         self, roster: Roster, wallets: Mapping[bytes, Wallet], jobs: Jobs, sessions: Sessions
@@ -31,7 +31,7 @@ class HeldRequests:
         self._sessions = sessions
 
     def request(self, request_id: bytes, request: SignedMessage, turn: Turn) -> None:
-        """Store a request that a node holds as if its client had sent it, without replying to the client."""
+        """Restore a request from a node's copy, as if its client had sent it, but without replying to the client."""
         inner = open_inner(request, Kind.REQUEST)
         header = inner.header
         enrolled = self._roster.client(header.sender) is not None
@@ -49,7 +49,7 @@ class HeldRequests:
             turn.store(RequestRecord(turn.now.wall_ms, request), header.wallet_id)
 
     def parts(self, message: Message, parts: HeldParts, turn: Turn) -> None:
-        """Accept a node's partial signatures from a session that awaits a cosigner. All its nodes' parts restore it."""
+        """Accept a node's copy of its partial signatures, to restore a session that waits for an external cosigner."""
         job = self._job_of(message)
         if job is not None and job.state == State.OPEN:
             self._sessions.held_parts(job, message, parts, turn)
@@ -61,9 +61,11 @@ class HeldRequests:
             self._sessions.held_final(job, final, turn)
 
     def _job_of(self, message: Message) -> Job | None:
-        """Return the job that a message refers to, or None. Raise BadMessage for a non-member or a flood.
+        """Return the state of the request that a restore message refers to, or None if it is unknown or has
+        ended.
 
-        These messages are costly to verify, especially for a quorum tree with many inputs.
+        Raise BadMessage if the sender is not a wallet member or exceeds MAX_RESTORE_MESSAGES, because these
+        messages are costly to verify.
         """
         job, node = self._jobs.whole.get(message.header.request_id), message.header.sender
         if job is None:

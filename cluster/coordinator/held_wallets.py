@@ -1,4 +1,4 @@
-"""Restores wallets from the nodes to a coordinator that lost them, once their members have acknowledged them."""
+"""Restores a coordinator's lost wallets from the nodes' copies, checking the members' signed acknowledgements."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ MAX_UNPROVEN = 64
 
 @dataclass(slots=True)
 class _Unproven:
-    """A wallet that nodes offered without proof, and the acknowledgements collected for it so far."""
+    """A wallet offered by nodes for restoring but not yet verified, and the members' acknowledgements so far."""
 
     held: HeldWallet
     wallet: Wallet
@@ -39,7 +39,7 @@ class _Unproven:
 
 
 class HeldWallets:
-    """Accepts wallets and used address indexes from nodes."""
+    """Restores a coordinator's lost wallets and used address indexes from what the nodes report."""
 
     def __init__(self, roster: Roster, makings: Keygens) -> None:
         self._roster = roster
@@ -48,12 +48,14 @@ class HeldWallets:
         self._unproven: dict[tuple[bytes, bytes], _Unproven] = {}
 
     def lacks(self, wallet_id: bytes) -> bool:
-        """Return True if no finished wallet has this id. A mere proposal with the id may be a different wallet."""
+        """Return True if no finished wallet has this id. A mere proposal does not count, as clients pick ids."""
         known = self._keygens.wallets.get(wallet_id)
         return known is None or not known.may_sign
 
     def take(self, node: bytes, held: HeldWallet, turn: Turn) -> None:
-        """Accept a missing wallet from a node. Raise BadMessage if it fails verification."""
+        """Restore a wallet that this coordinator lacks from a node's copy. Raise BadMessage if it fails
+        verification.
+        """
         if len(self._keygens.all) >= MAX_KEYGENS:
             raise BadMessage("held-wallet", "the coordinator has too many wallets")
         try:
@@ -75,10 +77,10 @@ class HeldWallets:
         self._store(held, wallet, (), turn)
 
     def _hold_unproven(self, node: bytes, held: HeldWallet, wallet: Wallet) -> None:
-        """Hold a wallet with no proposal or acks, as from a restored node, until its members acknowledge it
-        again.
+        """Keep an offered wallet in memory until its members acknowledge it again.
 
-        Each offer is tracked separately, so a node that sends false recovery data cannot block the true data.
+        A node restored from a backup offers its wallets with neither the proposal nor the acknowledgements.
+        Each version of the recovery data is tracked separately, so that a false one cannot block the true one.
         """
         offer = digest(held.charter), digest(held.recovery_data)
         self._unproven[offer] = self._unproven.pop(offer, _Unproven(held, wallet))
@@ -90,8 +92,8 @@ class HeldWallets:
                 del self._unproven[old]
 
     def acknowledged(self, message: Message, ack: bytes, turn: Turn) -> None:
-        """Count a member's acknowledgement of an unproven wallet. With t of them, at least one is from an
-        honest node.
+        """Count a member's acknowledgement of a wallet being restored. Any t of them include one from an honest
+        node.
         """
         charter = message.header.request_id
         offers = {offer: unproven for offer, unproven in self._unproven.items() if offer[0] == charter}
@@ -119,7 +121,7 @@ class HeldWallets:
             self._store(doubted.held, wallet, tuple(acks.values()), turn)
 
     def _store(self, held: HeldWallet, wallet: Wallet, acks: tuple[bytes, ...], turn: Turn) -> None:
-        """Store a verified wallet with its acknowledgements, and fail any other proposal with its id."""
+        """Store a verified wallet with its acknowledgements, and mark other proposals with the same id as failed."""
         charter, now_ms = wallet.charter, turn.now.wall_ms
         entries: list[Body] = [
             KeygenFailed(now_ms, other.digest, other.session_id, "keygen-other")

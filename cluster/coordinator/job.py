@@ -25,7 +25,7 @@ from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
 
 NONCE_MARGIN_MS = 15_000
-"""Nonces and verdicts that expire within this time are not used in an order."""
+"""Nonces and verdicts that expire within this time are not used for a new signing session."""
 
 RETRY_MS = 2_000
 """The backoff before a node is retried after its second failed session. It doubles with each further failure."""
@@ -34,7 +34,7 @@ LONGEST_REST_MS = 10 * 60_000
 """The maximum backoff for a node that failed sessions."""
 
 NONCES_FOLLOW_MS = 1_000
-"""A node sends nonces right after its approval, so they are not requested for this long."""
+"""How long after a node's approval to wait for its nonces, which it sends unprompted, before requesting them."""
 
 
 class State(StrEnum):
@@ -49,7 +49,7 @@ class State(StrEnum):
 
 
 def nodes_of(wallet: Wallet, route: Route) -> tuple[bytes, ...]:
-    """Return the identity keys of the nodes on a route, in charter order."""
+    """Return the identity keys of the nodes that can sign on a spend path, in charter order."""
     return tuple(m.identity for i, m in enumerate(wallet.charter.members) if i in route.nodes)
 
 
@@ -59,7 +59,7 @@ Answered = tuple[tuple[bytes, ...], SignedMessage]
 
 @dataclass(slots=True)
 class Session:
-    """One signing session: its order and the partial signatures received so far."""
+    """One signing session: its signers, the signing order sent to them, and the partial signatures received so far."""
 
     session_id: bytes
     members: tuple[bytes, ...]
@@ -77,7 +77,7 @@ class Session:
 
 @dataclass(frozen=True, slots=True)
 class Debt:
-    """A session that a node left unanswered, and the time from which the node may be retried if it is needed."""
+    """A signing session that a node left unanswered, and the end of that node's retry backoff."""
 
     session_id: bytes
     rests_until_ms: int
@@ -128,7 +128,7 @@ class Job:
         return self.subject.request_id
 
     def waits(self, now: Now) -> bool:
-        """Return True while an earlier session may still be restored from the nodes, so that no new one may start."""
+        """Return True while new sessions are blocked because the nodes may still restore a session that was lost."""
         return self.holds_until_ms is not None and now.monotonic_ms < self.holds_until_ms
 
     @property
@@ -164,11 +164,13 @@ class Job:
     # Nodes that owe a reply.
 
     def owes(self, node: bytes) -> bool:
-        """Return True if the node left a session unanswered and has not answered it since."""
+        """Return True if the node left a signing session unanswered and has still not replied to that session."""
         return node in self.debts
 
     def rested(self, node: bytes, now: Now) -> bool:
-        """Return True if the node owes no reply or its backoff has ended."""
+        """Return True if the node may be asked to sign: it left no session unanswered, or its retry backoff has
+        ended.
+        """
         debt = self.debts.get(node)
         return debt is None or debt.rests_until_ms <= now.monotonic_ms
 
@@ -181,14 +183,14 @@ class Job:
         self.lost_at_ms = now.monotonic_ms
 
     def settle(self, node: bytes, session_id: bytes) -> None:
-        """Clear the node's debt if it was for this session."""
+        """Note the node's late reply to this session, so that it no longer counts as having left it unanswered."""
         if node in self.debts and self.debts[node].session_id == session_id:
             del self.debts[node]
 
     # Nodes that are ready to sign.
 
     def has_nonces(self, node: bytes, now: Now) -> bool:
-        """Return True if the node has sent nonces that stay valid long enough for an order."""
+        """Return True if the node has sent nonces that stay valid long enough to start a signing session."""
         return node in self.nonces and self.nonces[node][0].expires_at_ms > now.wall_ms + NONCE_MARGIN_MS
 
     def nonces_follow(self, node: bytes, now: Now) -> bool:
@@ -197,7 +199,9 @@ class Job:
         return approved_at_ms is not None and now.monotonic_ms - approved_at_ms < NONCES_FOLLOW_MS
 
     def state_now(self, now: Now) -> str:
-        """Return the state to report to the client. An open request is signing, asking, waiting or gathering."""
+        """Return the state to report to the client; for an open request, `signing`, `asking`, `waiting` or
+        `gathering`.
+        """
         if self.state != State.OPEN:
             return self.state
         if self.current is not None:

@@ -1,11 +1,12 @@
-"""The coordinator's store of signing requests, with one job each, rebuilt from the record log.
+"""The coordinator's store of signing requests (one `Job` each), rebuilt from the record log.
 
-A request starts `open`, may become `cosigning` (waiting for a cosigner to sign last), and ends as `final` (a
-verified transaction), `refused` (no quorum remains), `expired` or `closed`. An ended request is reduced to a
-trace (see `cluster.requests.request_store`).
+A request starts `open`, may become `cosigning` (waiting for an external cosigner to sign last), and ends as
+`final` (a verified transaction), `refused` (no quorum remains), `expired` or `closed`. Of an ended request only
+a short summary, its trace, is kept (see `cluster.requests.request_store`).
 
-A request is proposed to the nodes first and parsed at the next event, in parallel with them. Until then it is
-`unread`. If it turns out to be invalid, only its records remain.
+To save time, a request is forwarded to the nodes before the coordinator parses it. Until it is parsed, at the
+next event, it is `unread`. If it turns out to be invalid, it is dropped from memory and only its records
+remain.
 """
 
 from __future__ import annotations
@@ -44,8 +45,8 @@ _STATES = {"refused": State.REFUSED, "request-expired": State.EXPIRED}  # keyed 
 class JobTrace(Trace):
     """The outcome of an ended request or, if `request` is set, a request that is stored but not yet parsed.
 
-    `next_indexes` are the wallet's used indexes on arrival, so that the same outputs always count as the
-    wallet's own.
+    `next_indexes` are the wallet's next unused address indexes when the request arrived. Parsing uses them, so
+    that it always recognises the same outputs as the wallet's own.
     """
 
     request: SignedMessage | None = None
@@ -73,10 +74,11 @@ class Jobs(RequestStore[Job, JobTrace]):
         return len(self.open()) < MAX_OPEN and not self.crowded(client, wall_ms)
 
     def given_before(self, job: Job) -> tuple[SignerPart, ...]:
-        """Return the partial signatures already issued to this client for the same spend and cosigner nonces,
-        if any.
+        """Return any partial signatures already sent to this client for the same spend and external cosigner
+        nonces.
 
-        A cosigner's nonces must never be used with a second set of partial signatures.
+        The caller reuses them, because a cosigner that signed two different sets with one nonce would leak its
+        key.
         """
         for other in self.waiting(job):
             quorum = frozenset(part.participant for part in other.parts)
@@ -97,11 +99,11 @@ class Jobs(RequestStore[Job, JobTrace]):
         ]
 
     def knows(self, request_id: bytes) -> bool:
-        """Return True if this request is open, unread, ended or archived."""
+        """Return True if this request is known, whether it is open, not yet parsed, ended or archived."""
         return request_id in self.whole or request_id in self.unread or self.trace(request_id) is not None
 
     def is_in_memory(self, request_id: bytes) -> bool:
-        """Return True if this request is in memory, whether open, unread or ended."""
+        """Return True if this request is in memory (open, not yet parsed or ended), and not only archived on disk."""
         return request_id in self.whole or request_id in self.unread or request_id in self.ended
 
     # Archived requests. Their transactions are served from disk, or by a node.
@@ -115,7 +117,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         self.chosen = frozenset(i for i, trace in self.ended.items() if trace.expires_at_ms < since_ms)
 
     def needs(self, entry: Body) -> bool:
-        """Return True if a restart must still replay this record after the selected requests are archived."""
+        """Return True if the next snapshot must keep this record, because a restart needs it."""
         match entry:
             case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
@@ -132,12 +134,14 @@ class Jobs(RequestStore[Job, JobTrace]):
     # Requests that are stored before they are parsed.
 
     def trusts(self, client: bytes, wall_ms: int) -> bool:
-        """Return True if the client sent no invalid request in the last hour. Otherwise it could fill the disk."""
+        """Return True if the client sent no invalid request in the last hour, so its requests may be stored
+        unparsed.
+        """
         invalid_at_ms = self._invalid_at_ms.get(client)
         return invalid_at_ms is None or invalid_at_ms <= wall_ms - FAILED_WINDOW_MS
 
     def read(self, trace: JobTrace) -> Job:
-        """Parse an unread request into a job. Raise BadRequest or BadMessage if it is invalid."""
+        """Parse a stored request and return its new `Job`. Raise BadRequest or BadMessage if it is invalid."""
         assert trace.request is not None  # an unread trace still holds its request
         next_receive, next_change = trace.next_indexes
         wallet = self._wallets[trace.wallet_id]
@@ -192,7 +196,9 @@ class Jobs(RequestStore[Job, JobTrace]):
         )
 
     def _fail(self, request_id: bytes, code: str, at_ms: int) -> None:
-        """Mark a request as failed, counting it once against its client. A parsed one stays in memory for an hour."""
+        """Mark a request as failed and count it once against its client's quota. A parsed request is kept for
+        an hour.
+        """
         item = self._item(request_id)
         is_new = item.state in {State.OPEN, State.COSIGNING}
         item.state, item.codes = _STATES.get(code, State.CLOSED), (code,)
@@ -207,7 +213,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         return self.whole.get(request_id) or self.unread.get(request_id) or self.ended[request_id]
 
     def _close(self, request_id: bytes) -> JobTrace:
-        """Reduce an ended request to its trace."""
+        """Replace an ended request's full state with a summary of its outcome, and return the summary."""
         if request_id in self.whole:
             self.end(self.whole[request_id])
         elif request_id in self.unread:

@@ -281,14 +281,16 @@ class KeygenHandler:
                 self._replies.repeat(keygen, turn, only=node)
 
     def brief(self, node: bytes, wallet_id: bytes, turn: Turn) -> None:
-        """Send an air-gapped member what it needs for its next step, for one wallet or, with NO_ID, for all."""
+        """Send an air-gapped signer its next key generation messages, for one wallet or, with NO_ID, for all."""
         for keygen in self.makings.values():
             index = keygen.charter.participant(node)
             if index is not None and wallet_id in {NO_ID, keygen.charter.wallet_id}:
                 self._replies.brief(keygen, index, node, turn)
 
     def receive_stages(self, node: bytes, wallets: tuple[WalletState, ...], turn: Turn) -> None:
-        """Send the final message for each complete wallet that a node's `Hello` reports as still unfinished."""
+        """Resend the final key generation message for each complete wallet that a node's `Hello` lists as
+        unfinished.
+        """
         for state in wallets:
             for keygen in self.makings.values():
                 waits = keygen.stage == Stage.COMPLETE and state.stage == NodeStage.COPIED
@@ -297,6 +299,6 @@ class KeygenHandler:
 
 
 def _progress(keygen: Keygen) -> tuple[str, int, int, int, int]:
-    """Return a summary of progress. The client is notified whenever it changes."""
+    """Return the stage and reply counts of a key generation. The client is notified whenever they change."""
     counts = (len(keygen.consents), len(keygen.acks), len(keygen.declined), len(keygen.unfinished))
     return keygen.stage, *counts

@@ -68,20 +68,22 @@ class KeygenReplies:
 
     @staticmethod
     def reject(message: Message, turn: Turn) -> None:
-        """Tell a client that its proposal was rejected, so that it does not wait for owners who are never asked."""
+        """Tell a client that its wallet proposal was rejected, so that it stops waiting for the owners' approvals."""
         header = message.header
         turn.send_about(
             header, Kind.STATUS, header.sender, Status(StatusState.REJECTED, ("keygen-rejected",), ())
         )
 
     def repeat(self, keygen: Keygen, turn: Turn, only: bytes | None = None) -> None:
-        """Resend the current stage's message to each member that has not replied, or to `only` that member."""
+        """Resend the current stage's message to each member that has not replied. `only` limits this to one member."""
         for index, member in enumerate(keygen.charter.members):
             if only is None or only == member.identity:
                 self._repeat_to(keygen, index, member.identity, turn)
 
     def brief(self, keygen: Keygen, index: int, node: bytes, turn: Turn) -> None:
-        """Send the current stage's messages to an air-gapped member, which restarts its session on every run."""
+        """Send an air-gapped signer all messages that it needs for this stage, since it keeps no session
+        between runs.
+        """
         keygen.said_at_ms = {key: at_ms for key, at_ms in keygen.said_at_ms.items() if key[1] != node}
         gathering = keygen.gathering if keygen.stage == Stage.SECOND and index not in keygen.seconds else None
         if gathering is not None:

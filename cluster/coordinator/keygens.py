@@ -40,7 +40,7 @@ MAX_PROPOSED = 16
 """The maximum number of key generations in progress at once."""
 
 MAX_KEYGENS = 1024
-"""The maximum number of proposals ever stored. A client that exhausts it should be removed from the roster."""
+"""The maximum number of wallet proposals ever stored. A client that uses them up should be removed from the roster."""
 
 
 class Stage(StrEnum):
@@ -110,7 +110,7 @@ class Keygens:
         self.wallets: Mapping[bytes, Wallet] = self._wallets
 
     def borrow(self, wallet: Wallet) -> None:
-        """Add a wallet without a record, for a rescue coordinator, which stores nothing."""
+        """Add a wallet in memory only. This is for the emergency (rescue) coordinator, which has no database."""
         self._wallets[wallet.wallet_id] = wallet
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:

@@ -1,7 +1,6 @@
-"""The coordinator's mailbox: each sender's latest message on a subject, and the nodes' receipts for it.
+"""Holds messages for nodes that are offline: each sender's latest one per subject, with the nodes' receipts.
 
-Approvers' replies to requests, their consents to policy changes, and freezes wait here for nodes that are
-offline.
+The messages are approvers' replies to requests, their consents to policy changes, and wallet freezes.
 """
 
 from __future__ import annotations

@@ -1,5 +1,4 @@
-"""Notifies nodes of signed payments. A node that was not asked gets the final transaction first, then the
-request.
+"""Notifies nodes of signed payments. A node that was not asked to sign gets the transaction, then the request.
 
 During a burst of payments, notifications are batched so that such a node wakes and syncs its disk once per
 batch.
@@ -17,7 +16,7 @@ from cluster.messages.kinds import Final, Kind, Propose
 
 RUN = 3
 BATCH_MS = 250
-"""After `RUN` payments that each follow the last within this time, notifications are batched for this long."""
+"""The batching delay. Batching starts after `RUN` consecutive payments that are less than this time apart."""
 
 MAX_BATCH = 16
 
@@ -38,7 +37,7 @@ class PaymentNotifier:
         self._late_ms: dict[tuple[bytes, bytes], int] = {}
 
     def ended(self, job: Job, final: Final, turn: Turn) -> None:
-        """Notify the wallet's members of a signed payment. Those that were not asked may be notified in a batch."""
+        """Notify the wallet's nodes of a signed payment. For nodes that were not asked to sign, this may be batched."""
         now_ms = turn.now.monotonic_ms
         for member in job.subject.wallet.charter.members:
             if member.identity not in job.spared:
@@ -55,8 +54,8 @@ class PaymentNotifier:
             self.send_to_all(turn)
 
     def before_asking(self, nodes: Container[bytes], turn: Turn) -> None:
-        """Flush pending notifications if any is for one of these nodes, so that it judges with an up-to-date
-        history.
+        """Send the batched notifications now if any is for one of `nodes`, so that its policy sees all past
+        payments.
         """
         if any(node in nodes for job in self._batch for node in job.spared):
             self.send_to_all(turn)

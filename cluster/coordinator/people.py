@@ -125,7 +125,7 @@ class PeopleHandler:
         self._send_status(job, person, turn)
 
     def held(self, signed: SignedMessage, turn: Turn) -> None:
-        """Accept an approver's reply that a node restored, as if the approver had sent it."""
+        """Restore an approver's reply from a node's copy, as if the approver had sent it."""
         message = open_inner(signed, Kind.PERSON_SAYS)
         body = message.body
         assert isinstance(body, ApproverReply)
@@ -168,7 +168,7 @@ class PeopleHandler:
 
     @property
     def busy(self) -> bool:
-        """True while any reply or receipt is still held."""
+        """True while any approver's reply, with the nodes' receipts for it, is still kept in memory."""
         return bool(self._replies)
 
     def who_replied(self, request_id: bytes) -> frozenset[bytes]:
@@ -178,7 +178,7 @@ class PeopleHandler:
     # Receipts from nodes.
 
     def receipt(self, message: Message, turn: Turn) -> None:
-        """Store a node's receipt if it covers the approver's latest reply, which stops the resending."""
+        """Store a node's receipt for an approver's latest reply, so that the reply is no longer resent to that node."""
         body, node = message.body, message.header.sender
         assert isinstance(body, PersonReceipt)
         reply = self._replies.get(message.header.request_id, {}).get(body.person)
@@ -228,10 +228,10 @@ class PeopleHandler:
                 self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
 
     def _lacking(self, job: Job, reply: Mail, turn: Turn) -> list[bytes]:
-        """Return the online nodes that have judged the request, lack a receipt for the reply, and are due a
-        resend.
+        """Return the online nodes to send an approver's reply to now: those with a verdict but no receipt for
+        the reply.
 
-        A refused request collects no more verdicts, so its replies also go to nodes that never judged it.
+        A refused request collects no more verdicts, so replies to it also go to nodes that sent no verdict.
         """
         now_ms = turn.now.monotonic_ms
         spends = {node: verdict.spend_id for node, (verdict, _) in job.verdicts.items()}

@@ -38,10 +38,10 @@ RETENTION_MS = 15 * 60_000
 """The longest time that an online node's announcement is kept. The node repeats it three times in this period."""
 
 MAX_KEPT_BYTES = 1024 * 1024
-"""The size limit of one node's announcements: two of the largest, or many typical ones."""
+"""The total size of announcements kept per node. It fits two announcements of the maximum size."""
 
 MAX_VETOES = 64
-"""The maximum number of stored vetoes per approver and node."""
+"""The maximum number of vetoes stored per approver against one air-gapped signer's policy changes."""
 
 MAX_A_DAY = 8
 """The maximum number of announcements stored on disk per air-gapped signer in 24 hours."""
@@ -61,7 +61,7 @@ class _Announced:
 
 
 class PolicyForwarder:
-    """Relays announcements to the other nodes and to approvers who ask, and consents to the announcing node."""
+    """Relays nodes' policy change announcements to other nodes and approvers, and their consents back."""
 
     def __init__(self, roster: Roster, mailbox: Mailbox, offline: Container[bytes] = ()) -> None:
         """Start with no announcements. `offline` holds the air-gapped signers, whose announcements are kept longer."""
@@ -119,7 +119,7 @@ class PolicyForwarder:
             self._relay(message, addressee, turn)
 
     def brief(self, node: bytes, turn: Turn) -> None:
-        """Send an air-gapped signer the other nodes' pending changes, and approvers' replies to its own."""
+        """Send an air-gapped signer the other nodes' pending policy changes, and the replies to its own changes."""
         self._forget_old(turn)
         messages = [veto for (target, _, _), veto in self._vetoes.items() if target == node]
         for announced in (
@@ -134,7 +134,7 @@ class PolicyForwarder:
             self._relay(message, node, turn)
 
     def greeted(self, node: bytes, turn: Turn) -> None:
-        """Send a node that just started the announcements of the air-gapped signers."""
+        """Send the air-gapped signers' policy change announcements to a node that has just started."""
         for announcer, kept in self._announced.items():
             for announced in kept if announcer in self._offline and announcer != node else ():
                 if announced.until_ms >= turn.now.wall_ms:
@@ -186,7 +186,9 @@ class PolicyForwarder:
     # Stored announcements.
 
     def _announce(self, message: Message, turn: Turn) -> None:
-        """Store an announcement, and resend the approvers' unacknowledged replies to its node."""
+        """Store a policy change announcement, and resend to its author the approvers' replies that it has not
+        confirmed.
+        """
         self._forget_old(turn)
         node, wall_ms, change_id = message.header.sender, turn.now.wall_ms, terms_of(message).id
         old = self._find(change_id)
@@ -227,7 +229,9 @@ class PolicyForwarder:
         return self._mailbox.about(Kind.POLICY_CONSENT, announced.terms.id)
 
     def _store_reply(self, message: Message, turn: Turn) -> None:
-        """Keep an approver's latest reply to a change, so that its node gets the reply even if it is offline now."""
+        """Keep an approver's latest reply to a policy change, for delivery when the announcing node is next
+        reachable.
+        """
         body, sender = message.body, message.header.sender
         assert isinstance(body, PolicyConsent)
         announced = self._find(body.change_id)

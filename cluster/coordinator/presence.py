@@ -35,7 +35,7 @@ class Presence:
         self._wrong_clocks: dict[bytes, SignedMessage] = {}
 
     def receive_clock(self, message: Message, wall_ms: int) -> None:
-        """Keep a node's heartbeat if it shows a clock offset so large that messages expire on arrival."""
+        """Keep a node's heartbeat as evidence if its clock is so far off that messages expire on arrival."""
         if isinstance(message.body, Heartbeat):
             self._wrong_clocks.pop(message.header.sender, None)
             is_wrong = abs(message.body.clock_ms - wall_ms) > MESSAGE_LIFE_MS
@@ -80,7 +80,9 @@ class Presence:
         return seen.hello if seen is not None else None
 
     def may_restore(self, wallet_id: bytes, roster: Roster) -> bool:
-        """Return True if a node may yet restore this wallet, because it lists the wallet or has sent no `Hello`."""
+        """Return True if some node may still send a copy of this lost wallet: it lists the wallet or has sent
+        no `Hello`.
+        """
         hellos = [self.hello(node.identity) for node in roster.nodes]
         return any(
             hello is None or any(state.wallet_id == wallet_id for state in hello.wallets) for hello in hellos

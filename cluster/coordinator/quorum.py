@@ -1,4 +1,4 @@
-"""Finds a set of signers that meets the conditions of all its members, preferring the fastest nodes."""
+"""Finds a quorum that meets each signer's policy conditions on its co-signers, preferring the fastest nodes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ MAX_SEARCHED = 8
 
 
 class Candidate(Struct, frozen=True):
-    """A node that is ready to sign: its seat, its conditions on the other signers, and the nodes that it distrusts."""
+    """A node that is ready to sign: its role and policy (`seat`), its conditions on co-signers, and whom it
+    distrusts.
+    """
 
     node: bytes
     seat: Seat

@@ -40,7 +40,7 @@ ANSWER_MS = 8_000
 """How long a node has to send an item before another node may be asked for it."""
 
 FRESH_MS = 5_000
-"""How long a node's report of used addresses is passed on to clients. It may sign for other clients at any time."""
+"""How long a node's report of used addresses is passed on to clients. Any new payment can make the report outdated."""
 
 REPEAT_MS = 2_000
 """The interval between checks for items that still need requesting."""
@@ -55,7 +55,7 @@ class _Asked:
 
 
 class RebuildingHandler:
-    """Tracks, in memory, what each node holds and which items were requested from it."""
+    """Restores a coordinator's lost wallets and requests by fetching them from the nodes that have copies."""
 
     def __init__(self, wallets: HeldWallets, signing: SigningHandler, people: PeopleHandler) -> None:
         self._wallets = wallets
@@ -67,7 +67,9 @@ class RebuildingHandler:
         self._overdue: dict[bytes, list[bytes]] = {}
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle a node's list of held items, or one item. Raise BadMessage if it is unsolicited or invalid."""
+        """Handle a node's list of its wallets and requests, or a copy of one. Raise BadMessage if unsolicited
+        or invalid.
+        """
         match message.body:
             case HeldList() as held:
                 self._lists[message.header.sender] = held
@@ -92,7 +94,9 @@ class RebuildingHandler:
         self._ask(turn)
 
     def remind(self, node: bytes, hello: Hello, turn: Turn) -> None:
-        """Use a node's `Hello` to detect that its list of held items, sent only once, or a wallet was lost in
+        """Check a node's `Hello` for wallets that this coordinator lacks, and arrange to fetch them.
+
+        A node sends its list of wallets and requests only once, and the list or a wallet may be lost in
         transit.
         """
         complete = [item.wallet_id for item in hello.wallets if item.stage == Stage.COMPLETE]
@@ -104,9 +108,10 @@ class RebuildingHandler:
             self._lists[node] = HeldList(tuple(lost), held.requests)
 
     def vouch(self, question: Message, turn: Turn) -> None:
-        """Send a client each node's fresh signed report of used addresses, and ask nodes to renew stale ones.
+        """Send a client each node's recent signed report of used addresses, and ask for a new report where it
+        is stale.
 
-        A node on release 1 ignores the renewal request.
+        A node that runs release 1 of Assent ignores the request for a new report.
         """
         for node, (signed, heard_at_ms) in self._signed_lists.items():
             if turn.now.monotonic_ms - heard_at_ms > FRESH_MS:
@@ -130,7 +135,7 @@ class RebuildingHandler:
         return now_ms + REPEAT_MS if self._asked else None
 
     def _was_asked(self, item_id: bytes, message: Message) -> None:
-        """Allow one reply per request, even a late one, which may be all that a slow connection delivers."""
+        """Raise BadMessage unless this wallet or request was asked of the sender. One late reply is still accepted."""
         node, asked = message.header.sender, self._asked.get(item_id)
         if asked is not None and asked.node == node:
             del self._asked[item_id]
@@ -149,7 +154,9 @@ class RebuildingHandler:
         )
 
     def _ask(self, turn: Turn) -> None:
-        """Ask each node for missing items that are not yet requested. Wallets come first, since requests need them."""
+        """Ask each node for the wallets and requests still missing here. Wallets come first, since requests
+        need them.
+        """
         for node, held in self._lists.items():
             free_slots = max(0, ASKED_AT_ONCE - sum(entry.node == node for entry in self._asked.values()))
             lacking = [entry.wallet_id for entry in held.wallets if self._wallets.lacks(entry.wallet_id)]

@@ -1,6 +1,4 @@
-"""Relays for messages that the coordinator forwards unchanged and never stores: freezes, heartbeats, clocks,
-trials and swaps.
-"""
+"""Forwards messages unchanged, without storing them on disk: freezes, heartbeats, clock checks, dry runs and swaps."""
 
 from __future__ import annotations
 
@@ -30,11 +28,11 @@ from cluster.requests.request_store import HasQuota
 from cluster.roster.roster import Roster
 
 MAX_KEPT = 8
-"""The maximum number of wallets for which one issuer's freeze is kept."""
+"""The maximum number of wallet freezes kept in memory for each node or approver that issues them."""
 
 
 class FreezeForwarder:
-    """Relays freezes to the nodes and their receipts back. Issuers repeat their freezes, so none is stored on disk."""
+    """Relays wallet freezes to the nodes, and the receipts back. Issuers resend freezes, so none is stored on disk."""
 
     def __init__(self, roster: Roster, mailbox: Mailbox) -> None:
         self._roster = roster
@@ -99,10 +97,10 @@ LIVES_KEPT = 4
 """The number of boot ids per node whose latest heartbeat is kept, so that two running copies are both seen."""
 
 ANSWER_AFTER_MS = 250
-"""The delay before answering a heartbeat, so that two nodes that send at the same time see each other in either
-order.
+"""The delay before a heartbeat is answered with the other nodes' latest heartbeats.
 
-With an immediate answer, each would miss one of the other's heartbeats whenever their order changed.
+It lets two nodes that send at about the same time each get the other's newest heartbeat. Without it, a node
+would miss one whenever their order of arrival changed.
 """
 
 
@@ -188,10 +186,10 @@ class ClockForwarder:
 
 
 class DryRunForwarder:
-    """Relays a client's trial to every node, and their replies back.
+    """Relays a client's dry run of a payment to every node, and the nodes' replies back.
 
-    A trial can be as large as a request and goes to all nodes, so each client is held to the quota that nodes
-    apply.
+    A dry run can be as large as a request and goes to all nodes, so each client gets the same quota here as at
+    the nodes.
     """
 
     def __init__(self, roster: Roster, request_store: HasQuota) -> None:
@@ -199,7 +197,7 @@ class DryRunForwarder:
         self._tries = QueryLimit(request_store)
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Relay a trial or its reply unchanged. The recipient verifies its signature."""
+        """Relay a payment's dry run, or a node's reply to it, unchanged. The recipient verifies the signature."""
         header, body = message.header, message.body
         addressees = [node.identity for node in self._roster.nodes]
         if isinstance(body, DryRunReply):
@@ -217,7 +215,7 @@ class DryRunForwarder:
 
 
 class SwapForwarder:
-    """Relays a client's swap query to the node that it names, and the reply back."""
+    """Relays a client's query for a wallet's Lightning swaps to the node named in the query, and the reply back."""
 
     def __init__(self, roster: Roster) -> None:
         self._roster = roster

@@ -1,10 +1,11 @@
-"""An emergency coordinator that requests one rescue itself, collects its signatures, and does nothing else.
+"""An emergency coordinator that requests one rescue (emergency sweep), collects its signatures, and does no
+more.
 
 It runs under the identity of a node or client in the roster whose seed the owner still has. A node accepts it
-only if that node's owner named it, and then only for rescues (see `cluster.node.rescue_gate`).
+only if that node's owner has allowed that identity, and then only for rescues (see `cluster.node.rescue_gate`).
 
-It stores nothing on disk. After a restart it makes the request again, and the owners' approvals still count
-because they refer to the spend.
+It stores nothing on disk. After a restart it makes the request again. The owners' approvals still count,
+because they refer to the transaction and not to the request.
 """
 
 from __future__ import annotations
@@ -31,14 +32,16 @@ _FROM_NODES = {
 """The kinds accepted from nodes: those needed for signing, clock checks and rollback detection."""
 
 _NOT_TO_NODES = {Kind.STATUS, Kind.PARTLY_SIGNED, Kind.HELD_ASK}
-"""The kinds never sent to nodes: those meant for the client, and those that only a real coordinator may send."""
+"""Message kinds that a rescue coordinator never sends to nodes: those for clients, and regular coordinators'
+queries.
+"""
 
 _FROM_APPROVERS = {Kind.HELLO, Kind.STATUS_QUERY, Kind.PERSON_SAYS}
-"""The kinds accepted from approvers, whose approval a policy may require: their queries and their replies."""
+"""Message kinds accepted from approvers (queries and replies), since a policy may require their approval."""
 
 
 class RescueCoordinator(Coordinator):
-    """A coordinator that collects the signatures for one rescue of one wallet."""
+    """A coordinator that collects the signatures for one rescue (emergency sweep) of one wallet."""
 
     def __init__(
         self, *, roster: Roster, roster_digest: bytes, identity: Identity, boot_id: bytes, wallet: Wallet
@@ -57,7 +60,7 @@ class RescueCoordinator(Coordinator):
         self.request_id = NO_ID
 
     def ask(self, psbt: bytes, now: Now, entropy: bytes, *, life_ms: int) -> tuple[Subject, Step]:
-        """Request the rescue. Raise BadRequest for an invalid PSBT, or ValueError on a second call."""
+        """Ask the nodes to sign the rescue PSBT. Raise BadRequest if it is invalid, or ValueError on a second call."""
         if self.request_id != NO_ID:
             raise ValueError("a rescue coordinator makes only one request")
         turn = Turn(
@@ -73,7 +76,9 @@ class RescueCoordinator(Coordinator):
 
     @property
     def job(self) -> Job | JobTrace | None:
-        """The rescue's job while it is open, its trace once it has ended, or None before `ask`."""
+        """The rescue request's state while it is open, a summary of its outcome once it has ended, or None
+        before `ask`.
+        """
         jobs = self.signing.jobs
         return jobs.whole.get(self.request_id) or jobs.ended.get(self.request_id)
 
@@ -99,7 +104,7 @@ class RescueCoordinator(Coordinator):
         super()._handle(message, role, turn)
 
     def _end(self, turn: Turn) -> Step:
-        """Finish the step without its messages to the client, which would reach the node that shares this identity."""
+        """Finish the step, dropping messages meant for the client: they would go to the node whose identity we use."""
         step = super()._end(turn)
         people = {person.identity for person in self.roster.people}
         return Step(

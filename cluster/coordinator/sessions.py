@@ -39,7 +39,7 @@ MAX_HELD_SESSIONS = 4
 """The maximum number of sessions per request that one node may restore to the coordinator."""
 
 SESSION_LIFE_MS = 8_000
-"""How long an order's signers have to reply before the silent ones are skipped."""
+"""How long the signers of a session have to reply before the silent ones are skipped."""
 
 
 class Sessions:
@@ -101,7 +101,9 @@ class Sessions:
         self.begin(job, session, turn)
 
     def begin(self, job: Job, session: Session, turn: Turn) -> None:
-        """Send a session's order to the members that have not signed yet. Air-gapped members already have."""
+        """Start a session: ask each member for its partial signatures, except air-gapped ones, which have
+        signed already.
+        """
         job.sessions.append(session)
         job.possible_since_ms = None
         for node in session.members:
@@ -142,8 +144,8 @@ class Sessions:
             self._check_abandoned(job, session, turn)
 
     def _check_abandoned(self, job: Job, session: Session, turn: Turn) -> None:
-        """Check an abandoned session's replies: exclude the signers of invalid ones, and clear the debts of the
-        rest.
+        """Verify the replies to an abandoned session. Exclude nodes that sent invalid ones; the rest may be
+        chosen again.
         """
         guilty = self._invalid_signers(job, session)
         for node in session.psigs.keys() - guilty:
@@ -218,7 +220,9 @@ class Sessions:
         self._replies.send_to_client(job, job.subject.client, turn)
 
     def held_parts(self, job: Job, message: Message, held: HeldParts, turn: Turn) -> None:
-        """Accept a node's part of a session that this coordinator lost. The last node's part restores the session."""
+        """Accept a node's copy of its partial signatures in a lost session, and restore the session once all
+        have come.
+        """
         subject, session_id = job.subject, message.header.session_id
         me = subject.wallet.charter.participant(message.header.sender)
         signers = tuple(Signer(part.participant, part.pubnonces) for part in held.signers)
@@ -249,7 +253,7 @@ class Sessions:
             self._finish(job, Session(session_id, members, signers, Order((), ()), 0, given), turn)
 
     def held_final(self, job: Job, held: HeldFinal, turn: Turn) -> None:
-        """End a request with the signatures that a node holds. Raise BadMessage if they do not finalise it."""
+        """Finish a request from a node's copy of the final signatures. Raise BadMessage if they are invalid."""
         try:
             self._finalise(job, Signed(held.signatures, held.signers), turn)
         except BadRequest as bad:
@@ -274,8 +278,8 @@ class Sessions:
             self.close(job, bad.code, turn)
 
     def _end(self, job: Job, final: Final, turn: Turn) -> None:
-        """End this request, and any others for the same spend that were waiting for a cosigner, with the
-        transaction.
+        """Store the signed transaction as the result of this request and of any same-spend request awaiting a
+        cosigner.
         """
         for affected in (job, *self._jobs.waiting(job)):
             self._end_one(affected, final, turn)
@@ -298,7 +302,7 @@ class Sessions:
     def _convict(
         self, job: Job, session: Session, faults: Mapping[bytes, tuple[str, SignedMessage]], turn: Turn
     ) -> None:
-        """Exclude the misbehaving signers and store the evidence: the order's entries and their signed replies."""
+        """Exclude the misbehaving signers, and store the session's verdicts, nonces and their replies as evidence."""
         session.open = False
         proof = tuple(part for entry in session.order.entries for part in (entry.verdict, entry.nonces))
         for identity, (code, answer) in faults.items():
@@ -315,11 +319,11 @@ class Sessions:
         turn.store(record, job.subject.wallet.wallet_id)
 
     def lost(self, job: Job, node: bytes, turn: Turn, about: bytes = NO_ID) -> None:
-        """Handle a node that cannot finish its session. It is not blamed, but other nodes are preferred from
-        now on.
+        """Abandon the current session if `node` cannot finish it, and prefer other nodes next time. Nobody is
+        blamed.
 
-        If it refuses to sign with the node `about`, that node is set aside instead, unless it already distrusts
-        another.
+        If the cause is that `node` refuses to sign with the node `about`, then `about` is set aside instead.
+        That happens only for the first peer that `node` refuses in this request.
         """
         job.nonces.pop(node, None)
         session = job.current
@@ -331,7 +335,7 @@ class Sessions:
             self.pass_over(job, session, [about if first else node], turn)
 
     def pass_over(self, job: Job, session: Session, nodes: Iterable[bytes], turn: Turn) -> None:
-        """Abandon a session because of these nodes, which owe their reply from now on."""
+        """Abandon a session because of these nodes, and set them aside until they reply to it."""
         session.open = False
         for node in nodes:
             job.lose(node, session.session_id, turn.now)

@@ -48,9 +48,7 @@ MAX_RETRY_MS = 60_000
 """The longest wait before a node that replied `Busy` is asked again."""
 
 UNJUDGED_MS = 20_000
-"""The polling interval for a node that defers its verdict until its peers reply, as it announces the verdict
-only once.
-"""
+"""How often to poll a node whose verdict waits on its peers. It sends the verdict only once, which may get lost."""
 
 LOOK_EVERY_MS = 100
 """The minimum interval between timeout checks, so that they do not run for every incoming message."""
@@ -117,9 +115,7 @@ class SigningHandler:
         )
 
     def _decline(self, header: Header, code: str, turn: Turn) -> None:
-        """Reject a request, or reply `Busy` if this coordinator may just be out of date and nodes could still
-        sign it.
-        """
+        """Reject a request, or reply `Busy` if the error may only mean that our list of used addresses is outdated."""
         if code in BEHIND:
             self._busy(header, turn)
         else:
@@ -130,7 +126,7 @@ class SigningHandler:
         turn.send_about(header, Kind.BUSY, header.sender, Busy(10_000))
 
     def read(self, turn: Turn) -> None:
-        """Parse the requests that an earlier step stored and proposed, in parallel with the nodes' own parsing."""
+        """Parse the requests that an earlier step stored and forwarded unparsed, and close the invalid ones."""
         for trace in list(self.jobs.unread.values()):
             assert trace.request is not None  # an unread trace still holds its request
             header = header_of(trace.request.letter)
@@ -155,7 +151,9 @@ class SigningHandler:
                 job.untold = True
 
     def cosigned(self, message: Message, body: Cosigned, turn: Turn) -> None:
-        """Handle a cosigner's additions to a partly signed request, submitted by the request's client."""
+        """Handle the signatures that an external cosigner added to a partly signed request, as submitted by its
+        client.
+        """
         job = self.jobs.whole.get(message.header.request_id)
         if job is None or job.state != State.COSIGNING or job.subject.client != message.header.sender:
             self.query(message, turn)
@@ -199,7 +197,7 @@ class SigningHandler:
             raise BadMessage("request-stranger", "the sender is not a member of the request's wallet")
         if message.header.wallet_id != job.subject.wallet.wallet_id:
             raise BadMessage(
-                "letter-wallet", "wrong wallet id; nodes would reject an order that included this message"
+                "letter-wallet", "wrong wallet id; nodes would reject a signing order with this message"
             )
         if job.state != State.OPEN:
             if isinstance(message.body, PartialSignatures):  # a late signature still counts
@@ -247,7 +245,7 @@ class SigningHandler:
         if verdict.decision is Decision.APPROVE and verdict.spend_id != job.subject.spend_id:
             raise BadMessage(
                 "verdict-spend",
-                "the verdict approves another spend; nodes would reject an order that included it",
+                "the verdict approves a different transaction than the one in this request",
             )
         before = job.verdicts.get(node)
         job.verdicts[node] = (verdict, message.signed)
@@ -278,7 +276,7 @@ class SigningHandler:
         if message.header.session_id != NO_ID:
             raise BadMessage(
                 "nonces-used",
-                "the nonces already belong to a session; nodes would reject a new order with them",
+                "the nonces already belong to a signing session and cannot be used for a new one",
             )
         if len(body.pubnonces) != job.subject.nonce_count:
             raise BadMessage("nonces-count", "expected one nonce per signing task")

@@ -54,9 +54,8 @@ def requests_spending(
 
     Args:
         wallets: the client's wallets, by wallet id.
-        coins: the txids (32 bytes, internal byte order) that created the coins. Every PSBT that spends one
-        contains
-            these bytes, whatever its version.
+        coins: the txids (32 bytes, internal byte order) that created the coins. A PSBT of any version
+            contains the txids of its inputs, so records are filtered on these bytes before parsing.
     """
     requests: dict[bytes, ClientRequest] = {}
     for height, record in enumerate(records):
@@ -91,9 +90,10 @@ def _apply_record(
 def same_request(before: Iterable[ClientRequest], subject: Subject, wall_ms: int) -> ClientRequest | None:
     """Return an earlier request with the same PSBT that is signed, partly signed or still open, or None.
 
-    A different PSBT of the same transaction counts as a new request, or the nodes would judge something that
-    the user was not shown. The one exception protects a cosigner's key: once its nonces have been signed with,
-    only that result is ever returned.
+    A different PSBT of the same transaction counts as a new request; otherwise the nodes would judge a PSBT
+    that the user was not shown. The exception is a PSBT that repeats an external cosigner's nonces. If the
+    nodes have already signed with those nonces, that earlier request is returned, because signing twice with
+    one nonce would leak the cosigner's key.
     """
     # If two commands waited for one request, one may have closed it while the other received its signature.
     usable = (asked for asked in before if asked.signed is not None or not asked.closed)

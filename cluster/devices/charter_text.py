@@ -1,4 +1,4 @@
-"""Parses a user's wallet options into charter parts: outsiders, the favourite quorum and recovery leaves.
+"""Parses a user's options for a new wallet's charter: external keys, the key-path quorum and recovery leaves.
 
 Leaves use descriptor syntax with names in place of keys: `and_v(v:pk(heir),older(52560))`. A timelock may also
 be a duration (`older(365d)`) or a date (`after(2030-01-31)`).
@@ -35,7 +35,7 @@ _HELP = (
 
 @dataclass(frozen=True, slots=True)
 class Parts:
-    """The parsed wallet options, with participants given by index."""
+    """A new wallet's external keys (`outsiders`), recovery leaves and key-path quorum (`favourite`, as indexes)."""
 
     outsiders: tuple[Outsider, ...] = ()
     leaves: tuple[LeafPlan, ...] = ()
@@ -43,7 +43,7 @@ class Parts:
 
     @property
     def cosigning(self) -> int:
-        """The number of outsiders that cosign."""
+        """The number of external keys that are cosigners, as opposed to heirs."""
         return sum(outsider.cosigns for outsider in self.outsiders)
 
 
@@ -86,8 +86,9 @@ class Shape:
         return spec_of(self.scheme)
 
     def favourite(self, members: int) -> tuple[int, ...]:
-        """Return the key-path quorum of a quorum tree: the requested one, or else the first `threshold`
-        participants.
+        """Return the participants who sign by the Taproot key path of a t-of-n MuSig2 wallet.
+
+        They are those that the user chose, or else the first `threshold` participants.
         """
         cosigners = members + self.parts.cosigning
         if self.scheme != MUSIG2_SCHEME or self.threshold >= cosigners:
@@ -95,7 +96,7 @@ class Shape:
         return self.parts.favourite or tuple(range(self.threshold))
 
     def fits(self, charter: Charter) -> bool:
-        """Return True if a charter has this scheme, threshold, outsiders, leaves and favourite quorum."""
+        """Return True if a charter has this scheme, threshold, external keys, recovery leaves and key-path quorum."""
         return (charter.scheme, charter.t, charter.outsiders, charter.leaves, charter.favourite) == (
             self.scheme,
             self.threshold,

@@ -114,7 +114,10 @@ class Client(Device):
     def ask_for(
         self, read: Subject, now: Now, entropy: bytes, *, life_ms: int = REQUEST_LIFE_MS
     ) -> tuple[bytes, Step]:
-        """Request signatures for a subject from `read_once`. The second PSBT library checks it after it is sent."""
+        """Request signatures for a PSBT parsed by `read_once`, and return the request id and the step.
+
+        The PSBT is cross-checked with a second parser later, before any reply is accepted.
+        """
         turn = self._turn(now, entropy)
         nonce = turn.random()
         subject = read.asked_with(nonce)
@@ -153,7 +156,7 @@ class Client(Device):
         return subject, self._said(turn)
 
     def cosign(self, request_id: bytes, additions: Cosigned, now: Now, entropy: bytes) -> Step:
-        """Submit what external cosigners added to a partly signed request."""
+        """Submit the signatures that external cosigners added to a partly signed request."""
         turn = self._turn(now, entropy)
         wallet_id = self.signing[request_id].subject.wallet.wallet_id
         for coordinator in self._turning.all:
@@ -161,7 +164,7 @@ class Client(Device):
         return self._said(turn)
 
     def drill(self, wallet: Wallet, copy: bytes, now: Now, entropy: bytes) -> tuple[bytes, Step]:
-        """Start a drill in which every node proves that it can sign. `copy` is the `copy_digest` of a backup."""
+        """Start a drill (a test signature by every node). `copy` is the `copy_digest` of the wallet backup to check."""
         turn = self._turn(now, entropy)
         body = DrillRequest(turn.random(), now.wall_ms, copy)
         drill = drill_id(wallet.wallet_id, self._message_signer.public, body)
@@ -179,7 +182,7 @@ class Client(Device):
         return drill, self._said(turn)
 
     def start_trial(self, read: Subject, now: Now, entropy: bytes) -> tuple[DryRunVerdicts, Step]:
-        """Start a trial, which asks each node how it would judge a payment without storing or signing anything."""
+        """Start a dry run, which asks each node how it would judge a payment without storing or signing anything."""
         turn = self._turn(now, entropy)
         nonce = turn.random()
         subject = read.asked_with(nonce)
@@ -201,14 +204,14 @@ class Client(Device):
         return self.search, self._said(turn)
 
     def look_for_swaps(self, wallet: Wallet, now: Now, entropy: bytes) -> tuple[SwapSearch, Step]:
-        """Ask every node, through every coordinator, for the swaps of a wallet."""
+        """Ask every node, through every coordinator, for the Lightning swaps of a wallet."""
         turn = self._turn(now, entropy)
         self._swaps = SwapSearch(wallet, turn.random())
         self._swaps.ask(self._turning.all, turn)
         return self._swaps, self._said(turn)
 
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
-        """Request a bundle, or submit an air-gapped signer's answer. The reply arrives in `courier`."""
+        """Request a bundle for an air-gapped signer, or submit its answer. The reply arrives in `self.courier`."""
         turn = self._turn(now, entropy)
         self.courier.ask(ask, self._turning.all, turn)
         return self._said(turn)
@@ -243,8 +246,9 @@ class Client(Device):
                 pass
 
     def _stalls(self) -> bool:
-        """Return True if a request or drill is open, even for an owner's approval, which a coordinator could
-        withhold.
+        """Return True if any request or drill (test signature) is open, so that a failover might help.
+
+        Waiting for an owner's approval counts too, because the coordinator could be withholding that approval.
         """
         drilled = (not drill.over and not drill.rejected for drill in self.drills.values())
         return any(view.open for view in self.signing.values()) or any(drilled)
@@ -379,7 +383,7 @@ class Client(Device):
             view.reset_claims()
 
     def _drill_ends(self, drill: DrillView, sender: bytes) -> bool:
-        """Return True if a drill is over, because all nodes signed or no other coordinator is left to ask."""
+        """Return True if a drill (test signature) is over: all nodes signed, or no other coordinator is left to ask."""
         return drill.whole or (sender == self.coordinator and self._asked_all(drill))
 
     def _asked_all(self, view: SigningView | DrillView) -> bool:

@@ -1,7 +1,8 @@
-"""A client's view of its requests, proposed wallets and drills, with the checks on the coordinator's replies.
+"""A client's view of its requests, wallet proposals and drills (test signatures), and its checks on replies.
 
 A verdict needs its node's signature, a transaction must fully verify, and a wallet needs valid recovery data
-and every member's acknowledgement. States and reachability are the coordinator's unverified claims.
+and every member's acknowledgement. Request states and node reachability are the coordinator's unverified
+claims.
 """
 
 from __future__ import annotations
@@ -69,8 +70,9 @@ class NodeView:
 class SigningView:
     """A client's view of one signing request.
 
-    `given_up_by` maps each coordinator that reported failure to the failover count at that time. `fault` is set
-    if the second PSBT library disagrees with the first, after which no reply is accepted.
+    `given_up_by` maps each coordinator that reported a failure to the number of failovers before that report.
+    `fault` is set if the two independent PSBT parsers disagree about the request; no reply is accepted after
+    that.
     """
 
     asked: ClientRequest
@@ -99,7 +101,9 @@ class SigningView:
         return self.asked.signed
 
     def read_again(self) -> bool:
-        """Check the sent request with the second PSBT library, once. Return True if both libraries agree."""
+        """Cross-check the request's PSBT with a second parser (on the first call). Return True if both parsers
+        agree.
+        """
         if not self._is_read_twice:
             self._is_read_twice = True
             try:
@@ -117,7 +121,7 @@ class SigningView:
 
     @property
     def open(self) -> bool:
-        """True until the request ends or its signatures are verified. A bare claim of `final` does not close it."""
+        """True until the request fails or valid signatures arrive. An unproven `final` status does not count."""
         return self.final is None and not self.parts and self.state not in ENDED
 
     @property
@@ -163,8 +167,8 @@ class SigningView:
         self.state, self.parts = StatusState.COSIGNING, self.asked.parts or parts
 
     def receive_final(self, final: Final) -> None:
-        """Accept the final transaction. Raise BadMessage unless the signatures finalise this request into
-        exactly it.
+        """Accept the signed transaction. Raise BadMessage unless it equals this request finalised with these
+        signatures.
         """
         try:
             transaction = self.subject.finalise(Signed(final.signatures, final.signers))
@@ -209,7 +213,7 @@ class KeygenView:
 
 @dataclass(slots=True)
 class ClusterView:
-    """The nodes' reachability as the coordinator reports it. Messages before `greeted` is set were queued earlier."""
+    """Which nodes the coordinator reports as online. `greeted` is set by its `Hello`; earlier messages may be stale."""
 
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     heard: bool = False
@@ -247,9 +251,11 @@ def receive_nodes(
 
 @dataclass(slots=True)
 class DrillView:
-    """A client's view of one drill. `said` holds the code from each node's signed reply.
+    """A client's view of one drill (test signature). `said` holds the result code from each node's signed
+    reply.
 
-    `given_up_by` maps each coordinator whose drill ended incomplete to the failover count at that time.
+    `given_up_by` maps each coordinator that reported an incomplete drill to the number of failovers before that
+    report.
     """
 
     wallet: Wallet
@@ -263,7 +269,7 @@ class DrillView:
     given_up_by: dict[bytes, int] = field(default_factory=dict)
 
     def word(self, node: bytes) -> str:
-        """Return a node's result: `signs`, `silent`, or a failure code."""
+        """Return a node's result in the drill (test signature): `signs`, `silent`, or a failure code."""
         if self.wallet.charter.participant(node) in self.proven:
             return "signs"
         code = self.said.get(node, "silent")
@@ -275,14 +281,14 @@ class DrillView:
         return all(self.word(member.identity) == "signs" for member in self.wallet.charter.members)
 
     def reject(self, code: str) -> None:
-        """End the drill after all coordinators rejected it. Results that were already received still count."""
+        """End the drill (test signature) after all coordinators rejected it. Results already received still count."""
         if self.said:
             self.over = True
         else:
             self.rejected = code
 
     def receive(self, final: DrillFinal, cluster_id: bytes) -> None:
-        """Verify and apply the coordinator's drill results. Raise BadMessage if they are invalid."""
+        """Verify and apply the results of a drill (test signature). Raise BadMessage if they are invalid."""
         for answer in final.answers:
             self._answer(open_inner(answer, Kind.DRILL_NONCES), cluster_id)
         signers = proven(self.wallet, self.drill_id, final.rounds)

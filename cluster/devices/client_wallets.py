@@ -62,7 +62,7 @@ class Proposed:
 
     @property
     def stage(self) -> str:
-        """A finished wallet's stage as a node names it: `complete`, or `copied` while some member lacks a backup."""
+        """The wallet's stage: `complete` once every member has acknowledged its backup, and `copied` before that."""
         return "complete" if self.wallet is not None and self.wallet.may_receive else "copied"
 
 
@@ -112,9 +112,10 @@ class ClientWallets:
 
     @property
     def spent_indexes(self) -> set[int]:
-        """The host key indexes that this client's proposals may have used up.
+        """The derivation indexes of ChillDKG host keys that this client's wallet proposals may have used up.
 
-        A host key signs only one key generation, and some members may have signed one that later failed.
+        A host key may sign only one key generation. Most failed proposals count too, because some members may
+        have signed before the failure.
         """
         unused = {"keygen-declined", "keygen-busy", "keygen-rejected"}
         return {p.charter.index for p in self.proposed.values() if p.failed not in unused}
@@ -167,7 +168,7 @@ class ClientWallets:
                 pass
 
     def _put_last(self, finished: Proposed) -> None:
-        """Move a newly finished wallet to the end, so that earlier wallets keep their names."""
+        """Move a newly finished wallet to the end, so that an older wallet with the same name keeps the plain name."""
         self.proposed.pop(digest(finished.exact), None)
         self.proposed[digest(finished.exact)] = finished
 

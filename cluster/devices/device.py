@@ -85,7 +85,7 @@ class Device(ABC):
         return self._end(turn)
 
     def clocks_apart(self, now: Now) -> ClockSkew:
-        """Compare this device's clock with the others' and return which of them, if any, are wrong."""
+        """Compare this device's clock with those of its peers, and return which clocks, if any, are wrong."""
         return diagnose_skew({self.roster.name_of(who): ms for who, ms in self.clocks_ahead_ms(now).items()})
 
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:

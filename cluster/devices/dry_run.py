@@ -1,4 +1,4 @@
-"""A client's view of a trial, in which nodes report how they would judge a payment that is not yet requested."""
+"""A client's view of a dry run, in which nodes report how they would judge a payment without signing it."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from cluster.requests.subject import Subject
 
 @dataclass(slots=True)
 class DryRunVerdicts:
-    """A trial and each node's signed reply to it, by identity key."""
+    """A payment's dry run and each node's signed reply to it, by identity key."""
 
     subject: Subject
     said: dict[bytes, DryRunReply] = field(default_factory=dict)
 
     @property
     def nodes(self) -> tuple[bytes, ...]:
-        """The identity keys of the nodes on the payment's spending route."""
+        """The identity keys of the nodes that can sign on the payment's spend path."""
         members = self.subject.wallet.charter.members
         return tuple(members[i].identity for i in sorted(self.subject.route.nodes))
 
     def receive(self, relay: DryRunRelay, cluster_id: bytes) -> None:
-        """Store a node's relayed reply. Raise BadMessage unless it answers this trial."""
+        """Store a node's relayed reply. Raise BadMessage unless it answers this dry run."""
         inner: Message = open_inner(relay.letter, Kind.TRIAL_SAID)
         header, reply = inner.header, inner.body
         assert isinstance(reply, DryRunReply)
@@ -33,6 +33,6 @@ class DryRunVerdicts:
             self.subject.client,
         ):
             raise BadMessage(
-                "trial-stranger", "the reply is for another trial, or from a node that was not asked"
+                "trial-stranger", "the reply is for another dry run, or from a node that was not asked"
             )
         self.said[header.sender] = reply

@@ -8,7 +8,7 @@ SILENT_MS = 6_000
 """Fail over if the coordinator is silent for this long."""
 
 STALLED_MS = 30_000
-"""Fail over if work is still pending after this long. The previous coordinator continues with its requests."""
+"""Fail over if work is still pending after this long. The old coordinator keeps working on the requests it has."""
 
 MIN_FAILOVER_MS = 2_000
 """The minimum time between failovers caused by a suspect reply, which prevents a busy loop."""
@@ -43,7 +43,7 @@ class Failover:
             self._heard_at_ms = now_ms
 
     def doubt(self, sender: bytes) -> None:
-        """Schedule a failover if `sender` is the current coordinator, after a false or unconfirmed claim."""
+        """Schedule a failover if `sender` is the current coordinator. Call this when its reply is false or unproven."""
         self._doubted = self._doubted or sender == self.current
 
     def turns(self, now_ms: int, *, stalls: bool) -> bool:

@@ -145,11 +145,13 @@ class Person(Device):
 
     @property
     def clock_differs_ms(self) -> int:
-        """How far this machine's clock is ahead of the closest coordinator clock. Any single coordinator may lie."""
+        """How far this machine's clock is ahead of the coordinator whose clock is nearest to it (another one
+        may lie).
+        """
         return min(self._ahead_ms.values(), key=abs, default=0)
 
     def use_coordinator(self, coordinator: bytes, now: Now, entropy: bytes) -> Step:
-        """Switch to this coordinator, since another may hide open requests."""
+        """Switch to the given coordinator, for example to see open requests that the current one may be hiding."""
         self._turning.turn_to(coordinator, now.monotonic_ms)
         turn = self._turn(now, entropy)
         self._turn_away(turn)
@@ -282,7 +284,9 @@ class Person(Device):
 
     def _unreadable(self, item_id: bytes, code: str) -> BadMessage:
         self.unread[item_id] = code
-        return BadMessage(code, "it failed verification and was skipped")
+        return BadMessage(
+            code, "a wallet or request from the coordinator failed verification and was skipped"
+        )
 
     def _receive_request(self, request_id: bytes, request: SignedMessage) -> None:
         """Verify and parse a client's signed request, with the same checks as a node."""

@@ -1,8 +1,8 @@
 """An approver's view of the policy changes that nodes announce, and its consent to or cancellation of them.
 
 The approver trusts only the announcing node's signature and its own comparison of the old and new policy texts.
-A coordinator can hide an announcement or withhold a reply but cannot forge one, because a consent commits to
-the change id and so to the texts.
+A coordinator can hide an announcement or withhold a reply, but can forge neither. A consent signs the change
+id, which commits to the policy texts.
 """
 
 from __future__ import annotations
@@ -128,7 +128,9 @@ class PolicyChangeViews:
         if view.ended or (yes and view.answered is False):
             raise ValueError(f"the change is {view.state} and can no longer be answered")
         if not may_send(view.reading.rule, self._roster, self._me, yes):
-            raise ValueError("that node's active policy does not allow you to give this reply")
+            raise ValueError(
+                "the active policy of the node that announced this change does not allow you this reply"
+            )
         if view.answered != yes:
             turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), view.terms.wallet_id)
         view.answered = yes
@@ -192,7 +194,9 @@ class PolicyChangeViews:
     # Messages from the coordinator.
 
     def receive_list(self, listing: ChangeList) -> None:
-        """Store the coordinator's list of changes, limited to MAX_ANNOUNCED per node as each is costly to analyse."""
+        """Store the list of policy changes, keeping at most MAX_ANNOUNCED per node because each is costly to
+        analyse.
+        """
         of_node: dict[bytes, dict[bytes, OpenChange]] = {node.identity: {} for node in self._roster.nodes}
         for entry in listing.changes:
             theirs = of_node.get(entry.node)
@@ -212,7 +216,7 @@ class PolicyChangeViews:
 
     def receive(self, relay: PolicyRelay, now_ms: int) -> None:
         """Handle a node's relayed message about its policy change, or raise BadMessage. `now_ms` is wall-clock time."""
-        message = open_relayed(relay, _CARRIED, "that a person hears of policies")
+        message = open_relayed(relay, _CARRIED, "a policy message for an approver")
         check_cluster(message, self._roster)
         match message.body:
             case PolicyChange():
@@ -230,7 +234,9 @@ class PolicyChangeViews:
                 raise AssertionError("open_relayed returned an unexpected message kind")
 
     def _receive_change(self, message: Message, now_ms: int) -> None:
-        """Verify a requested announcement. The analysis of its texts is costly, so it is cached."""
+        """Verify and store a fetched policy change announcement. The costly comparison of its policy texts is
+        cached.
+        """
         terms = terms_of(message)
         assert isinstance(message.body, PolicyChange)
         if self._roster.node(terms.node) is None:
@@ -256,9 +262,7 @@ class PolicyChangeViews:
         self._update_view(terms.id)
 
     def _change_key(self, message: Message, change_id: bytes) -> tuple[bytes, bytes]:
-        """Return the (node, change id) key for a message, which may precede the announcement. The change must
-        be listed.
-        """
+        """Return the (node, change id) key of a message. Raise BadMessage unless the coordinator listed that change."""
         key = (message.header.sender, change_id)
         if key not in {(entry.node, entry.change_id) for entry in self.listed or ()}:
             raise BadMessage("change-node", "the message is not about a listed change of its sender")

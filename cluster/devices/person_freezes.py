@@ -23,12 +23,16 @@ class FreezeView:
 
     @property
     def holding(self) -> tuple[bytes, ...]:
-        """The identity keys of the nodes at which this approver has an active freeze, this one or an earlier one."""
+        """The identity keys of the nodes that confirm an active freeze by this approver, from this or an
+        earlier request.
+        """
         return tuple(node for node, receipt in self.receipts.items() if receipt.left_ms)
 
     @property
     def liars(self) -> int:
-        """The number of frozen nodes that would have to be lying for a quorum to sign; 0 if the rest form a quorum."""
+        """How many frozen nodes would have to ignore the freeze for a quorum to sign; 0 if unfrozen nodes are
+        enough.
+        """
         charter = self.wallet.charter
         return max(0, charter.t - (charter.n - len(self.holding)))
 

@@ -13,10 +13,12 @@ from cluster.requests.subject import Subject
 
 @dataclass(slots=True)
 class RequestView:
-    """A request, parsed from its client's signed message. `state` and reachability are a coordinator's claims.
+    """An approver's view of one request, parsed from its client's signed message. `state` is a coordinator's
+    claim.
 
-    The approver's reply went to `told` coordinators. `taken_by` holds those that accepted it, `faults` the
-    others' rejection codes, and `ended_at` those that report that the request has ended.
+    `told` is the number of coordinators that were sent the approver's reply. `taken_by` holds those that
+    accepted the reply, `faults` the error codes of those that rejected it, and `ended_at` those that report
+    that the request has ended.
     """
 
     subject: Subject
@@ -39,7 +41,9 @@ class RequestView:
 
     @property
     def fault(self) -> str:
-        """The code with which the reply was rejected, or "" if none rejected it or any coordinator accepted it."""
+        """A coordinator's error code for the approver's reply, or "" if no coordinator rejected it or any
+        accepted it.
+        """
         return "" if self.taken_by else next(iter(self.faults.values()), "")
 
     @property
@@ -58,10 +62,11 @@ class RequestView:
 
     @property
     def is_delivered(self) -> bool:
-        """True if one node has the approval, or enough nodes have the rejection to block signing.
+        """True if one node has confirmed this approver's approval, or enough have confirmed a rejection to
+        block signing.
 
-        A report that the request is already signed settles only an approval, because a coordinator that
-        withholds a rejection would claim the same.
+        An approval also counts as delivered if every coordinator reports that the request is already signed. A
+        rejection does not, because a coordinator that withholds the rejection could make that report falsely.
         """
         charter, is_approval = self.subject.wallet.charter, self.body is not None and self.body.yes
         enough = 1 if is_approval else charter.n - charter.t + 1

@@ -35,7 +35,7 @@ def _conflicts_with(spend: Spend | PsbtFacts, other: Spend | PsbtFacts) -> bool:
 def approved_before(
     records: Iterable[Record], wallets: Mapping[bytes, Wallet], spend: Spend
 ) -> tuple[Earlier, ...]:
-    """Return the conflicting spends that the approver approved earlier, whether or not they were signed."""
+    """Return the spends that this approver approved earlier, signed or not, that share an input with `spend`."""
     txids = {coin.outpoint.txid for coin in spend.inputs}
     conflicts: dict[str, Earlier] = {}
     for record in records:

@@ -1,4 +1,4 @@
-"""Collects the terms of a wallet's swaps from every node. The caller must verify them."""
+"""Fetches the terms of a wallet's Lightning swaps from every node. The caller must verify the terms."""
 
 from __future__ import annotations
 

@@ -29,10 +29,10 @@ from taproot import (
 from taproot.spend import MAX_MONEY_SATS, Network
 
 MAX_INDEX = 50_000
-"""How many addresses past the last known used one are searched on each branch.
+"""How many addresses past the last known used one are searched, on both the receive and the change branch.
 
-After all disks are lost, the number of issued addresses is unknown, and an owner can raise it by 20,000 at a
-time.
+The range is wide because, after all disks are lost, nobody knows how many addresses were issued, and an owner
+can skip up to 20,000 at a time.
 """
 
 MAX_COINS = 100_000
@@ -98,7 +98,7 @@ def read_scan(data: bytes) -> Scan:
         return Scan(tuple(coins), height)
     except (ValueError, KeyError, TypeError, RecursionError) as wrong:
         if isinstance(wrong, json.JSONDecodeError):
-            fault = f"line {wrong.lineno} is not JSON: {wrong.msg}" if data.strip() else "it is empty"
+            fault = f"line {wrong.lineno} is not JSON: {wrong.msg}" if data.strip() else "the input is empty"
         raise UsageError(
             f"the list of coins is not valid output of Bitcoin Core's `scantxoutset` ({fault})",
             code="invalid-scan",

@@ -13,7 +13,7 @@ from cluster.wallets.backup import Backup, BackupError, every_wallet
 from cluster.wallets.wallet import Wallet
 
 Read = tuple[Backup, Wallet]
-"""A backup and its validated wallet, as returned by `judged`."""
+"""A backup and its wallet, as returned by `validate_backup`."""
 
 
 def import_records(
@@ -49,7 +49,7 @@ def import_records(
 
 
 def lacks(book: ClientWallets, backup: Backup, wallet: Wallet) -> bool:
-    """Return True if a backup adds a wallet or acknowledgements. Raise BackupError if it conflicts with `book`."""
+    """Return True if the backup has a wallet or acknowledgements that `book` lacks. Raise BackupError on a conflict."""
     same_id = [
         proposed for proposed in book.proposed.values() if proposed.charter.wallet_id == wallet.wallet_id
     ]
@@ -66,8 +66,9 @@ def lacks(book: ClientWallets, backup: Backup, wallet: Wallet) -> bool:
 
 
 def unambiguous(book: ClientWallets, new: Sequence[Read]) -> list[Read]:
-    """Return the new wallets whose name and id are unique among stored and new ones. A creator can pick any of
-    either.
+    """Return the wallets in `new` whose name and id no other stored or new wallet shares.
+
+    Collisions are possible because a wallet's creator chooses both freely.
     """
     ids = {wallet.wallet_id for _, wallet in new}
     stored = [
@@ -81,6 +82,6 @@ def unambiguous(book: ClientWallets, new: Sequence[Read]) -> list[Read]:
 
 
 def find_by_name(name: str, book: ClientWallets, new: Sequence[Read]) -> list[Read]:
-    """Return the new wallet with this name or, where names are ambiguous, this full name. The list may be empty."""
+    """Return the wallets in `new` that match `name`: a unique wallet name, or else `NAME@DIGEST`."""
     unique = [candidate for candidate in unambiguous(book, new) if candidate[1].charter.name == name]
     return unique or [candidate for candidate in new if full_name(candidate[1].charter) == name]

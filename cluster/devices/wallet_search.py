@@ -1,8 +1,8 @@
 """Discovers a cluster's wallets through its coordinators, trusting only what the wallets' members signed.
 
-A backup from a coordinator is validated like one from a file. Used address indexes come from recent signed
-messages of the nodes; otherwise a coordinator could make the client issue used addresses, or ones that nobody
-watches.
+A wallet backup from a coordinator is validated like one from a file. Used address indexes are taken only from
+the nodes' recent signed messages. Otherwise a coordinator could make the client reuse addresses, or issue
+addresses beyond the range that is watched.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ Shown = tuple[Charter, WalletShown]
 
 @dataclass(slots=True)
 class WalletSearch:
-    """The coordinators' replies to one wallet query. `behind` holds those on release 1, which lacks the query."""
+    """A query for the cluster's wallets, with the replies. `behind` holds the coordinators too old to support it."""
 
     roster: Roster
     question: bytes

@@ -75,4 +75,4 @@ def read_evidence(data: bytes) -> Evidence:
         evidence = Evidence(file.kind, wallet, file.next_receive, file.next_change, messages)
         return decode(encode(evidence), Evidence)
     except (ValueError, OverflowError) as error:
-        raise EvidenceError(f"this evidence is damaged ({error})") from None
+        raise EvidenceError(f"the evidence file is damaged ({error})") from None

@@ -1,8 +1,8 @@
 """Verifies evidence: signed messages that prove to anyone, offline, who broke the protocol.
 
 Every proof rests on the culprit's own signature. Everything else is recomputed: the wallet from its recovery
-data, the request from its PSBT, and the session from all the nonces. Silence, lateness and expired orders prove
-nothing. Only the roster is taken from the file on trust, so users must compare its fingerprint.
+data, the request from its PSBT, and the session from all the nonces. A missing, late or expired message proves
+nothing. Only the roster is taken from the file on trust, so users must compare its fingerprint with their own.
 """
 
 from __future__ import annotations
@@ -37,19 +37,19 @@ from cluster.wallets.wallet import Wallet
 __all__ = ["MAX_INDEX", "MAX_MESSAGES", "Evidence", "Finding", "NotProven", "prove"]
 
 MAX_MESSAGES = 272
-"""Enough for a verdict and nonces from each of 128 signers, plus the request, the order and the replies."""
+"""The most messages in one piece of evidence: a verdict and nonces from each of 128 signers, and 16 others."""
 
 MAX_INDEX = 1_000_000
 """The highest used address index that an evidence file may claim."""
 
 MAX_TRIES = 64
-"""The maximum number of outsider combinations to try when identifying a session."""
+"""The maximum number of combinations of external signers to try when identifying a session."""
 
 FORKED = "records-forked"
 """The evidence kind for a node with two conflicting log heads: its disk was rolled back, or it runs twice."""
 
 TIMELY = frozenset({"approval-expired", "approval-life", "order-nonces-expired"})
-"""Faults that depend on the current time, which no message can prove."""
+"""Error codes that depend on when a message was sent. Evidence cannot prove that time, so they are ignored."""
 
 T = TypeVar("T")
 
@@ -200,7 +200,7 @@ def _session_of(case: _Case, message: Message) -> tuple[Signer, ...]:
 
 
 def _outsider_sets(subject: Subject, nodes: frozenset[int]) -> Iterator[frozenset[int]]:
-    """Yield the sets of outsiders that complete a quorum with these nodes."""
+    """Yield the sets of external signers (participants that are not nodes) that complete a quorum with these nodes."""
     if subject.quorums is None:
         yield frozenset()
         return
@@ -255,7 +255,7 @@ def _nonces_invalid(case: _Case) -> Finding:
 
 
 def _order_false(case: _Case) -> Finding:
-    """Prove that a coordinator's order has forged approvals or nonces, or an invalid signer set."""
+    """Prove that a coordinator's signing order has forged approvals or nonces, or an invalid signer set."""
     message = _of_coordinator(case, Kind.ORDER)
     order = message.body
     assert isinstance(order, Order)
@@ -299,7 +299,7 @@ def _final_false(case: _Case) -> Finding:
 
 
 def _records_forked(evidence: Evidence) -> Finding:
-    """Prove that a node signed two log heads that cannot both come from one disk and one process."""
+    """Prove that a node signed two conflicting heads of its record log, so it was rolled back or runs twice."""
     try:
         roster = evidence.wallet.read_roster()
         if len(evidence.letters) != 2:

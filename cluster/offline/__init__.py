@@ -1,1 +1,1 @@
-"""A device without a network: what its bundles hold, and what it does with them; pure."""
+"""The air-gapped signer's logic: it verifies an imported bundle and produces the answer, without doing any I/O."""

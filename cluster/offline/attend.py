@@ -1,4 +1,4 @@
-"""The steps of one air-gapped run: rollback check, key generation, policies, payment, drill and nonce pools."""
+"""Processes a bundle on an air-gapped signer: rollback check, key generation, policy changes, signing, nonce pools."""
 
 from __future__ import annotations
 
@@ -23,12 +23,14 @@ from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
 
 _SKIPPABLE_KINDS = frozenset({Kind.POLICY_RELAY, Kind.PERSON_RELAY, Kind.KEYGEN_FINAL})
-"""Message kinds that an honest coordinator may relay even though they are invalid. These are skipped, not fatal."""
+"""Message kinds that even an honest coordinator may relay in invalid form. An invalid one does not abort the run."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunOptions:
-    """The owner's options for a run: a new policy, the size of new nonce pools, and whether to accept an old bundle."""
+    """The owner's options for processing a bundle: a new policy, a size for new nonce pools, and accepting an
+    old bundle.
+    """
 
     policy: PolicyProposed | None = None
     pool: int = 0
@@ -61,9 +63,9 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
 
 def _resolve_rollback(run: OfflineRun, owner: Owner) -> None:
     heads = run.node.heads
-    reason = "this device's records were rolled back: its anchor or another node knows of later ones"
+    reason = "this device's records were rolled back: its anchor file or another node shows newer records"
     if heads.quarantine is None:
-        reason = f"this device's anchor cannot be verified ({heads.anchor_fault})"
+        reason = f"this device's anchor file (rollback detection) cannot be verified ({heads.anchor_fault})"
     if not owner.accepts_loss(reason):
         raise StateError(
             f"{reason}; nothing will be signed until you fix this or accept the loss", code="rollback"
@@ -87,14 +89,16 @@ def _advance_keygen(run: OfflineRun, owner: Owner) -> None:
     """Advance key generation for each wallet that the bundle has messages for."""
     keygen = run.node.keygen
     named = {message.header.request_id for message in run.brought.letters}
-    for plan in [known for known in keygen.plans.values() if known.digest in named]:
-        if plan.stage is Stage.PROPOSED and plan.expires_at_ms >= run.now.wall_ms:
-            run.apply_owner_command(Answer(plan.digest, owner.wants_wallet(plan, keygen.question(plan))))
-        if plan.stage is Stage.AGREED:
-            run.do(partial(keygen.deal_ahead, plan, run.maker))
-        if plan.stage is Stage.MADE:
-            run.apply_owner_command(BackupShown(plan.charter.wallet_id, owner.keeps_copy(plan)))
-        _report_stage(plan, owner)
+    for proposal in [known for known in keygen.plans.values() if known.digest in named]:
+        if proposal.stage is Stage.PROPOSED and proposal.expires_at_ms >= run.now.wall_ms:
+            run.apply_owner_command(
+                Answer(proposal.digest, owner.wants_wallet(proposal, keygen.question(proposal)))
+            )
+        if proposal.stage is Stage.AGREED:
+            run.do(partial(keygen.deal_ahead, proposal, run.maker))
+        if proposal.stage is Stage.MADE:
+            run.apply_owner_command(BackupShown(proposal.charter.wallet_id, owner.keeps_copy(proposal)))
+        _report_stage(proposal, owner)
 
 
 def _report_stage(plan: WalletProposal, owner: Owner) -> None:

@@ -1,5 +1,7 @@
-"""Policy changes on an air-gapped signer. A tighter policy applies at once; other nodes time a looser one's
-cooldown.
+"""Handles policy changes on an air-gapped signer.
+
+A tighter policy applies at once. A looser one waits for a cooldown, which the online nodes measure because this
+device has no trusted clock.
 """
 
 from __future__ import annotations
@@ -57,9 +59,10 @@ def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
 
 
 def _witnessed(run: OfflineRun, pending: Pending, turn: Turn) -> int | None:
-    """Record and return how long, in ms, enough other nodes have known of a pending change; None if too few do.
+    """Record and return for how many ms enough other nodes have known of a pending policy change, or None if
+    too few do.
 
-    Each wallet needs min(t, n-1) other nodes, the same number that it takes to confirm a clock.
+    Enough means min(t, n-1) other members of each wallet, the same number that it takes to confirm a clock.
     """
     changes, known = run.node.policies.own, {}
     for peer, report in run.brought.reserved.items():

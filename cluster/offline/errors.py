@@ -29,7 +29,7 @@ _ERRORS: dict[Outcome, tuple[Callable[[str], ClusterError], str]] = {
     ),
     Outcome.SENSELESS: (
         UsageError,
-        "the answer does not match the coordinator's request; export again",
+        "the air-gapped signer's answer does not match the coordinator's request; export again",
     ),
 }
 _NOT_YET = (

@@ -12,7 +12,7 @@ from policy.judging.facts import Facts
 
 
 class OfflineJudge(PolicyJudge):
-    """A `PolicyJudge` that estimates the block height from the lock times of the transactions that it signs."""
+    """A `PolicyJudge` for an air-gapped signer, which estimates the block height from the lock times it signs."""
 
     def facts(self, subject: Subject, words: Replies, now: Now) -> Facts:
         """Return the inputs for policy evaluation, marked as coming from an air-gapped signer."""

@@ -18,7 +18,9 @@ class Owner(Protocol):
         """Show one line of text."""
 
     def accepts_loss(self, why: str) -> bool:
-        """Ask whether to continue with records that may be rolled back, which counts every budget as spent."""
+        """Ask whether to continue despite a possible rollback of the records. If so, all spending limits count
+        as used up.
+        """
 
     def shown(self, ticket: Ticket, others: Sequence[str]) -> None:
         """Show a payment and the names of the other devices that approved it."""
@@ -27,13 +29,15 @@ class Owner(Protocol):
         """Ask the owner to approve or reject the payment that was shown."""
 
     def pool_words(self, words: str) -> bool:
-        """Return True if `words` match the last pool code that the owner wrote down. Must not display `words`."""
+        """Ask for the nonce pool's last code, kept on paper, and return True if it equals `words`. Never
+        display `words`.
+        """
 
     def wants_wallet(self, plan: WalletProposal, question: ApprovalPrompt) -> bool:
         """Ask the owner to approve a proposed wallet."""
 
     def keeps_copy(self, plan: WalletProposal) -> bytes:
-        """Write the wallet's backup, read it back, and return the value that acknowledges that copy."""
+        """Write the wallet's backup, read it back, and return the value with which the node confirms that backup."""
 
     def consents(self, question: ApprovalPrompt) -> bool | None:
         """Ask the owner to consent to another node's looser policy. Return None to postpone the decision."""

@@ -1,4 +1,6 @@
-"""Pools of pregenerated nonces, for quorums with two air-gapped signers, of which only one can sign last.
+"""Pools of pregenerated nonces for quorums with two air-gapped signers.
+
+A lone air-gapped signer signs last, with fresh nonces. With two, the nonces must be published in advance.
 
 Reusing a nonce leaks the share, and restoring an old disk image could cause reuse. Each nonce is therefore
 erased from disk before it signs, and the pool is destroyed unless its file matches both the record log and the
@@ -36,7 +38,9 @@ class PoolStorage(Protocol):
 
 
 class StoredPool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A stored nonce pool. `sealed` is the encrypted seed of nonce number `used` and all later ones."""
+    """A nonce pool on disk. `sealed` is the encrypted seed from which the unused nonces (index `used` on) are
+    derived.
+    """
 
     digest: Bytes32
     lineage: Count
@@ -61,7 +65,7 @@ class StoredPool(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class Pools:
-    """A node's nonce pools, checked against the state that its record log expects."""
+    """An air-gapped signer's pools of pregenerated nonces, checked against its record log to detect a rollback."""
 
     def __init__(self, vault: Vault, drawer: PoolStorage, chain: RecordLog) -> None:
         self._vault = vault
@@ -72,7 +76,10 @@ class Pools:
         """The pools that were created or used in this run, by wallet id."""
 
     def find(self, wallet_id: bytes, lineage: int) -> StoredPool | None:
-        """Return the wallet's pool, or None. A pool that may have been rolled back is destroyed."""
+        """Return the wallet's nonce pool, or None. A pool that may have been rolled back is destroyed.
+
+        `lineage` is the record log's generation number, which rises whenever the owner accepts a rollback.
+        """
         data = self._storage.read(wallet_id)
         try:
             pool = decode(data, StoredPool)
@@ -97,10 +104,9 @@ class Pools:
         return Pool((turn.lineage, turn.head.height), pubnonces)
 
     def use_up(self, wallet: Wallet, first: int, count: int, turn: Turn) -> bytes:
-        """Erase `count` nonces from index `first`, and all earlier ones, from disk and return their sealed
-        seed.
+        """Return the encrypted seed of `count` nonces starting at index `first`, after erasing them from disk.
 
-        Raise ValueError if the pool no longer has them.
+        All earlier nonces are erased too. Raise ValueError if the pool no longer has the requested ones.
         """
         pool = self.find(wallet.wallet_id, turn.lineage)
         if pool is None or not pool.used <= first <= pool.size - count:

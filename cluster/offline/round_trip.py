@@ -1,8 +1,8 @@
 """Runs an air-gapped signer on one bundle, committing each step and producing one answer.
 
-The node's clock is never read. The run uses the bundle's timestamp, so that the bundle's messages are not
-expired. That timestamp comes from an untrusted coordinator, so it does not advance the policy clock or refill
-any budget.
+The device's clock is never read. The bundle's timestamp serves as the current time, so that the bundle's
+messages do not count as expired. That timestamp comes from an untrusted coordinator, so it neither advances the
+clock that policies use nor frees up any spending limit.
 """
 
 from __future__ import annotations
@@ -45,7 +45,9 @@ def rejecting_bad_messages(what: str = "bundle") -> Iterator[None]:
 
 @dataclass(frozen=True, slots=True)
 class VerifiedBundle:
-    """A bundle whose signatures were verified. `reserved` is keyed by node identity key."""
+    """A bundle whose signatures were verified. `reserved` holds each online node's report and nonces, by
+    identity key.
+    """
 
     header: Header
     bundle: Bundle
@@ -68,7 +70,9 @@ class VerifiedBundle:
             if proposed != wanted or len(reserved) != len(bundle.reserved):
                 raise BadMessage("bundle-mixed", "it mixes parts of several bundles")
             if not wanted and roster.coordinator(header.sender) is None:
-                raise BadMessage("rescue-only", "its creator is only allowed to coordinate a rescue")
+                raise BadMessage(
+                    "rescue-only", "it comes from an emergency coordinator, which may only request a rescue"
+                )
         return cls(header, bundle, messages, reserved)
 
 
@@ -86,7 +90,7 @@ class RunContext:
 
 
 class OfflineRun:
-    """Drives a node through one bundle and collects its outgoing messages."""
+    """One run of an air-gapped signer: feeds a bundle's messages to the node and collects its replies."""
 
     def __init__(self, premises: RunContext, brought: VerifiedBundle) -> None:
         self.premises, self.node, self.brought = premises, premises.node, brought
@@ -105,19 +109,21 @@ class OfflineRun:
         self.pools = Pools(premises.vault, premises.drawer, premises.chain)
 
     def check_age(self) -> None:
-        """Raise UsageError if the bundle is superseded, or expired before the last processed bundle was created."""
+        """Raise UsageError if a newer bundle was already processed for this request, or was created after this
+        one expired.
+        """
         header = self.brought.header
         same = [run for run in self._earlier_runs if run.request_id == header.request_id]
         is_replaced = bool(same) and self.now.wall_ms < same[-1].at_ms
         if is_replaced or (self._earlier_runs and header.expires_at_ms < self._earlier_runs[-1].at_ms):
             raise UsageError(
                 "this bundle is older than one that this device already processed; export it again, "
-                "or pass --older if the coordinator's clock was ahead then",
+                "or pass --older if the earlier bundle was exported while the coordinator's clock was ahead",
                 code="bundle-outdated",
             )
 
     def begin(self) -> bool:
-        """Start the node. Return True if neither its anchor nor the other nodes indicate a rollback."""
+        """Start the node. Return True if neither its anchor file nor the other nodes show a rollback of its records."""
         node = self.node
         node.policies.own.is_offline = True
         self._apply_step(node.start(self.now, self.premises.entropy()))

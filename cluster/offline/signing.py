@@ -108,7 +108,11 @@ def _acceptable_quorums(
 def _within_pool(
     run: OfflineRun, ticket: Ticket, chosen: list[VerifiedQuorum], owner: Owner
 ) -> list[VerifiedQuorum]:
-    """Return the quorums whose pool nonces are still available, after the owner's written code rules out a rollback."""
+    """Return the quorums for which the nonce pool still has nonces. Raise NonceError if there are none.
+
+    Before new nonces are used, the owner must type the pool code kept on paper, which rules out a disk
+    rollback.
+    """
     pool = run.pools.find(ticket.wallet_id, run.node.heads.lineage)
     if pool is None or pool.digest != run.brought.bundle.pool:
         raise NonceError(
@@ -139,7 +143,7 @@ def _stored_signature(ticket: Ticket, quorum: VerifiedQuorum) -> SignedRecord | 
 
 
 def _sign_quorums(run: OfflineRun, ticket: Ticket, chosen: Sequence[VerifiedQuorum]) -> list[SignedOffline]:
-    """Sign for each quorum. A signer whose nonces cancel another's invalidates only the quorums that include it."""
+    """Sign for each quorum, skipping any that fails (as with cancelling nonces). Raise BadMessage if all fail."""
     parts, faults = [], []
     for quorum in chosen:
         try:

@@ -20,11 +20,11 @@ from policy.quorum import Conditions, Seat
 
 @dataclass(frozen=True, slots=True)
 class VerifiedQuorum:
-    """A verified quorum: all `signers`, the nonces and seats of the `others`, and the online nodes'
-    `approvals`.
+    """A quorum that an air-gapped signer may sign for, verified against its members' signed messages.
 
-    `first` is the index of this node's first nonce in its pool, or None if it signs last. `digest` identifies
-    the quorum when looking up a stored answer.
+    `others` holds the other signers' nonces, `seats` their roles and policies, and `approvals` the online
+    nodes' approvals. `first` is the index of the first nonce to use from this node's pool, or None if it signs
+    last with fresh nonces. `digest` is the key under which a signature for this quorum is stored.
     """
 
     signers: frozenset[int]
@@ -35,10 +35,11 @@ class VerifiedQuorum:
     digest: bytes
 
     def lacks(self, demands: Conditions, mine: Seat, route: Route) -> list[str]:
-        """Return the policy conditions that this quorum fails, as text.
+        """Return the policy conditions on co-signers that this quorum fails, as text.
 
-        A nonce pool is not an approval. In FROST, a third signer can choose nonces that cancel a pool's and
-        finish with any t shares. In that case the pool's owner counts towards the threshold but towards no
+        Another air-gapped signer is represented only by its pregenerated nonces, which do not prove that it
+        approves. In FROST, a third signer can choose nonces that cancel those, and finish with any t shares.
+        Where that attack is possible, the other air-gapped signer counts towards the threshold but towards no
         other condition.
         """
         problems = [text for _, text in demands.faults((mine, *self.seats))]
@@ -56,7 +57,7 @@ def verify_quorums(
 ) -> list[VerifiedQuorum]:
     """Verify and return all quorums in a bundle. Raise BadMessage if any fails verification."""
     if not 0 < len(bundle.quorums) <= max_quorums(subject.count):
-        raise BadMessage("bundle-quorum", "it lists no quorum, or too many")
+        raise BadMessage("bundle-quorum", "the bundle lists no quorum, or too many")
     approvals, pools = _approvals(reserved, subject, bundle.made_at_ms), _pools(bundle, subject, roster)
     members, verified = subject.wallet.charter.members, []
     for quorum in bundle.quorums:
@@ -87,7 +88,7 @@ def _signers(quorum: Quorum, subject: Subject, me: int) -> frozenset[int]:
         or len(set(named)) != len(named)
         or not subject.admits(frozenset(named), frozenset())
     ):
-        raise BadMessage("order-signers", "its signers do not form a quorum with this device")
+        raise BadMessage("order-signers", "the listed signers do not form a quorum with this device")
     if quorum.drawn and (len(offline) == 1 or subject.route.name):
         raise BadMessage(
             "bundle-pool",
@@ -118,6 +119,6 @@ def _pools(bundle: Bundle, subject: Subject, roster: Roster) -> dict[int, tuple[
         check_cluster(message, roster)
         participant = subject.wallet.charter.participant(message.header.sender)
         if participant is None or message.header.wallet_id != subject.wallet.wallet_id:
-            raise BadMessage("bundle-mixed", "one of its nonce pools belongs to another wallet")
+            raise BadMessage("bundle-mixed", "a nonce pool in the bundle belongs to another wallet")
         pools[participant] = message.body.pubnonces
     return pools

@@ -1,4 +1,7 @@
-"""Handles bundle exports and imports: asks the online nodes for nonces, waits briefly, and reports the outcome."""
+"""Exports bundles for air-gapped signers and imports their answers.
+
+For each export or import it asks the online nodes for nonces, waits briefly for them, and reports the outcome.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +25,11 @@ from cluster.requests.request_store import max_sessions
 from cluster.roster.roster import Roster
 
 PATIENCE_MS = 10_000
-"""How long to wait for the online nodes, and how often to ask them again while a session is partly signed."""
+"""How long to wait for the online nodes' nonces, and the interval between retries after an answer is imported."""
 
 
 class OfflineHandler:
-    """Tracks one pending export or import per requesting device, and the round trips of open requests."""
+    """The part of the coordinator that exports bundles for air-gapped signers and imports their answers."""
 
     def __init__(
         self,
@@ -45,7 +48,7 @@ class OfflineHandler:
         self._round_trips: dict[bytes, RoundTrip] = {}
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Handle a device's export or import request, or an online node's reservation for one."""
+        """Handle a request to export a bundle or import an answer, or an online node's reply with reserved nonces."""
         body = message.body
         if isinstance(body, Reserved):
             self._reserved(message, body, turn)
@@ -90,7 +93,7 @@ class OfflineHandler:
         return None
 
     def _open(self, message: Message) -> list[Job]:
-        """Return the open jobs that the sender may see: a client's own, or those that a node can sign."""
+        """Return the open requests that the sender may see: those it made as a client, or can sign as a node."""
         asker = message.header.sender
         return [job for job in self._signing.jobs.open() if asker in {job.subject.client, *job.nodes}]
 
@@ -115,7 +118,7 @@ class OfflineHandler:
     def _ask(
         self, nodes: tuple[bytes, ...], round_trip: RoundTrip | None, bundle_job_id: bytes, turn: Turn
     ) -> frozenset[bytes]:
-        """Ask the other online nodes to reserve nonces, and return those that were asked."""
+        """Ask the online nodes to reserve nonces for signing with the air-gapped `nodes`. Return the nodes asked."""
         members = (
             tuple(node.identity for node in self._roster.nodes)
             if round_trip is None

@@ -12,14 +12,17 @@ from cluster.records.log import Body
 from cluster.records.offline import OfflineAnswerReceived, PoolDrawn, PoolRecord
 
 MAX_A_DAY = 8
-"""The maximum number of pools accepted per node and wallet in 24 hours, since each stays in the record log."""
+"""The maximum number of nonce pools accepted per node and wallet in 24 hours, since each stays in the record log."""
 
 _DAY_MS = 24 * 3_600_000
 
 
 @dataclass(slots=True)
 class KnownPool:
-    """A nonce pool. `drawn` only avoids wasted round trips; the pool's owner alone prevents nonce reuse."""
+    """An air-gapped signer's pregenerated public nonces, of which the first `drawn` were assigned to bundles.
+
+    `drawn` only avoids exporting nonces that the signer would reject. The signer itself prevents nonce reuse.
+    """
 
     signed: SignedMessage
     pool: Pool
@@ -64,7 +67,9 @@ class OfflineSigners:
             turn.store(OfflineAnswerReceived(turn.now.wall_ms, node))
 
     def take(self, message: Message, pool: Pool, turn: Turn) -> None:
-        """Store a pool unless it or a newer one is already stored. Raise BadMessage beyond MAX_A_DAY."""
+        """Store a nonce pool if it is newer than the node's stored one. Raise BadMessage beyond MAX_A_DAY pools
+        a day.
+        """
         old = self.stocks.get((message.header.wallet_id, message.header.sender))
         if old is not None and old.pool.place >= pool.place:
             return

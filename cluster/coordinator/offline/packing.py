@@ -1,4 +1,4 @@
-"""Builds a bundle from the coordinator's pending messages for a node and the online nodes' reservations."""
+"""Builds the bundle for an air-gapped signer from its pending messages and the online nodes' reserved nonces."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _MAX_MESSAGES_BYTES = 800 * 1024
 
 @dataclass(slots=True)
 class BundleJob:
-    """An export or import that is waiting for the online nodes. `nodes[0]` is the air-gapped signer that it is for."""
+    """A bundle export or answer import that waits for the online nodes. `nodes[0]` is the air-gapped signer."""
 
     letter: Message
     ask: BundleAsk
@@ -49,7 +49,7 @@ class BundleJob:
 
 @dataclass(frozen=True, slots=True)
 class Packer:
-    """Builds bundles from the handlers that have messages for an air-gapped signer."""
+    """Builds the bundle for an air-gapped signer, collecting the messages that each handler has for it."""
 
     roster: Roster
     known: OfflineSigners
@@ -58,7 +58,7 @@ class Packer:
     policies: PolicyForwarder
 
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
-        """Return the bundle, or the reason why a round trip could not succeed."""
+        """Return a reply with the bundle for the air-gapped signer, or with the reason why none can be exported."""
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         messages = turn.packed(lambda: self._brief(node, round_trip, turn))
         bundle = Bundle(
@@ -108,9 +108,10 @@ class Packer:
 
 
 def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage, ...]:
-    """Return the reservations that the air-gapped signer will still accept, and limit the round trip to them.
+    """Return the online nodes' nonce reservations that are still valid, and drop the others from the round
+    trip.
 
-    One expired or superseded reservation would make it reject the whole bundle.
+    One expired or superseded reservation would make the air-gapped signer reject the whole bundle.
     """
     round_trip, valid = bundle_job.round_trip, []
     if round_trip is not None:

@@ -1,4 +1,4 @@
-"""Chooses the quorums that an air-gapped signer signs for: all possible ones, so that any of them can finish later."""
+"""Lists the quorums that an air-gapped signer signs for. It signs for several, so that any one can finish later."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ _MOST_TRIED = 4096
 def possible(round_trip: RoundTrip, offline: Sequence[bytes], roster: Roster) -> list[Quorum]:
     """Return the quorums that approving online nodes can form with the `offline` ones, smallest first.
 
-    Larger quorums are included because an air-gapped signer's conditions are unknown here. It signs only those
-    it needs.
+    Quorums above the threshold are included because an air-gapped signer's policy, unknown here, may demand
+    more signers. The signer skips any quorum that is larger than it needs.
     """
     subject = round_trip.job.subject
     offline_indexes = subject.wallet.charter.participants(offline)
@@ -45,9 +45,7 @@ def _sets(round_trip: RoundTrip, away: frozenset[int]) -> Iterator[tuple[int, ..
 def _meets_conditions(
     round_trip: RoundTrip, online: Sequence[int], offline: Sequence[bytes], roster: Roster
 ) -> bool:
-    """Return True if this quorum meets the online nodes' conditions, except those on an offline node's unknown
-    policy.
-    """
+    """Return True if the quorum meets the online nodes' conditions, ignoring those on which policy the signers run."""
     approvals = [round_trip.reserved[item].approval for item in online]
     seats = [seat_of(roster, item.identity, item.verdict.policy_digest) for item in approvals]
     seats += [seat_of(roster, node, NO_ID) for node in offline]
@@ -63,7 +61,7 @@ def from_pools(
     known: OfflineSigners,
     turn: Turn,
 ) -> list[Quorum]:
-    """Assign distinct nonces from every pool to each of the smallest quorums, for as long as the pools last."""
+    """Return the smallest quorums, each with its own nonces from every air-gapped signer's pool, while nonces last."""
     subject, wallet_id = round_trip.job.subject, round_trip.job.wallet_id
     members = subject.wallet.charter.members
     nodes = {item: members[item].identity for item in sorted(subject.wallet.charter.participants(offline))}

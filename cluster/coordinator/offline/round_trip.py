@@ -1,7 +1,7 @@
-"""The state of a request during an air-gapped round trip: reserved nonces and partly signed sessions.
+"""The state of a request while an air-gapped signer signs it: reserved nonces and partly signed sessions.
 
-It is kept in memory only. After a restart, the user imports the same answer again and the nodes are asked
-again.
+The state is kept in memory only. After a coordinator restart, the user imports the signer's answer again, and
+the online nodes are asked for their nonces again.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ from cluster.roster.roster import Roster
 from cluster.wallets.scheme import Blame, Signer
 
 MAX_ATTEMPTS = 6
-"""The maximum number of sessions per request and set of air-gapped signers, since any node can pose as one."""
+"""The limit on sessions per request and set of air-gapped signers. Any node could claim to be air-gapped."""
 
 
 @dataclass(frozen=True, slots=True)
 class SessionPart:
-    """A node's entry for an order. For an air-gapped signer, `answer` holds its partial signatures."""
+    """One node's approval and nonces for a session. For an air-gapped signer, `answer` holds its partial signatures."""
 
     entry: OrderEntry
     approval: Approval
@@ -35,10 +35,10 @@ class SessionPart:
 
 @dataclass(slots=True)
 class RoundTrip:
-    """One request's round trip.
+    """The state of one request between exporting it to an air-gapped signer and completing its signature.
 
-    `reserved` holds the online nodes' recent reservations by participant. `signed` holds the air-gapped
-    signers' parts by (session id, signers).
+    `reserved` holds the online nodes' approvals and reserved nonces, by participant index. `signed` holds the
+    air-gapped signers' partial signatures, by (session id, signers).
     """
 
     job: Job
@@ -97,8 +97,9 @@ class RoundTrip:
     def next_session(self, roster: Roster, now: Now) -> Session | None:
         """Return a session that can finish now, preferring nodes with few failures, or None.
 
-        Sessions whose nonces were lost are dropped. Every online signer must have just confirmed its nonces, or
-        the others would waste theirs.
+        A session is dropped if a node has lost its nonces. A session starts only if every online signer has
+        just confirmed that it still has its nonces; otherwise the other signers would use up theirs for
+        nothing.
         """
         job, possible = self.job, []
         for (session_id, signers), offline in list(self.signed.items()):
@@ -118,8 +119,9 @@ class RoundTrip:
         return next(filter(self._try, possible), None)
 
     def _try(self, session: Session) -> bool:
-        """Count an attempt and return True if the offline parts are valid. Single-use nonces are not spent
-        otherwise.
+        """Count an attempt, and return True if the air-gapped signers' partial signatures are valid.
+
+        Checking first keeps the online nodes from using up their nonces on a session that cannot finish.
         """
         subject, signers = self.job.subject, tuple(item.participant for item in session.signers)
         offline = self.signed[session.session_id, signers]

@@ -102,7 +102,7 @@ def test_there_is_something_to_sweep(wallet: Wallet) -> None:
 @pytest.mark.parametrize(
     ("data", "says"),
     [
-        (b"\r\n", "it is empty"),
+        (b"\r\n", "the input is empty"),
         (b'{"unspents": [\n{},]}', "line 2 is not JSON"),
         (scan((RESCUE, "1"), (RESCUE, '"1"')), "coin 2 needs"),
     ],
