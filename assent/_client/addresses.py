@@ -1,4 +1,4 @@
-"""Hand out receiving addresses, and move the gap limit's window when addresses were used elsewhere."""
+"""Hand out receiving addresses, and record addresses used elsewhere so that the wallet scans beyond them."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""What an approver's device does: list the open requests, and sign an approval or a rejection.
+"""List the open signing requests on an approver's device, and sign an approval or a rejection.
 
-Each request is parsed here from the client's signed message and the wallet's public data. Only its note and its state
-are unverified: the client writes the note, and a coordinator reports the state.
+Each request is parsed here from the client's signed message and the wallet's public data. Only a request's note
+and state are unverified: the client writes the note, and a coordinator reports the state.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ __all__ = [
 View_co = TypeVar("View_co", covariant=True)
 
 LOOK_S = 30.0
-"""Seconds to wait for a coordinator's list and the items on it."""
+"""Seconds to wait for a coordinator to send its list of requests or policy changes, and the listed items."""
 
 _RECEIPTS_S = 10.0
 
@@ -61,7 +61,7 @@ _REJECTIONS = {
 
 
 class WalletFirstSeen(Event, frozen=True):
-    """A coordinator sent a wallet that is new to this device. Only its fingerprint shows that it is genuine."""
+    """A coordinator sent a wallet that is new to this device. The user must compare its fingerprint to trust it."""
 
     title: str
     fingerprint: tuple[str, ...]
@@ -100,7 +100,7 @@ class ClocksDiffer(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class OpenRequest:
-    """A parsed request, and the signed transactions that it would replace."""
+    """A parsed signing request, and the already signed transactions that spend some of the same coins."""
 
     view: RequestView
     replaces: tuple[Earlier, ...]
@@ -115,7 +115,7 @@ class OpenRequests:
 
 
 class Listing(Protocol[View_co]):
-    """The items that a device has fetched from the coordinators' lists."""
+    """The signing requests or policy changes that an approver's device has fetched from the coordinators."""
 
     @property
     def views(self) -> Mapping[bytes, View_co]:
@@ -132,7 +132,8 @@ def approver_connection(
 ) -> Iterator[tuple[PersonConnection, Roster]]:
     """Open an approver's data directory and connect to the coordinators.
 
-    `rescuer` (`NAME=tcp://HOST:PORT`) names a member that coordinates a rescue, to connect to instead.
+    If `rescuer` (`NAME=tcp://HOST:PORT`) is given, connect instead to that node or client, which stands in for
+    the coordinators during a rescue (an emergency sweep of the wallet).
     """
     with opened(datadir, "person") as party:
         roster = party.need_roster()
@@ -210,12 +211,13 @@ def find_shown(
     fetch: Callable[[set[bytes]], Iterable[bytes]],
     listing: Listing[View_co],
 ) -> tuple[View_co | None, list[str]]:
-    """Ask each coordinator in turn for the single listed item whose id starts with the hex `prefix`.
+    """Fetch the request or policy change whose id starts with the hex `prefix`, trying each coordinator.
 
-    `fetch` asks the current coordinator for its list and for the items with the given ids, and returns all listed ids.
+    `fetch` asks the current coordinator for its list and for the items with the given ids, and returns all
+    listed ids.
 
-    Returns:
-        The item and an empty list, or None and an error code for each id that matched.
+    Returns the item and an empty list if exactly one matches and can be read. Otherwise returns None and an
+    error code for each id that matched.
     """
     codes: dict[bytes, str] = {}
     for _ in connection.rounds():
@@ -232,7 +234,7 @@ def find_shown(
 
 
 def send_reply(connection: PersonConnection, view: RequestView, progress: Progress, *, approve: bool) -> None:
-    """Sign and send an approval or a rejection, and wait until `view` has the receipts of the reachable nodes."""
+    """Sign and send an approval or a rejection, and wait briefly for the reachable nodes to acknowledge it."""
     try:
         connection.send(connection.person.says(view.subject.request_id, approve, now(), os.urandom(32)))
     except ValueError as error:
@@ -245,9 +247,9 @@ def send_reply(connection: PersonConnection, view: RequestView, progress: Progre
 
 
 def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None:
-    """Raise an error unless enough nodes stored the reply for it to take effect.
+    """Raise an error unless enough nodes stored the approver's reply for it to take effect.
 
-    An approval needs one node. A rejection needs so many that the remaining nodes cannot reach the threshold.
+    An approval must reach one node. A rejection must reach so many nodes that the rest are too few to sign.
     """
     if view.fault:
         default = f"the coordinator did not accept the reply ({view.fault})"

@@ -1,4 +1,4 @@
-"""Track which wallet backups were verified on another disk than the node's data. `assent doctor` reports the rest."""
+"""Track which wallets have a verified backup on a disk other than the node's. `assent doctor` warns if not."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Export the terms of Lightning swaps to a backup, and restore them on a client or node. A refund needs them."""
+"""Copy the terms of Lightning swaps to and from wallet backups. A swap cannot be refunded without its terms."""
 
 from __future__ import annotations
 

@@ -58,12 +58,11 @@ class ExportedBackup:
 
 @dataclass(frozen=True, slots=True)
 class VerifiedCopy:
-    """An intact copy of a wallet's backup.
+    """A copy of a wallet's backup that passed verification.
 
-    Attributes:
-        local_name: the wallet's name on this device, which differs from its charter's if that name was taken.
-        stage: the wallet's stage on a node, and `verified` on any other device.
-        is_confirmed: True if this device is a node, which has now acknowledged the copy.
+    `local_name` is the wallet's name on this device, which differs from the charter's if that name was taken.
+    `stage` is the wallet's key generation stage on a node, and `verified` on any other device. `is_confirmed`
+    is True if this device is a node, which has now signed a statement that its owner has a backup.
     """
 
     wallet: Wallet
@@ -94,7 +93,8 @@ def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
 def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCopy:
     """Verify a copy of a backup against this device's data. Raise ConfigError if it is damaged or differs.
 
-    A running node then acknowledges the wallet. A client imports the copy's swaps, and the wallet if it lacks it.
+    A running node then confirms to its peers that its owner has a backup. A client imports the Lightning swaps
+    in the file, and also the wallet if the client does not have it yet.
     """
     copy, wallet = read_backup_file(path)
     swaps = swaps_of_file(progress, path)
@@ -135,7 +135,11 @@ def clients_backup(party: Party, book: ClientWallets, entry: Proposed) -> Backup
 
 
 def check_copy(path: Path, copy: Backup, original: Backup) -> None:
-    """Raise ConfigError unless `copy` equals `original`. Acknowledgements are ignored: they come after the copy."""
+    """Raise ConfigError unless the backup `copy` equals `original`.
+
+    The nodes' backup acknowledgements are not compared, because nodes sign them only after a copy has been
+    made.
+    """
     charter = copy.read_charter()
     if charter.wallet_id != original.read_charter().wallet_id:
         raise ConfigError(
@@ -150,7 +154,7 @@ def check_copy(path: Path, copy: Backup, original: Backup) -> None:
 
 
 def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet) -> str:
-    """Add the wallet to a client that lacks it, and return its name there."""
+    """Add the wallet to this client unless it is there already, and return the wallet's name on this client."""
     with opened(datadir, "client") as party:
         party.need_roster()
         book = wallets_of_client(party)

@@ -15,9 +15,9 @@ __all__ = ["broadcast", "broadcast_leftovers"]
 
 
 def broadcast_leftovers(wallet: SyncedWallet) -> None:
-    """Broadcast the payments that an interrupted command signed in the last day.
+    """Broadcast the payments of the last 24 hours that an interrupted command left signed but unsent.
 
-    Older ones are left alone, because the payee may have been paid another way since.
+    Older payments are left alone, because the payee may have been paid by other means since.
     """
     for pending in wallet.payments.unfinished():
         is_recent = pending.made_s > time.time() - ASKED_FOR_S
@@ -83,16 +83,20 @@ def _submit(wallet: SyncedWallet, pending: PendingPayment, had_evidence: bool) -
 
 
 def _check_invoices(wallet: SyncedWallet, raw: bytes) -> None:
-    """Raise NotTaken if the transaction funds a swap of an expired invoice, which would lock coins until the refund."""
+    """Raise NotTaken if the transaction funds a swap whose Lightning invoice has expired.
+
+    The provider could not pay that invoice, so the coins would stay locked until the swap's refund timeout.
+    """
     funded = [offer for script, _ in ChainTx.read(raw).pays for offer in wallet.swaps.at(script)]
     if any(offer.swap.invoice.expires_s <= time.time() for offer in funded):
-        raise NotTaken("its invoice has expired since it was signed, so it was not broadcast")
+        raise NotTaken("the invoice has expired since the payment was signed, so it was not broadcast")
 
 
 def _failed_broadcast(wallet: SyncedWallet, pending: PendingPayment, fault: Exception) -> ChainError:
-    """Return the error for a failed broadcast, and fail the payment if its first attempt was rejected.
+    """Return the error for a failed broadcast. If the first broadcast was rejected, mark the payment as failed.
 
-    That is safe even if the backend lied, because the next attempt shares an input with this one.
+    That is safe even if the backend lied and relayed the transaction: a retry shares an input with it, so only
+    one of the two can confirm.
     """
     if isinstance(fault, NoEvidence) or not _is_first_attempt(pending):
         return _uncertain(pending, "is signed, but may not have reached the network", fault)

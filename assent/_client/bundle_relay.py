@@ -1,4 +1,4 @@
-"""Relay bundle requests to the coordinators, through this device's running node or as its client."""
+"""Exchange an air-gapped signer's bundles and answers with the coordinators, via a running node or a client."""
 
 from __future__ import annotations
 
@@ -28,11 +28,10 @@ _POLL_S = 0.05
 
 @dataclass(frozen=True, slots=True)
 class Relay:
-    """An online device's path to the coordinators.
+    """An online device's means of exchanging an air-gapped signer's bundles and answers with the coordinators.
 
-    Attributes:
-        ask: sends a request and returns the coordinators' best reply, or raises PeerError if none replies.
-        wallets: returns this device's finished wallets.
+    `ask` sends a request and returns the most useful of the coordinators' replies, or raises PeerError if none
+    replies. `wallets` returns this device's finished wallets.
     """
 
     datadir: DataDir

@@ -1,4 +1,4 @@
-"""The online end of a round trip: export a bundle for an air-gapped signer, and import its answer."""
+"""On an online device, export a bundle of messages for an air-gapped signer, and import the signer's answer."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _KEYGEN_KINDS = frozenset({Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE2, Kind.RECOV
 
 
 class DrillChecked(Event, frozen=True):
-    """An air-gapped signer's drill signature for one wallet was checked."""
+    """An air-gapped signer's test signature (drill) for one wallet was checked."""
 
     wallet: str
     signer: str
@@ -72,7 +72,7 @@ class ExportedBundle:
 
 @dataclass(frozen=True, slots=True)
 class SignedByOffline:
-    """A transaction that the coordinator reports as fully signed. Its signatures are not verified yet."""
+    """A transaction that the coordinator reports as complete after an air-gapped signer's answer. It is unverified."""
 
     wallet_id: bytes
     request_id: bytes
@@ -82,14 +82,17 @@ class SignedByOffline:
 
 @dataclass(frozen=True, slots=True)
 class ImportedAnswer:
-    """An answer that the coordinator accepted. `drill` maps each drilled wallet's name to True if it passed."""
+    """An air-gapped signer's answer that the coordinator accepted.
+
+    `drill` maps the name of each wallet in a drill (test signature) to True if the signer passed.
+    """
 
     signer: str
     drill: Mapping[str, bool]
     signed: SignedByOffline | None
 
     def check_drill(self) -> None:
-        """Raise NoQuorum if the answer includes a failed drill."""
+        """Raise NoQuorum if the air-gapped signer failed the drill (test signature) for any wallet."""
         if not all(self.drill.values()):
             raise NoQuorum(
                 f"{self.signer} failed the drill, or answered an older challenge; "
@@ -101,10 +104,11 @@ class ImportedAnswer:
 def export_bundle(
     relay: Relay, signers: Sequence[str], request_prefix: str, *, drill: bool
 ) -> ExportedBundle:
-    """Fetch the bundle for the first of `signers`, or for the only air-gapped signer if there are none.
+    """Fetch a bundle for the first air-gapped signer in `signers` (default: the only air-gapped signer).
 
-    With a hex `request_prefix`, the bundle has that signing request; otherwise everything else that is pending.
-    With `drill`, it has a new challenge, which invalidates the answers to earlier ones.
+    With a hex `request_prefix`, the bundle holds the signing request with that id. Without one, it holds the
+    pending messages other than signing requests. With `drill`, it also holds a new challenge for a test
+    signature, and answers to earlier challenges no longer count.
     """
     identities = tuple(_identity(name, relay.roster) for name in signers)
     challenge = os.urandom(32) if drill else None
@@ -117,7 +121,7 @@ def export_bundle(
 def import_answer(
     relay: Relay, message: SignedMessage, progress: Progress
 ) -> ImportedAnswer | ExportedBundle:
-    """Verify an air-gapped signer's answer and pass it to the coordinators. A repeat is harmless.
+    """Verify an air-gapped signer's answer and pass it to the coordinators. Importing it twice is harmless.
 
     During a key generation, return the signer's next bundle.
     """
@@ -166,7 +170,7 @@ def _identity(name: str, roster: Roster) -> bytes:
 
 
 def _verified_bundle(request: BundleAsk, reply: BundleReply, roster: Roster) -> ExportedBundle:
-    """Check that the reply has the requested bundle, or raise the error that explains why it has none."""
+    """Return the verified bundle in the coordinator's reply, or raise the error that explains why there is none."""
     if reply.outcome is Outcome.FINAL:
         raise UsageError(
             "the online nodes have just signed this request, so no round trip is needed",
@@ -208,7 +212,7 @@ def _signed(header: Header, transaction: bytes) -> SignedByOffline:
 def _check_drill(
     relay: Relay, signer: bytes, proofs: Sequence[Drilled], progress: Progress
 ) -> dict[str, bool]:
-    """Verify the signer's proof for each of its wallets against the challenge that this device exported last."""
+    """Verify the signer's test signature for each of its wallets, against the last challenge exported here."""
     file = relay.datadir.path / _CHALLENGE_FILE
     challenge = read_private(file) if file.exists() else os.urandom(32)
     results = {}

@@ -42,7 +42,7 @@ class CoordinatorLink(Struct, frozen=True):
 
 
 class ClientWallet(Struct, frozen=True):
-    """A wallet that the client has imported, and the time of its last successful drill."""
+    """A wallet that the client has imported, and the time of its last successful drill (test signature)."""
 
     name: str
     stage: str
@@ -103,7 +103,7 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
 
 
 def node_report(name: str, view: NodeView, wall_ms: int) -> NodeReport:
-    """Summarize a node's last heartbeat. An old one means that the node is off or that newer ones are withheld."""
+    """Summarize a node's last heartbeat. If it is old, the node is off or the coordinator withholds newer ones."""
     if view.beat is None:
         return NodeReport(name=name, reach=view.reach, heartbeat_s=None, hidden=True)
     age_ms = wall_ms - view.beat.clock_ms

@@ -1,4 +1,4 @@
-"""Select the UTXOs of a payment, so that it conflicts with every earlier attempt that could still confirm."""
+"""Select the UTXOs of a payment. A retry shares an input with each earlier attempt, so it cannot pay twice."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ def draft_payment(
     for conflicting in wallet.payments.shared(payment_key, available) if payment_key else ():
         if not conflicting:
             raise ChainError(
-                "an earlier attempt at this payment may still confirm, and no spendable coin can prevent that; "
-                "try again after the next block",
+                "an earlier attempt at this payment may still confirm, and none of its coins can be reused to "
+                "prevent paying twice; try again after the next block",
                 code="earlier-attempt-pending",
             )
         if not conflicting & required:
@@ -75,7 +75,7 @@ def explaining_shortfall(wallet: SyncedWallet, coins: Sequence[Coin]) -> Iterato
 
 
 def _unlocked_coins(wallet: SyncedWallet, leaf: Leaf | None) -> list[Coin]:
-    """Return the spendable coins for which the timelock of `leaf` has expired. Raise ChainError if it locks all."""
+    """Return the spendable coins whose timelock in `leaf` has expired. Raise ChainError if all are still locked."""
     coins = wallet.spendable()
     if leaf is None or not coins:
         return [held.coin for held in coins]

@@ -1,4 +1,4 @@
-"""Connect a client to the coordinators, and fail early if the one on this device is stopped."""
+"""Connect a client to the coordinators, and fail early if this device's own is stopped and no other is up."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _PROBE_S = 1.0
 
 
 def connect(party: Party, keys: ConnectionKeys, book: ClientWallets) -> ClientConnection:
-    """Start connecting to the coordinators of the roster. Raises as `require_coordinator` does."""
+    """Start connecting to the roster's coordinators. Raise PeerError if it is already certain that none is up."""
     if not is_hosted_coordinator_stopped(party):
         return ClientConnection(party, keys, book)
     require_coordinator(party)
@@ -30,7 +30,7 @@ def connect(party: Party, keys: ConnectionKeys, book: ClientWallets) -> ClientCo
 def require_coordinator(party: Party) -> None:
     """Raise PeerError if the coordinator on this device is stopped and every coordinator refuses connections.
 
-    The stopped one is probed too, because it may now run on another machine or in another container.
+    The stopped coordinator's address is probed too, because it may have moved to another machine or container.
     """
     if not is_hosted_coordinator_stopped(party):
         return
@@ -72,7 +72,7 @@ class _FallbackConnection(ClientConnection):
     """A connection that depends on other devices' coordinators, because the one on this device is stopped."""
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
-        """Wait for the condition. If no coordinator connects, name the stopped one as the cause."""
+        """Wait until `until()` is True. If no coordinator connects, raise PeerError naming the stopped one."""
         try:
             return super().wait(until, timeout_s)
         except PeerError:

@@ -1,4 +1,4 @@
-"""Exchange PSBTs with external co-signers, which add their nonces first and sign last.
+"""Exchange PSBTs with external co-signers (such as hardware wallets), which add nonces first and sign last.
 
 Every function raises PsbtRefused for a PSBT that is malformed or does not spend the wallet's coins.
 """
@@ -60,9 +60,10 @@ class ImportedPsbt:
 def export_psbt(
     datadir: DataDir, wallet_name: str, psbt: bytes, leaf: str, signers: Sequence[str], progress: Progress
 ) -> ExportedPsbt:
-    """Add the fields that an external co-signer needs, and remove stale nonces and signatures.
+    """Add the fields that an external co-signer needs to a PSBT, and remove stale nonces and signatures.
 
-    `leaf` names a recovery leaf, or is empty. With no `signers`, the first quorum that has an external co-signer signs.
+    `leaf` names the recovery leaf to spend by, or is empty for a normal spend. `signers` names the participants
+    who will sign. By default, they are the first valid set of signers that includes an external co-signer.
     """
     wallet, roster = _load_wallet(datadir, wallet_name)
     route, names = _route(wallet, leaf), participant_names(wallet.charter, roster)
@@ -83,7 +84,10 @@ def import_on_node(
 
 
 def import_on_client(client: ClientSession, wallet_name: str, psbt: bytes, leaf: str) -> ImportedPsbt:
-    """Finish a fully signed PSBT. If this client requested the nodes' signatures, store the result and notify them."""
+    """Finalize a PSBT that an external co-signer has signed.
+
+    If this client requested the nodes' signatures for it, also store the transaction and notify the nodes.
+    """
     wallet = wallet_of(client.book, wallet_name).wallet
     assert wallet is not None  # wallet_of returns only finished wallets
     route = _route(wallet, leaf)
@@ -122,7 +126,7 @@ def _route(wallet: Wallet, leaf: str) -> Route:
 
 
 def _quorum(wallet: Wallet, route: Route, names: tuple[str, ...], signers: Sequence[str]) -> frozenset[int]:
-    """Return the participant indexes of `signers`, or the default quorum if there are none."""
+    """Return the participant indexes of the names in `signers`, or of the default quorum if `signers` is empty."""
     quorums = route.quorums or (frozenset(range(wallet.charter.t)),)
     if not signers:
         with_external = [quorum for quorum in quorums if quorum - route.nodes]

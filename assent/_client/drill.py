@@ -1,4 +1,4 @@
-"""Run a drill, in which each node proves that its key share signs and that its copy of the wallet matches."""
+"""Run a drill (test signature): each node proves that its share can sign and that its wallet data matches."""
 
 from __future__ import annotations
 
@@ -31,7 +31,11 @@ class CopyIntact(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class NodeOutcome:
-    """One node's result: `signs` or a failure code. `clock_off_ms` is nonzero if its clock is too far off to count."""
+    """One node's result in a drill (test signature). `outcome` is `signs` or a failure code.
+
+    `clock_off_ms` is the error of the node's clock if that is so large that its messages are ignored, and
+    otherwise 0.
+    """
 
     node: str
     outcome: str
@@ -39,13 +43,13 @@ class NodeOutcome:
 
     @property
     def signs(self) -> bool:
-        """True if the node passed the drill."""
+        """True if the node produced a valid test signature."""
         return self.outcome == "signs"
 
 
 @dataclass(frozen=True, slots=True)
 class DrillResult:
-    """The outcome of a drill for each node of a wallet."""
+    """The outcome of a drill (test signature) for each node of a wallet."""
 
     wallet: str
     passed: bool

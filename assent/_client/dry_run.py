@@ -1,4 +1,4 @@
-"""Ask the nodes how they would decide on a draft, without signing or storing anything."""
+"""Dry-run a payment: ask the nodes for the verdicts they would give, without signing or storing anything."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _ANSWER_S = 3.0
 
 
 class Forecast(Struct, frozen=True):
-    """How one node would decide. `decision` is None if it did not answer.
+    """The verdict that one node would give in a dry run of a payment. `decision` is None if it did not answer.
 
     `room_for_another` is True if the node's budget would allow a second payment of the same size.
     """
@@ -35,7 +35,10 @@ class Forecast(Struct, frozen=True):
 
 
 class Preview(Struct, frozen=True):
-    """A draft payment and each node's forecast. If no node could be asked, `trouble` gives the reason."""
+    """The result of a dry run: the unsigned payment's coins and fee, and the verdict that each node would give.
+
+    If no node could be asked, `trouble` gives the reason.
+    """
 
     coins: tuple[str, ...]
     fee_sats: int
@@ -46,7 +49,7 @@ class Preview(Struct, frozen=True):
 
 
 def preview_draft(client: ClientSession, wallet: SyncedWallet, draft: Draft, leaf: str = "") -> Preview:
-    """Ask each node how it would decide on the draft. Neither the client nor the nodes store anything."""
+    """Ask each node for the verdict it would give on an unsigned payment. Nothing is stored anywhere."""
     subject = read_payment(client, wallet, wallet.psbt_of(draft), leaf)
     client.progress(SpendPrepared(subject.spend))
     trial, trouble = DryRunVerdicts(subject), ""

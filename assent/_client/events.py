@@ -42,7 +42,7 @@ class BackendWarning(Event, frozen=True):
 
 
 class BackendLost(Event, frozen=True):
-    """The connection to the chain backend broke during a wait. It is retried."""
+    """The connection to the chain backend broke while a command was waiting. The command keeps reconnecting."""
 
     level: ClassVar[Level] = Level.WARNING
     reason: str
@@ -53,7 +53,7 @@ class BackendLost(Event, frozen=True):
 
 
 class SearchingAddresses(Event, frozen=True):
-    """Some inputs of a PSBT are not at known addresses, so `count` more are being derived."""
+    """Some inputs of a PSBT match no address derived so far, so `count` more addresses are being searched."""
 
     count: int
 
@@ -110,7 +110,7 @@ class PaymentPrepared(Event, frozen=True):
 
 
 class PaymentTotals(Event, frozen=True):
-    """The change of a payment, and the total that leaves the wallet including the fee."""
+    """A payment's change amount, and the total that leaves the wallet including the fee."""
 
     level: ClassVar[Level] = Level.DETAIL
     change_sats: int
@@ -142,7 +142,7 @@ def report_payment(progress: Progress, spend: Spend) -> None:
 
 
 class PaymentResumed(Event, frozen=True):
-    """A payment with the same outputs is still open, so no new one is made."""
+    """An earlier payment with the same outputs is unfinished, so it is resumed instead of paying twice."""
 
     txid: str
     is_broadcast: bool

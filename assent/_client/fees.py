@@ -33,7 +33,7 @@ class Fee:
 
 
 def check_dust(outputs: Sequence[Payment]) -> None:
-    """Raise UsageError for an output below the dust limit. Bitcoin nodes drop those, some without a reply."""
+    """Raise UsageError for an output below the dust limit, which Bitcoin nodes drop, some silently."""
     for output in outputs:
         if output.amount_sats < (limit := least_sats(output.script)):
             raise UsageError(
@@ -45,11 +45,11 @@ def check_dust(outputs: Sequence[Payment]) -> None:
 def terms_of(wallet: SyncedWallet, rate_kvb: int, leaf: str = "", *, offline: bool = False) -> Terms:
     """Return the parameters for building a transaction, with change to the next unused address.
 
-    With `offline`, the lock time is the current height, because an air-gapped signer learns the height from it.
+    With `offline`, nLockTime is set to the current block height, which is how an air-gapped signer learns that
+    height.
 
-    Raises:
-        ChainError: the backend is unreachable, so the stored coins may already be spent.
-        UsageError: the wallet has no recovery leaf named `leaf`.
+    Raises ChainError if the backend is unreachable, since the stored coins may already be spent, and UsageError
+    if the wallet has no recovery leaf named `leaf`.
     """
     wallet.online()
     public = wallet.known.wallet.public

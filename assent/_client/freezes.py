@@ -1,4 +1,4 @@
-"""Freeze a wallet at every node, as a node's owner or as an approver."""
+"""Freeze a wallet (block all signing for a time) at every node, as a node's owner or as an approver."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ _POLL_S = 0.2
 
 
 class ApproverFreeze(Struct, frozen=True):
-    """The result of an approver's freeze.
+    """The result of an approver's request that all nodes freeze a wallet.
 
-    `stopped` is True if the nodes that are not frozen are fewer than the `threshold`. In that case, `liars` is the
-    number of confirming nodes that would have to be dishonest for a spend to be signed anyway.
+    `stopped` is True if fewer than `threshold` nodes remain unfrozen, so nothing can be signed. `liars` is then
+    the number of nodes that would have to ignore the freeze they confirmed for a spend to be signed anyway.
     """
 
     wallet: str
@@ -54,9 +54,9 @@ class ApproverFreeze(Struct, frozen=True):
 
 
 def freeze_everywhere(node: Node, wallet: str, duration_ms: int) -> FreezeState:
-    """Freeze a wallet at a running node, ask its peers to do the same, and wait briefly for their receipts.
+    """Freeze a wallet at a running node, ask its peers to do the same, and wait briefly for them to confirm.
 
-    The node keeps asking the peers that have not replied when this returns.
+    After this function returns, the node keeps asking the peers that have not replied.
     """
     reply = node.freeze(wallet, everywhere_ms=duration_ms)
     deadline = time.monotonic() + RECEIPTS_S
@@ -71,7 +71,7 @@ def freeze_everywhere(node: Node, wallet: str, duration_ms: int) -> FreezeState:
 def freeze_as_approver(
     connection: PersonConnection, roster: Roster, name: str, duration_ms: int
 ) -> ApproverFreeze:
-    """Send a signed freeze to every node of a wallet, and wait briefly for their receipts."""
+    """Send a signed freeze request to every node of a wallet, and wait briefly for the nodes to confirm it."""
     wallet = _find_wallet(connection, name)
     view, step = connection.person.freeze(wallet, duration_ms, now(), os.urandom(32))
     connection.send(step)
@@ -88,7 +88,7 @@ def freeze_as_approver(
 
 
 def _find_wallet(connection: PersonConnection, name: str) -> Wallet:
-    """Return the wallet called `name`, or the only one, from those that this device has verified."""
+    """Return the wallet called `name`, or the only wallet if `name` is empty, among those verified on this device."""
     person = connection.person
 
     def matches() -> list[Wallet]:

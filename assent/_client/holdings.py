@@ -75,7 +75,7 @@ class UnfinishedPayment(Struct, frozen=True):
 
 
 class History(Struct, frozen=True):
-    """A wallet's transactions, oldest first. `unsent` has the txids of those not known to be on the network."""
+    """A wallet's transactions, oldest first. `unsent` has the txids that are not known to have been broadcast."""
 
     entries: tuple[HistoryEntry, ...]
     unfinished: tuple[UnfinishedPayment, ...]
@@ -94,7 +94,7 @@ def balance(wallet: SyncedWallet) -> Balance:
 
 
 def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
-    """Return the wallet's UTXOs. One without a label of its own has the label of its address."""
+    """Return the wallet's UTXOs. A UTXO that has no label takes the label of its address."""
     reserved, frozen, public = wallet.payments.promised(), wallet.labels.frozen(), wallet.known.wallet.public
     labels = wallet.labels.of("addr") | wallet.labels.of("output")
     return tuple(

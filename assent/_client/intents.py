@@ -1,4 +1,4 @@
-"""Create and read intents: a client's signed statement of a payment that it is about to request."""
+"""Create and read payment intents, in which a client signs the payees and amounts that it is about to request."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ _MAX_FILE_BYTES = 64 * 1024
 
 @dataclass(frozen=True, slots=True)
 class VerifiedIntent:
-    """An intent with a valid signature. `client` names its signer; `wallet` is None if the wallet is unknown here."""
+    """A payment intent whose signature is valid.
+
+    `client` is the name of the client that signed it. `wallet` is None if this device does not know the wallet.
+    """
 
     message: SignedMessage
     intent: SignedIntent
@@ -48,7 +51,10 @@ def make_intent(
     max_fee_sats: int,
     life_s: int,
 ) -> VerifiedIntent:
-    """Sign an intent for `payments` (payee and amount in sat). It must spend `coin`, so it can be used only once."""
+    """Sign a payment intent: a statement that this client means to make `payments` (payee and amount in sat).
+
+    The intent only covers a transaction that spends `coin`, so it can be used only once.
+    """
     wallet_id = wallet_of(client.book, wallet_name).charter.wallet_id
     cluster_id, now_ms = client.party.need_roster().cluster_id, time.time_ns() // 1_000_000
     try:
@@ -70,7 +76,7 @@ def make_intent(
 
 
 def verify_intent_file(datadir: DataDir, file: Path) -> VerifiedIntent:
-    """Read an intent file on a client. Raise UsageError unless a client of the roster signed it."""
+    """Read and verify a payment intent file. Raise UsageError unless a client in the roster signed it."""
     with opened(datadir, "client") as party:
         message, roster = read_intent_file(file), party.need_roster()
         try:
@@ -85,7 +91,7 @@ def verify_intent_file(datadir: DataDir, file: Path) -> VerifiedIntent:
 
 
 def read_intent_file(file: Path) -> SignedMessage:
-    """Decode an intent file without verifying its signature. Raise UsageError for any other file."""
+    """Decode a signed payment intent from a file, without verifying it. Raise UsageError if it is not such a file."""
     try:
         header, *rows = read_user_file(file, max_bytes=_MAX_FILE_BYTES).decode("ascii").splitlines()
         if header.strip() != _HEADER:
@@ -100,7 +106,7 @@ def read_intent_file(file: Path) -> SignedMessage:
 
 
 def write_intent_file(file: Path, message: SignedMessage) -> None:
-    """Write a signed intent to a new file, as a header line followed by base64."""
+    """Write a signed payment intent to a new file, as a header line followed by base64."""
     rows = textwrap.wrap(base64.b64encode(encode(message)).decode("ascii"), 76)
     write_public(file, "\n".join([_HEADER, *rows, ""]).encode("ascii"), replace=False)
 

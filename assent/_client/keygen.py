@@ -53,7 +53,8 @@ _OWNER_COMMANDS = {
 class KeygenProgressed(Event, frozen=True):
     """A node reached a new state in a key generation.
 
-    `state` is the coordinator's code for it, and `next_commands` is what the node's owner must run, if anything.
+    `state` is the coordinator's code for that state. `next_commands` is what the node's owner must run, if
+    anything.
     """
 
     node: str
@@ -127,15 +128,14 @@ def make_wallet(
     *,
     manual: bool = False,
 ) -> Wallet:
-    """Propose a charter or resume `earlier`, wait for the nodes, and store the wallet.
+    """Propose a new wallet or resume the proposal `earlier`, wait for key generation, and store the wallet.
 
     A new proposal expires after `life_s` seconds unless every owner has approved it. Set `manual` if the owners
-    approve and back up the wallet by hand, rather than as part of pairing; events then name their commands.
+    approve and back up the wallet by hand, rather than as part of pairing. Progress events then name the
+    commands that they must run.
 
-    Raises:
-        Waiting: the wallet is not complete after `timeout_s` seconds; call again to resume.
-        Refused: an owner or the coordinator declined, or the proposal expired.
-        Misbehaviour: key generation failed.
+    Raises Waiting if the wallet is not complete after `timeout_s` seconds (call again to resume), Refused if an
+    owner or the coordinator declined or the proposal expired, and Misbehaviour if key generation failed.
     """
     charter_id, roster = digest(encode(charter)), client.party.need_roster()
     states: dict[bytes, KeygenProgressed] = {}
@@ -241,7 +241,8 @@ def _key_index(book: ClientWallets, requested: int | None) -> int:
     index = next(unused, None) if requested is None else requested
     if index is None:
         raise StateError(
-            f"this client has used all {MAX_WALLET_INDEX + 1} key indexes", code="key-indexes-exhausted"
+            f"cannot create another wallet: this client has used all {MAX_WALLET_INDEX + 1} key indexes",
+            code="key-indexes-exhausted",
         )
     if not 0 <= index <= MAX_WALLET_INDEX:
         raise UsageError(f"--index must be between 0 and {MAX_WALLET_INDEX}", code="invalid-index")

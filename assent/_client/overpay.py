@@ -1,4 +1,4 @@
-"""The last check before a replacement is signed: it pays nobody more than the transaction that it replaces."""
+"""Check, just before signing, that an RBF replacement pays no payee more than the original transaction did."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ __all__ = ["refuse_overpayment"]
 def refuse_overpayment(wallet: SyncedWallet, pending: PendingPayment, spend: Spend) -> None:
     """Mark a fee bump or cancellation as failed and raise Refused if it pays anybody more than the original.
 
-    This compares the transactions, not their payment keys, so it also covers drafts that an earlier release stored.
+    The outputs of the two transactions are compared directly, so this also covers drafts stored by an earlier
+    release.
     """
     original = wallet.book.raw(pending.replaces) if pending.replaces else None
     if not original:

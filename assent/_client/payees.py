@@ -58,7 +58,8 @@ def parse_payees(
 def _amount_length(arguments: Sequence[str]) -> int:
     """Return how many of the leading arguments form an amount: 0, 1 or 2.
 
-    A bare number is never an amount, so the `btc` after one is its unit even if a payee has that label.
+    An amount needs a unit, so `btc` after a number is always read as that unit, even if a payee is labelled
+    `btc`.
     """
     if len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and _UNIT.fullmatch(arguments[1]):
         return 2

@@ -44,7 +44,7 @@ _IDLE_S = 60.0
 
 
 class PaymentResult(Struct, frozen=True):
-    """The state of a signed payment. `verdicts` is empty if an earlier call had it signed."""
+    """The state of a signed payment. `verdicts` is empty if the signature was obtained by an earlier call."""
 
     wallet: str
     state: OnChain
@@ -55,7 +55,7 @@ class PaymentResult(Struct, frozen=True):
 
 
 Deliver = Callable[[PaymentResult], None]
-"""Gives a payment's result to the user. The payment stays open, and safe to repeat, until this has returned."""
+"""A callback that shows a payment's result. Until it returns, repeating the command resumes the same payment."""
 
 
 def resume_or_draft(
@@ -65,7 +65,7 @@ def resume_or_draft(
     *,
     resumes: Callable[[PendingPayment], bool] = lambda _: True,
 ) -> PendingPayment | Draft:
-    """Return the open payment with this key if there is one and `resumes` accepts it, and otherwise call `draft`."""
+    """Return the unfinished payment stored under `payment_key` if `resumes` accepts it, or else a new `draft()`."""
     earlier = wallet.payments.open(payment_key)
     return earlier if earlier is not None and resumes(earlier) else draft()
 
@@ -78,7 +78,7 @@ def begin(
     *,
     replaces: bytes = b"",
 ) -> PendingPayment:
-    """Store a draft as a pending payment, before any node sees it. A payment that is already pending is returned."""
+    """Store a draft as a pending payment before any node sees it. If `payment` is already pending, just return it."""
     if isinstance(payment, PendingPayment):
         return payment
     psbt = wallet.psbt_of(payment)
@@ -103,11 +103,11 @@ def settle(
     *,
     wait_s: float = 0,
 ) -> PaymentResult:
-    """Sign and broadcast a payment as far as needed, wait up to `wait_s` for confirmation, and deliver the result.
+    """Sign and broadcast a payment if needed, wait up to `wait_s` for confirmation, and call `deliver`.
 
-    Raises:
-        Refused, Waiting, NoQuorum: there is no signature yet. Except after a refusal, a repeat resumes the payment.
-        ChainError: the payment is signed, but the network rejects it or is unreachable.
+    Raises Refused, Waiting or NoQuorum if there is no signature yet. Except after Refused, calling again
+    resumes the payment. Raises ChainError if the payment is signed, but the network rejects it or is
+    unreachable.
     """
     deadline = time.monotonic() + wait_s
     subject = read_payment(client, wallet, pending.psbt, pending.leaf)
@@ -129,7 +129,7 @@ def settle(
 def sign_and_broadcast(
     client: ClientSession, wallet: SyncedWallet, pending: PendingPayment, subject: Subject, wait_s: float
 ) -> tuple[NodeVerdict, ...]:
-    """Have a payment signed unless it is, and broadcast it unless it is confirmed. `settle` lists the errors."""
+    """Get a payment signed if it is still unsigned, and broadcast it if it is unconfirmed. Raises as `settle` does."""
     verdicts: tuple[NodeVerdict, ...] = ()
     if wallet.book.state(pending.txid) is OnChain.UNKNOWN:
         refuse_overpayment(wallet, pending, subject.spend)
@@ -174,7 +174,7 @@ def _sign(
 def _await_confirmation(
     wallet: SyncedWallet, pending: PendingPayment, deadline: float
 ) -> tuple[PendingPayment, OnChain]:
-    """Sync until the payment is no longer unconfirmed or the deadline passes. Return its current version and state."""
+    """Sync until confirmation, replacement or `deadline`. Return the payment (or its fee bump) and its state."""
     is_announced = False
     while True:
         state = wallet.book.state(pending.txid)

@@ -98,7 +98,7 @@ def find_change(connection: PersonConnection, prefix: str, progress: Progress) -
 
 
 def describe_change(view: ChangeView, connection: PersonConnection, roster: Roster) -> ChangeShown:
-    """Return a change in the form that a node uses for the changes of its peers."""
+    """Convert an announced policy change for display, into the structure that nodes also use to list changes."""
     terms = view.terms
     wallet = connection.person.wallets.get(terms.wallet_id)
     name = terms.wallet_id.hex()[:16] if wallet is None else wallet.charter.name
@@ -113,7 +113,7 @@ def describe_change(view: ChangeView, connection: PersonConnection, roster: Rost
 
 
 def reply_to_change(connection: PersonConnection, view: ChangeView, *, consent: bool) -> None:
-    """Sign and send a consent or a cancellation, and wait until `view` has the announcing node's receipt."""
+    """Sign and send a consent to, or cancellation of, a policy change, and wait for its node to acknowledge that."""
     try:
         step = connection.person.answer_change(view.terms.id, consent, now(), os.urandom(32))
     except ValueError as error:
@@ -135,7 +135,7 @@ def check_change_reply(view: ChangeView, roster: Roster, *, consent: bool) -> No
 
 
 def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progress) -> None:
-    """Ask the current coordinator for its list, the changes with these ids (None: all), and the wallets they name."""
+    """Ask the current coordinator for its list of policy changes, those in `ids` (None: all), and their wallets."""
     person = connection.person
     connection.send(person.look(set(), now(), os.urandom(32)))
     connection.send(person.refresh_changes(ids, now(), os.urandom(32)))

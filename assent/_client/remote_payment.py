@@ -1,4 +1,4 @@
-"""Payments that are entered on another device: propose one, accept it, and finish it in the background."""
+"""Draft, accept and finish payments that are entered on a phone and carried out by this device's client."""
 
 from __future__ import annotations
 
@@ -28,17 +28,18 @@ from taproot.invoices import is_lightning
 __all__ = ["MAX_OPEN", "Proposal", "accept", "finish", "propose", "stale_proposal", "sweep_unfinished"]
 
 PROPOSAL_S = 600
-"""How long a proposal can be accepted."""
+"""Seconds during which the phone can accept a drafted payment."""
 
 MAX_OPEN = 4
-"""How many remote payments may wait for signatures at once. Each needs a process."""
+"""How many payments from phones may wait for signatures at once. Each needs its own process."""
 
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """The exact payment that another device is shown: a new draft, or one that it started earlier.
+    """The exact payment that a phone shows for confirmation: a new draft, or one that a phone began earlier.
 
-    `newest_payment` is the number of the wallet's newest payment at that time.
+    `newest_payment` is the number of the wallet's latest payment when the proposal was made. If it has changed
+    by the time the user confirms, the proposal is stale.
     """
 
     payment_key: str
@@ -49,10 +50,10 @@ class Proposal:
 
 
 def propose(client: ClientSession, wallet: SyncedWallet, to: str, sats: int, within: int) -> Proposal:
-    """Draft a payment to an address or a Lightning invoice, for confirmation within `within` blocks.
+    """Draft a phone's payment to an address or a Lightning invoice, to confirm within `within` blocks.
 
-    Raises:
-        Refused: the same payment is unconfirmed or was started on this device, or too many payments are open.
+    Raises Refused if the same payment is still unconfirmed or was started by `assent pay` on this device, or if
+    too many payments from phones are unfinished.
     """
     network, fee = wallet.known.wallet.public.network, Fee(within=within)
     order: InvoicePayment | Transfer
@@ -75,7 +76,7 @@ def propose(client: ClientSession, wallet: SyncedWallet, to: str, sats: int, wit
 
 
 def _resumes(wallet: SyncedWallet, earlier: PendingPayment) -> bool:
-    """Return True if a remote device may resume this payment, and False if it needs a new draft."""
+    """Return True if a phone may resume the payment `earlier`, and False if a new draft is needed."""
     state = wallet.book.state(earlier.txid)
     if state is OnChain.WAITING:
         raise Refused(
@@ -84,7 +85,8 @@ def _resumes(wallet: SyncedWallet, earlier: PendingPayment) -> bool:
         )
     if state is OnChain.UNKNOWN and earlier not in [remote.begun for remote in wallet.payments.typed()]:
         raise Refused(
-            "the same payment was already started on the first device; resume it there with `assent pay`",
+            "the same payment was already started on the device that ran `assent start`; "
+            "resume it there with `assent pay`",
             code="already-started",
         )
     # An expired attempt has released its coins. The new draft shares one of them with it.
@@ -100,7 +102,7 @@ def _check_capacity(payments: Payments) -> None:
 
 
 def accept(client: ClientSession, wallet: SyncedWallet, proposal: Proposal, device: str) -> None:
-    """Store a proposal as a payment from `device`. Raise StateError if it expired or the wallet has changed."""
+    """Store the payment that the phone `device` confirmed. Raise StateError if it expired or the wallet has changed."""
     earlier, payment = wallet.payments.open(proposal.payment_key), proposal.payment
     if wallet.payments.looked_at != proposal.newest_payment or time.time() > proposal.expires_s:
         raise stale_proposal()
@@ -116,7 +118,7 @@ def accept(client: ClientSession, wallet: SyncedWallet, proposal: Proposal, devi
 
 
 def stale_proposal() -> StateError:
-    """Return the error for a proposal that can no longer be accepted."""
+    """Return the error for a drafted payment that a phone can no longer confirm."""
     return StateError(
         "this draft has expired, or the wallet has changed since it was made; go back and try again",
         code="stale-draft",
@@ -124,7 +126,7 @@ def stale_proposal() -> StateError:
 
 
 def finish(client: ClientSession, wallet: SyncedWallet, number: int, wait_s: float) -> None:
-    """Sign and broadcast the remote payment with this number, if it is still unfinished."""
+    """Sign and broadcast the payment from a phone that has this number, if it is still unfinished."""
     for remote in wallet.payments.typed():
         if remote.begun.number == number and remote.begun in wallet.payments.unfinished():
             subject = read_payment(client, wallet, remote.begun.psbt, remote.begun.leaf)
@@ -133,9 +135,10 @@ def finish(client: ClientSession, wallet: SyncedWallet, number: int, wait_s: flo
 
 
 def sweep_unfinished(datadir: DataDir) -> list[tuple[bytes, int]]:
-    """Close confirmed remote payments, and return the wallet id and number of each that still needs `finish`.
+    """Close confirmed payments from phones, and return the wallet id and number of each unfinished one.
 
-    A payment that a command on this device resumed stays open until that command has shown its result.
+    If `assent pay` on this device has resumed a payment, it is not closed until that command has shown its
+    result.
     """
     with opened(datadir, "client") as party:
         wallets = [KnownWallet.of(proposed).wallet for proposed in wallets_of_client(party).wallets.values()]

@@ -27,7 +27,7 @@ _RELAY_KVB = 1_000
 
 @dataclass(frozen=True, slots=True)
 class _Original:
-    """An unconfirmed payment of this wallet. `outputs` leaves out the change."""
+    """An unconfirmed payment of this wallet that is to be replaced. `outputs` leaves out the change."""
 
     txid: bytes
     coins: Sequence[Coin]
@@ -126,7 +126,7 @@ def _draft_bump(wallet: SyncedWallet, original: _Original, terms: Terms, *, ever
 
 
 def _check_fee_increase(original: _Original, terms: Terms, draft: Draft) -> None:
-    """Raise UsageError unless the draft pays a higher rate, and the original's fee plus its own relay fee."""
+    """Raise UsageError unless the replacement has a higher fee rate and pays the old fee plus its own relay fee."""
     min_sats = original.fee_sats + -(-draft.vsize * _RELAY_KVB // 1000)
     if draft.fee_sats < min_sats or not original.pays_less_than(terms.rate_kvb):
         min_kvb = max(-(-min_sats * 1000 // draft.vsize), original.fee_sats * 1000 // original.vsize) + 1
@@ -137,7 +137,7 @@ def _check_fee_increase(original: _Original, terms: Terms, draft: Draft) -> None
 
 
 def _check_no_dependent_payment(wallet: SyncedWallet, original: _Original) -> None:
-    """Raise UsageError if a later payment to others descends from the original, since a replacement evicts it."""
+    """Raise UsageError if a later payment spends an output of the original, since a replacement would evict both."""
     descendants = wallet.book.with_descendants(original.txid) - {original.txid}
     for entry in wallet.book.history():
         if (

@@ -1,4 +1,4 @@
-"""Get a rescue transaction signed, with or without a coordinator, and broadcast it."""
+"""Sign and broadcast a rescue: an emergency sweep of a wallet to an address that its policies name in advance."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _REQUEST_LIFE_S = 24 * 3600
 def sign_with_coordinator(
     client: ClientSession, wallet: Wallet, psbt: bytes, timeout_s: int
 ) -> SigningResult:
-    """Request signatures for a rescue through the coordinator, and return the finished transaction.
+    """Get a rescue (emergency sweep) signed through the coordinator, and return the finished transaction.
 
     Raise Waiting if an external co-signer must sign too. See `obtain_signature` for other errors.
     """
@@ -77,9 +77,10 @@ def sign_without_coordinator(
     timeout_s: int,
     progress: Progress,
 ) -> SigningResult:
-    """Listen at the endpoint `listen` for the nodes, and coordinate the signing of a rescue.
+    """Get a rescue (emergency sweep) signed by standing in for the coordinator. The nodes connect to `listen`.
 
-    The result has the finished transaction, or the nodes' partial signatures if an external co-signer signs last.
+    The result has the finished transaction, or the nodes' partial signatures if an external co-signer signs
+    last.
     """
     from cluster.transport import check_endpoint
 
@@ -110,7 +111,7 @@ def sign_without_coordinator(
 
 
 def broadcast_rescue(datadir: DataDir, wallet: Wallet, transaction: bytes, progress: Progress) -> bool:
-    """Broadcast a signed rescue and record it. Return False if the user must broadcast it by other means."""
+    """Broadcast and record a signed rescue sweep. Return False if that fails and the user must broadcast it."""
     config = read_config(datadir)
     try:
         backend = connect_backends(

@@ -1,4 +1,4 @@
-"""Progress events of a rescue."""
+"""Progress events of a rescue (an emergency sweep of a wallet)."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class CoinsDeferred(Event, frozen=True):
 
 
 class RescueListening(Event, frozen=True):
-    """This device accepts the nodes' connections in place of a coordinator. `rescuer` is its name in the roster."""
+    """This device is listening for the nodes in place of a coordinator. `rescuer` is its name in the roster."""
 
     endpoint: str
     rescuer: str
@@ -77,7 +77,7 @@ class RescueListening(Event, frozen=True):
 
 
 class ApprovalsNeeded(Event, frozen=True):
-    """The rescue is about to be requested, and each of these nodes will ask its owner."""
+    """The rescue sweep is about to be sent for signing, and each of these nodes will ask its owner to approve it."""
 
     nodes: tuple[str, ...]
 

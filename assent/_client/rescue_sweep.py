@@ -42,7 +42,11 @@ _MAX_SCAN_BYTES = 16 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class RescuedWallet:
-    """A wallet to rescue, under its name on this device. Only a node knows its policy's `rescue_addresses`."""
+    """A wallet to sweep in an emergency. `name` is its name on this device.
+
+    `rescue_addresses` are the destinations that the node's policy allows for the sweep. On a client it is
+    empty.
+    """
 
     name: str
     backup: Backup
@@ -52,13 +56,11 @@ class RescuedWallet:
 
 @dataclass(frozen=True, slots=True)
 class Sweep:
-    """An unsigned rescue transaction, and the coins that it does not spend.
+    """An unsigned transaction that sweeps a wallet to its rescue address, and the coins that it leaves behind.
 
-    Attributes:
-        swept: the number of its inputs.
-        deferred: the number of spendable coins that need another rescue.
-        left_out: the reason why each other listed coin is not spent, by outpoint.
-        stranded: how many of the coins in `left_out` belong to the wallet.
+    `swept` is the number of inputs. `deferred` is the number of spendable coins that did not fit and need
+    another sweep. `left_out` maps the outpoint of each unspendable or foreign coin to the reason, and
+    `stranded` counts the coins in `left_out` that belong to the wallet.
     """
 
     psbt: bytes
@@ -90,7 +92,7 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
 def list_coins(
     datadir: DataDir, wallet: Wallet, scan_file: Path | None, typed: Sequence[str], progress: Progress
 ) -> Sequence[Listed]:
-    """Return the coins in `scan_file` (output of `scantxoutset`) and `typed`. With neither, ask the chain backend."""
+    """Return the coins in `scan_file` (`scantxoutset` output) and in `typed`, or without either, from the backend."""
     scan = (
         Scan((), None)
         if scan_file is None
@@ -130,7 +132,10 @@ def build_sweep(
     if not own:
         raise UsageError("none of these coins belongs to this wallet", code="coins-foreign")
     if not spendable:
-        raise UsageError("none of these coins can be sent now", code="coins-unspendable")
+        raise UsageError(
+            "none of these coins can be sent now: each is immature or worth less than its fee",
+            code="coins-unspendable",
+        )
     if len(spendable) > max_coins:
         progress(CoinsDeferred(len(spendable), max_coins))
     inputs = spendable[:max_coins]

@@ -12,7 +12,7 @@ __all__ = ["restore_payments"]
 
 
 def restore_payments(client: ClientSession, wallet: SyncedWallet) -> None:
-    """If the database has no payments, add the signing requests from the record log that could still confirm."""
+    """If the wallet's database has no payments, restore those that could still confirm from the client's record log."""
     if not wallet.payments.is_empty:
         return
     wallet_id = wallet.known.wallet.wallet_id

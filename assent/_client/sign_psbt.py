@@ -28,7 +28,7 @@ __all__ = ["SignedPsbt", "sign_psbt"]
 
 @dataclass(frozen=True, slots=True)
 class SignedPsbt:
-    """The signatures of a PSBT, and what is unusual about its transaction."""
+    """The signatures of a PSBT, and warnings about its transaction, such as an unusual fee or a timelock."""
 
     signatures: SigningResult
     unusual: Unusual
@@ -68,7 +68,8 @@ def _prepare(client: ClientSession, wallet_name: str, request: Request, swap_id:
     psbt, identity = _with_proofs(client, wallet, plain, swap_id), client.party.part.identity
     subject = read_once(wallet, replace(request, psbt=psbt), identity)
     history = client.asked_before(subject.spend) if psbt != plain else ()
-    # The receipts in the proofs change with each paid invoice, but the same file must still find its earlier request.
+    # The proofs list preimages, which change with each paid invoice, but the same file must find its earlier
+    # request.
     for asked in history:
         if without_receipts(asked.subject.psbt) == without_receipts(psbt):
             earlier = read_once(wallet, replace(request, psbt=asked.subject.psbt), identity)
@@ -78,7 +79,7 @@ def _prepare(client: ClientSession, wallet_name: str, request: Request, swap_id:
 
 
 def _with_proofs(client: ClientSession, wallet: Wallet, psbt: bytes, swap_id: str) -> bytes:
-    """Add the proof of every known swap that the PSBT funds. Without it, no node stores what a refund needs."""
+    """Attach the terms of each known swap that the PSBT funds, so that the nodes store what a refund will need."""
     if not swap_id and not client.party.datadir.coins_file(wallet.wallet_id).exists():
         return psbt
     from assent._client.swap_proofs import with_swap_proofs

@@ -22,18 +22,16 @@ from taproot import SignedTransaction
 __all__ = ["SigningResult", "ask", "obtain_signature"]
 
 _QUIET_S = 5.0
-"""For this long, a node that asks its owner is not reported if the other nodes may sign without it."""
+"""Seconds to delay reporting that a node waits for its owner, while the other nodes may still sign without it."""
 
 
 @dataclass(frozen=True, slots=True)
 class SigningResult:
-    """The signatures of a request.
+    """The outcome of a signing request that the nodes signed.
 
-    Attributes:
-        subject: the request that was signed, which is an earlier one if that was reused or resumed.
-        final: the finished transaction, or None while an external co-signer has yet to sign.
-        signed: the signatures in `final`.
-        parts: the nodes' partial signatures, for the external co-signer.
+    `subject` is the request that was signed, which is an earlier, identical one if that was reused or resumed.
+    `final` is the finished transaction and `signed` its signatures. While an external co-signer has yet to
+    sign, both are None and `parts` holds the nodes' partial signatures.
     """
 
     subject: Subject
@@ -156,7 +154,7 @@ def _round_trip_error(view: SigningView, verdicts: Verdicts) -> Waiting:
 
 
 def _needs_a_round_trip(view: SigningView) -> bool:
-    """Return True if every reachable node has answered and too few of them approve."""
+    """Return True if all reachable nodes have answered and too few approve, so an air-gapped signer is needed."""
     reachable = [node.verdict for node in view.nodes.values() if node.reach != "unreachable"]
     approving = sum(verdict is not None and verdict.decision is Decision.APPROVE for verdict in reachable)
     return bool(view.nodes) and None not in reachable and approving < view.subject.route.approvals
@@ -169,7 +167,7 @@ def _submit(
     earlier: ClientRequest | None,
     life_s: int,
 ) -> SigningView:
-    """Queue `earlier` again, or store a new request and then send it."""
+    """Queue the request `earlier` for resending, or if it is None, store a new request and then send it."""
     if earlier is not None:
         request_id = earlier.subject.request_id
         connection.client.signing[request_id] = SigningView(earlier)

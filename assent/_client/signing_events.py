@@ -95,12 +95,12 @@ class RequestResumed(Event, frozen=True):
 
 
 class RequestIdentified(Event, frozen=True):
-    """A node did not approve at once, so people need the request's id and match words to check it."""
+    """A node did not approve at once, so its owner needs the request's id and four match words to recognise it."""
 
     request_id: bytes
 
     def describe(self) -> str:
-        """Return the id and the match words."""
+        """Return the request's id and the four words derived from it, which the approving device shows too."""
         return f"request {_short(self.request_id)}\n  match words: {request_words(self.request_id)}"
 
 
@@ -127,7 +127,7 @@ class NodeApproved(Event, frozen=True):
 
 
 class ApprovalGiven(NodeApproved, frozen=True):
-    """A node that had been holding up the request has now approved it."""
+    """A node that had been waiting, for a person or for a delay, has now approved the request."""
 
     level: ClassVar[Level] = Level.APPROVAL
 
@@ -172,7 +172,7 @@ class NodeDelays(Event, frozen=True):
 
 
 class NodeAbsent(Event, frozen=True):
-    """A node gave no verdict. `reach` is a key of `ABSENCES`."""
+    """A node gave no verdict. `reach` is the reason that the coordinator reports, such as `unreachable`."""
 
     level: ClassVar[Level] = Level.DETAIL
     node: str
@@ -215,7 +215,7 @@ class NodeMisbehaved(Event, frozen=True):
 
 
 class ClockWrong(Event, frozen=True):
-    """A node's clock is `off_ms` ahead of this device's, which is too far for its messages to count."""
+    """A node's clock is `off_ms` ahead of this device's (behind if negative), so its messages are ignored."""
 
     level: ClassVar[Level] = Level.WARNING
     node: str
@@ -238,13 +238,13 @@ class NodeReported(Event, frozen=True):
 
 
 class NumberNeeded(Event, frozen=True):
-    """An owner must type the request's number to approve it (`is_certain`), or may be asked for it."""
+    """An owner may have to type the request's six-digit number to approve it. With `is_certain`, the owner must."""
 
     request_id: bytes
     is_certain: bool
 
     def describe(self) -> str:
-        """Return the number."""
+        """Return the message that shows the request's six-digit number."""
         number = request_number(self.request_id)
         if self.is_certain:
             return f"  the owner must type this number: `assent approve {_short(self.request_id)} --number {number}`"
@@ -252,7 +252,7 @@ class NumberNeeded(Event, frozen=True):
 
 
 class RemedyKnown(Event, frozen=True):
-    """A node is blocked by something that no approval can change, and `remedy` says what helps."""
+    """A node cannot sign for a reason that no approval would fix. `remedy` tells the user what to do."""
 
     level: ClassVar[Level] = Level.WARNING
     remedy: str

@@ -32,11 +32,10 @@ __all__ = ["KnownWallet", "SyncedWallet", "backend_unreachable", "client_wallet"
 
 @dataclass(frozen=True, slots=True)
 class KnownWallet:
-    """A wallet, with what a sync needs to know about it.
+    """A wallet, with the hints that a chain sync needs.
 
-    Attributes:
-        used: the first receive index and the first change index that were never handed out.
-        since_s: when the wallet was created, in Unix time; 0 if unknown.
+    `used` holds the first receive index and the first change index that were never handed out. `since_s` is the
+    wallet's creation time in Unix seconds, or 0 if unknown.
     """
 
     wallet: Wallet
@@ -131,7 +130,7 @@ class SyncedWallet:
             raise backend_unreachable(f"{fault}; try again to resume") from None
 
     def psbt_of(self, draft: Draft) -> bytes:
-        """Return the draft's PSBT, with a proof for each swap that it funds."""
+        """Return the draft's PSBT, with the terms of each swap that it funds attached for the nodes to verify."""
         return with_swap_proofs(draft.psbt, self.known.wallet, self.swaps, sync=self.sync_swap)
 
     def next_change(self) -> int:
@@ -148,7 +147,7 @@ def backend_unreachable(reason: str) -> ChainError:
 def synced_wallet(
     progress: Progress, datadir: DataDir, known: KnownWallet, party: Party | None = None
 ) -> Iterator[SyncedWallet]:
-    """Open a wallet's database and sync it. The lock of `party` is released first, since a sync can take long."""
+    """Open a wallet's database and sync it. The data directory lock of `party` is released first: syncs are slow."""
     config, reporter = read_config(datadir), SyncProgress(progress)
     book = WalletDb(datadir.coins_file(known.wallet.wallet_id), known.wallet.public)
     wallet = SyncedWallet(

@@ -1,4 +1,4 @@
-"""Add swap proofs to a PSBT that funds a submarine swap, whichever workflow built it."""
+"""Attach swap proofs to a PSBT: the invoice and terms from which nodes verify an output that funds a swap."""
 
 from __future__ import annotations
 
@@ -73,12 +73,12 @@ def _check_payable(offer: StoredSwap, lock_sats: int | None, swaps: Swaps) -> No
     earlier = (amount for sibling in swaps.of(invoice) for amount in swaps.coins(sibling).values())
     if any(amount >= invoice.amount_sats for amount in earlier):
         raise Refused(
-            f"coins were already locked for the invoice of swap {offer.id}, and the provider could claim both",
+            f"a swap for the same invoice as {offer.id} is already funded, and the provider could claim both",
             code="invoice-already-funded",
         )
     if not offer.provider:
         raise Refused(
-            f"swap {offer.id} was recovered, not offered to this client, so it can only be refunded",
+            f"cannot fund swap {offer.id}: it was restored from a backup or the nodes, so it can only be refunded",
             code="swap-refund-only",
         )
     if lock_sats != offer.sats:

@@ -46,13 +46,13 @@ class Transfer:
         if not self.outputs:
             raise UsageError("no payee was given", code="no-payee")
         if self.everything and len(self.outputs) != 1:
-            raise UsageError("all funds can go to only one payee", code="sweep-to-several")
+            raise UsageError("sending all funds needs exactly one payee", code="sweep-to-several")
         if not self.everything:
             check_dust(self.outputs)
 
     @property
     def payment_key(self) -> str:
-        """The key under which the payment is stored. Transfers with the same key are one payment."""
+        """The string that identifies this payment in the wallet's database, so that a retry does not pay twice."""
         return onchain_key(self.outputs, everything=self.everything, leaf=self.leaf)
 
     def draft(self, wallet: SyncedWallet) -> Draft:
@@ -77,7 +77,7 @@ def pay(
 
 
 def preview(client: ClientSession, wallet: SyncedWallet, transfer: Transfer) -> Preview:
-    """Draft a payment and ask the nodes how they would decide. Raise UsageError if it has already started."""
+    """Dry-run a payment to get the nodes' verdicts. Raise UsageError if the same payment has already started."""
     payment = _plan(client, wallet, transfer)
     if isinstance(payment, PendingPayment):
         raise UsageError(
@@ -87,7 +87,7 @@ def preview(client: ClientSession, wallet: SyncedWallet, transfer: Transfer) -> 
 
 
 def is_first_attempt(party: Party, payments: Payments, transfer: Transfer) -> bool:
-    """Return True if no earlier attempt at this payment is stored, so it cannot be made without the nodes."""
+    """Return True if no earlier attempt at this payment is stored, so there is no signature that could be reused."""
     if payments.is_empty:  # the database may have been lost, and then the record log has the signatures
         return not any(record.kind == "request" for record in party.records)
     key = transfer.payment_key

@@ -91,7 +91,7 @@ def coin_of(text: str, option: str) -> OutPoint:
 
 
 def rescue_coordinator_of(text: str, roster: Roster, option: str) -> CoordinatorEntry:
-    """Parse `NAME=tcp://HOST:PORT`: the node or client that coordinates a rescue, and where it listens."""
+    """Parse `NAME=tcp://HOST:PORT`: the node or client that stands in for a lost coordinator, and its address."""
     from cluster.transport import check_endpoint
 
     name, _, endpoint = text.partition("=")

@@ -79,7 +79,7 @@ _CLOCK_REMEDY = "rollback-unproven: that node continues by itself once the clock
 class _HasNodes(Protocol):
     @property
     def nodes(self) -> dict[bytes, NodeView]:
-        """What is known of each node, by its identity key."""
+        """The latest verdict and reachability of each node, by its identity key."""
 
 
 class NodeVerdict(Struct, frozen=True):
@@ -92,7 +92,7 @@ class NodeVerdict(Struct, frozen=True):
 
 
 class Verdicts:
-    """The latest state of each node in one request, and which of it has been reported.
+    """Tracks each node's verdict and reachability for one request, and which changes the user has been shown.
 
     A verdict carries its node's signature. Reachability is only the coordinator's claim.
     """
@@ -111,7 +111,8 @@ class Verdicts:
     def events(self, view: SigningView, *, defer_waits: bool = False) -> list[Event]:
         """Update from `view`, and return an event for everything that changed since the last update.
 
-        With `defer_waits`, nodes that ask or wait are not reported yet while the others may be enough to sign.
+        With `defer_waits`, a node that waits for a person or a delay is not reported while the other nodes may
+        still be enough to sign.
         """
         deferred = _HOLDING if defer_waits and _may_sign_at_once(view) else ()
         request_id, changed = view.subject.request_id, self._update(view, deferred)
@@ -129,7 +130,7 @@ class Verdicts:
         return [*self._unreported(before), *events, *self._unreported(after)]
 
     def missing_nodes(self, view: SigningView) -> list[Event]:
-        """Return an event, once, if the open request cannot be signed until an unreachable node connects."""
+        """Return a `NodesAwaited` event, unless already reported, if signing needs an unreachable node."""
         away = self.reached("unreachable")
         if not away or not view.open:
             return []
@@ -149,7 +150,7 @@ class Verdicts:
         return [approval_advice(name, codes, request_id) for name, codes in self._deciding([Decision.ASK])]
 
     def remedies(self) -> list[str]:
-        """Return advice for the problems that no owner's approval can solve."""
+        """Return advice for each verdict code that an owner's approval cannot clear, such as an exceeded gap limit."""
         codes = {
             code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
         }
@@ -188,7 +189,7 @@ class Verdicts:
         )
 
     def facts(self) -> list[dict[str, object]]:
-        """Return `summary` as JSON objects."""
+        """Return each node's verdict and reachability as a dictionary for JSON output."""
         return [to_builtins(verdict) for verdict in self.summary()]
 
     def _update(self, view: _HasNodes, deferred: Collection[Decision] = ()) -> list[tuple[str, NodeView]]:
@@ -302,14 +303,14 @@ def gap_limit_advice(code: str) -> str:
 
 
 def decided(decision: Decision, codes: Collection[str]) -> str:
-    """Describe a node's decision, including whom it asks."""
+    """Describe a node's decision in words, such as `approves` or `asks its owner`."""
     if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
         return _DECISIONS[Decision(decision)]
     return "asks the approvers" if set(codes) <= APPROVER_CODES else "asks its owner and the approvers"
 
 
 def _policy_advice(view: SigningView) -> str:
-    """Return the commands that explain a policy's refusal and that allow an unknown payee."""
+    """Return advice for a refusal by policy: the commands that show the reason and that allow a new payee."""
     refusals = [node.verdict for node in view.nodes.values() if node.verdict is not None and node.refuses]
     codes = {code for verdict in refusals for code in verdict.codes if code.startswith("policy-")}
     if not codes:

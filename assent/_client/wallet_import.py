@@ -48,7 +48,7 @@ class WalletInvalid(Event, frozen=True):
 
 
 class WalletAmbiguous(Event, frozen=True):
-    """A wallet was skipped because another has the same name or id. `full_name` selects it."""
+    """A wallet was not imported because another has the same name or id. `full_name` identifies it unambiguously."""
 
     level: ClassVar[Level] = Level.WARNING
     title: str
@@ -64,7 +64,11 @@ class WalletAmbiguous(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class ImportedWallet:
-    """A wallet under its name on this client. `next_receive` is None if too few nodes reported used addresses."""
+    """An imported wallet. `name` is its name on this client.
+
+    `next_receive` is its first unused receive index, or None if too few nodes reported which addresses are
+    used.
+    """
 
     name: str
     wallet_id: bytes
@@ -82,10 +86,10 @@ class WalletImport:
 def import_wallets(
     client: ClientSession, name: str, confirm: Callable[[Sequence[Wallet]], bool]
 ) -> WalletImport:
-    """Import the wallet `name`, or every unambiguous wallet that this client lacks if `name` is empty.
+    """Import the wallet `name`. If `name` is empty, import each missing wallet whose name and id are unique.
 
-    `confirm` must return True only if the wallets' fingerprints are genuine, since colluding nodes can make up a
-    wallet. The data directory is not locked while it runs.
+    `confirm` must return True only if the user has verified the wallets' fingerprints, since colluding nodes
+    can make up a wallet. The data directory is not locked while `confirm` runs.
     """
     search, missing = _search(client)
     chosen = _choose(client, missing, name)
@@ -112,7 +116,10 @@ def signers_title(wallet: Wallet, roster: Roster) -> str:
 
 
 def _search(client: ClientSession) -> tuple[WalletSearch, list[Read]]:
-    """Return the search and the wallets that this client lacks. Raise PeerError if no coordinator lists wallets."""
+    """Ask the coordinators for their wallets. Return the search state and the wallets missing here.
+
+    Raise PeerError if no coordinator lists wallets.
+    """
     with client.line() as connection:
         search, step = connection.client.look_for_wallets(now(), os.urandom(32))
         connection.send(step)

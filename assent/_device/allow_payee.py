@@ -37,14 +37,14 @@ __all__ = [
 POLL_S = 2.0
 
 LINGER_S = 6.0
-"""Seconds to keep watching after the last missing consent arrived, since a peer's change may still need ours."""
+"""Seconds to keep polling once this node's change has all consents, since a peer may still need this owner's."""
 
 DESCRIPTOR_ADDRESSES = 100
-"""The number of addresses of a payee's descriptor that are allowed."""
+"""How many addresses are allowed, from index 0, when a payee is given as a descriptor."""
 
 
 class ReplacesPendingChange(Event, frozen=True):
-    """The new change includes and replaces one that was already pending, which restarts its cooldown."""
+    """The new policy change replaces and includes a pending one, so the delay before activation starts again."""
 
     level: ClassVar[Level] = Level.WARNING
 
@@ -65,7 +65,7 @@ class Consented(Event, frozen=True):
 
 
 class AwaitingConsents(Event, frozen=True):
-    """This node's change still needs the consent of others."""
+    """This node's policy change still needs the consent of the owners or approvers named in `missing`."""
 
     missing: tuple[str, ...]
     payee: str
@@ -77,13 +77,11 @@ class AwaitingConsents(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Payee:
-    """A payee to allow.
+    """A payee to add to a policy's list of allowed payees.
 
-    Attributes:
-        typed: the address, Lightning node or descriptor as the user gave it.
-        text: the same in a profile's syntax.
-        list_name: the payee list to extend; empty if the profile has only one candidate.
-        note: a name, written as a comment in the profile.
+    `typed` is the address, Lightning node or descriptor as the user gave it, and `text` is that payee in a
+    profile's syntax. `list_name` is the payee list to extend, or empty if the profile has only one candidate.
+    `note` is the payee's name, written as a comment in the profile.
     """
 
     typed: str
@@ -93,7 +91,7 @@ class Payee:
     scripts: frozenset[bytes]
 
     def added_to(self, texts: Texts) -> dict[str, Texts]:
-        """Return the profile with the payee added, for each list where adding it loosens the policy."""
+        """Return, by payee list name, the profile with this payee added to that list, if that loosens the policy."""
         old, by_list = profile_of_texts(texts.text, texts.base), dict[str, Texts]()
         for is_base, text in enumerate((texts.text, texts.base)):
             for name in payee_lists(text) if text else ():
@@ -111,7 +109,7 @@ class Payee:
         return self.scripts <= profile_of_texts(texts.text, texts.base).listed_scripts
 
     def is_only_addition(self, change: ChangeTexts) -> bool:
-        """Return True if a change adds this payee to the list of the same name and changes nothing else."""
+        """Return True if a peer's policy change does nothing but add this payee to the list `list_name`."""
         candidates = self.added_to(Texts(change.old_text, change.old_base)).values()
         return any(
             profile_of_texts(texts.text, texts.base).digest.hex() == change.digest for texts in candidates
@@ -120,7 +118,7 @@ class Payee:
 
 @dataclass(frozen=True, slots=True)
 class AllowPlan:
-    """A payee with its list chosen, and the profile to propose. `texts` is None if the payee is already listed."""
+    """The prepared addition of a payee to a policy. `texts` is the new profile, or None if the payee is listed."""
 
     payee: Payee
     wallet: str
@@ -128,7 +126,11 @@ class AllowPlan:
 
 
 class PayeeAllowed(Struct, frozen=True):
-    """The result of `allow_payee`: the `change` that is still pending, if any, and the nodes that got our consent."""
+    """The result of `allow_payee`.
+
+    `change` is this node's policy change if it is still pending. `agreed` names the nodes to whose matching
+    changes this owner consented.
+    """
 
     payee: str
     in_force: bool
@@ -152,11 +154,10 @@ def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
 
 
 def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> AllowPlan:
-    """Choose the payee's list and build the new profile, from the pending change if there is one. Change nothing.
+    """Choose the payee list to extend and build the new profile, without applying it.
 
-    Raises:
-        StateError: the node has no policy.
-        UsageError: the policy has no suitable payee list, or several and none is named.
+    If a policy change is already pending, the new profile builds on that change. Raises StateError if the node
+    has no policy, and UsageError if the policy has no suitable payee list, or has several and none is named.
     """
     policy = policy_for(wallet, node.policies())
     if policy is None:
@@ -174,7 +175,10 @@ def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> All
 def allow_payee(
     node: Node, plan: AllowPlan, signer: Signer, timeout_s: float, progress: Progress
 ) -> PayeeAllowed:
-    """Propose the planned profile, then exchange consents with the other nodes for at most `timeout_s`."""
+    """Propose the profile that adds the payee, and consent to the other nodes' changes that add the same payee.
+
+    Wait at most `timeout_s` for the other owners to consent in turn.
+    """
     if plan.texts is not None:
         result = node.set_policy(plan.texts, signer, wallet=plan.wallet)
         progress(PolicyCompared(result.direction, result.changes))
@@ -223,7 +227,10 @@ def _own_changes(changes: Sequence[ChangeShown], wallet: str) -> list[ChangeShow
 def _exchange_consents(
     node: Node, plan: AllowPlan, signer: Signer, timeout_s: float, progress: Progress
 ) -> list[str]:
-    """Consent to matching changes until our own change has all of its consents. Return the nodes that got ours."""
+    """Consent to peers' changes that add the same payee, until this node's own change has all consents.
+
+    Return the names of the nodes whose changes were consented to.
+    """
     examined: set[str] = set()
     consented: list[str] = []
     started = last_missing = time.monotonic()

@@ -1,6 +1,7 @@
-"""Choose and create a new node's anchor: a small file, ideally on another disk, that holds its log head.
+"""Choose and create a new node's anchor file, which holds the length and hash of its record log.
 
-With an anchor, a node can detect a rollback of its data directory without asking its peers.
+With an anchor file, ideally on another disk, a node can detect a rollback of its data directory without asking
+its peers.
 """
 
 from __future__ import annotations
@@ -33,9 +34,9 @@ __all__ = [
 
 
 def new_anchor(path: str, role: str, datadir: DataDir) -> str:
-    """Validate the path for a new node's anchor and return it normalised. An empty path means no anchor.
+    """Validate and normalise the path of a new node's anchor file (rollback detection). "" means no anchor.
 
-    Raise UsageError or StateError if an anchor cannot be created there.
+    Raise UsageError or StateError if the file cannot be created there.
     """
     if not path:
         return ""
@@ -45,7 +46,7 @@ def new_anchor(path: str, role: str, datadir: DataDir) -> str:
     anchor = Path(os.path.normpath(path))
     if datadir.path.absolute() in anchor.parents:
         raise UsageError(
-            "--anchor must be outside the data directory, or a rollback would restore both",
+            "--anchor must be outside the data directory, or a rollback would restore both and go undetected",
             code="invalid-anchor-path",
         )
     check_new_anchor(anchor)
@@ -53,10 +54,10 @@ def new_anchor(path: str, role: str, datadir: DataDir) -> str:
 
 
 def anchor_beside(datadir: DataDir) -> str:
-    """Return an unused anchor path next to the data directory, as `assent start` chooses it, or "" if none
-    works.
+    """Return an unused path beside the data directory for an anchor file (rollback detection), or "".
 
-    Existing anchors are never reused: they belong to earlier records, which may only have been moved.
+    An existing anchor file is never reused, because it belongs to an earlier data directory that may still be
+    in use elsewhere.
     """
     names = (f"{datadir.network}{f'-{number}' if number > 1 else ''}.anchor" for number in count(1))
     free = next(name for name in names if not os.path.lexists(datadir.root / name))
@@ -67,9 +68,9 @@ def anchor_beside(datadir: DataDir) -> str:
 
 
 def anchor_command(anchor: str, datadir: DataDir) -> str:
-    """Return the shell command that adds `anchor` to a node's config.yaml.
+    """Return the shell command that sets the anchor file (rollback detection) in a node's config.yaml.
 
-    The node creates the file once its peers have confirmed its records.
+    The node creates the file once its peers have confirmed that its records are current.
     """
     setting = f"anchor: {json.dumps(anchor, ensure_ascii=False)}"
     return f"echo {shlex.quote(setting)} >> {shlex.quote(str(datadir.config_file))}"
@@ -86,9 +87,10 @@ def check_anchor_path(path: str) -> None:
 
 @contextmanager
 def anchored(config: Config, seed: Seed) -> Iterator[None]:
-    """Create the configured anchor before the block runs, and delete it if the block fails.
+    """Create the anchor file (rollback detection) before the `with` block, and delete it if the block fails.
 
-    Creating it first means that an unwritable disk leaves no data directory behind.
+    The block creates the data directory, so if the anchor's disk is unwritable, no data directory is left
+    behind.
     """
     if not config.anchor:
         yield
@@ -103,12 +105,12 @@ def anchored(config: Config, seed: Seed) -> Iterator[None]:
 
 
 def is_on_data_disk(anchor: str, datadir: DataDir) -> bool:
-    """Return True if the anchor's directory and the data directory are on the same file system."""
+    """Return True if the anchor file is on the data directory's file system, where a rollback would restore both."""
     return os.stat(Path(anchor).parent).st_dev == os.stat(datadir.path).st_dev
 
 
 def report_anchor(config: Config, datadir: DataDir, progress: Progress) -> None:
-    """Report a warning if the node has no anchor, or keeps it on the same disk as its data."""
+    """Warn if the node has no anchor file (rollback detection), or keeps it on the same disk as its data."""
     if not config.anchor:
         progress(NoAnchor())
     elif is_on_data_disk(config.anchor, datadir):

@@ -23,7 +23,7 @@ _ADVICE = {
     ASK_NUMBER: "approve again with --number and the number that the requesting device shows",
     UNPROVEN: "the node continues once enough peers have replied; `assent status` names them and the alternatives",
 }
-"""What the owner can do about each policy tag that an approval alone does not clear."""
+"""Advice for the owner, by verdict code, for the codes that an approval alone does not clear."""
 
 
 def only_match(matches: Sequence[T], prefix: str, list_command: str) -> T:
@@ -36,7 +36,10 @@ def only_match(matches: Sequence[T], prefix: str, list_command: str) -> T:
 
 
 def with_fingerprint(matter: Matter) -> Matter:
-    """Add a proposed wallet's fingerprint, computed from the exact bytes of its charter."""
+    """If `matter` is a wallet proposal, return it with the fingerprint computed from its charter's exact bytes.
+
+    A reminder to confirm a backup is returned without its charter, and anything else unchanged.
+    """
     if isinstance(matter, WalletProposed):
         return replace(matter, words=list(match_words("charter", bytes.fromhex(matter.charter))))
     return replace(matter, charter=None) if isinstance(matter, CopyAwaited) else matter
@@ -50,9 +53,11 @@ def approve_matter(
     get_token: Callable[[], bytes],
     get_signer: Callable[[], Signer],
 ) -> DecisionResult:
-    """Approve with an unlocked terminal's token if the policy accepts one, and otherwise with the owner's signer.
+    """Approve a pending signing request or wallet proposal as the node's owner.
 
-    `get_token` returns empty bytes if there is no token. `get_signer` is called only if the signer is needed.
+    If the policy allows it, the token from `assent unlock` is used. `get_token` returns that token, or empty
+    bytes if there is none. Otherwise the approval is signed with the owner's key, and only then is `get_signer`
+    called.
     """
     if isinstance(matter, RequestShown) and matter.unlocked and (token := get_token()):
         try:
@@ -63,7 +68,11 @@ def approve_matter(
 
 
 def check_approval(reply: DecisionResult) -> None:
-    """Raise StateError if an approval came too late, and Waiting or Refused if the policy needs more than that."""
+    """Raise an error unless the owner's approval took effect.
+
+    The error is StateError if the wallet proposal had already ended, and Waiting or Refused if the node's
+    verdict on the request is still not `approve`.
+    """
     matter = reply.about
     if matter.state in {Stage.FAILED, Stage.DECLINED}:
         raise StateError(

@@ -18,7 +18,10 @@ _RESCUE_RULES = {
     "drawer": _ASK_WITH_NUMBER,
     "company": "{ask: {owner: true, people: {treasurer: 2}, within: 24h}}",
 }
-"""The rescue rule to add to each policy of `assent start`, which has none. It is as strict as the largest payment."""
+"""The approval that a rescue (emergency sweep) needs, for each built-in policy that has no `rescue` section.
+
+Each is as strict as that policy's rule for its largest payments.
+"""
 
 
 class NoSuchList(Event, frozen=True):
@@ -43,7 +46,10 @@ def fill_in(
     other_lists: Mapping[str, Sequence[str]],
     progress: Progress,
 ) -> str:
-    """Return the built-in policy `name`, whose text is `template`, with these addresses, unvalidated."""
+    """Return `template`, the text of the built-in policy `name`, with the network and addresses filled in.
+
+    The result is not validated.
+    """
     text = re.sub(r"^network: \w+", f"network: {network}", template, count=1, flags=re.MULTILINE)
     if name in _RESCUE_RULES:
         text = _with_rescue(text, rescue, _RESCUE_RULES[name])

@@ -19,9 +19,10 @@ __all__ = ["hide_device_secrets", "phone_services"]
 
 
 def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
-    """Deny this process the files that could reveal its device's share or authorise payments.
+    """Deny the coordinator access to files that could reveal this device's share or authorise payments.
 
-    `datadir` is the coordinator's, below the node's. Return "" on success, or why the system has no sandbox.
+    `datadir` is the coordinator's data directory, which is inside the node's. Return "" on success, or else the
+    reason why the system cannot sandbox the process.
     """
     paths = [DataDir(datadir.root.parent, network).path for network in networks]
     if credentials := os.environ.get("CREDENTIALS_DIRECTORY"):
@@ -36,9 +37,9 @@ def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
 def phone_services(
     party: Party, listen: str | None, *, serves_page: bool, on_failed_notification: Callable[[str], None]
 ) -> Callable[[], AbstractContextManager[PhoneServices]] | None:
-    """Validate the gateway's settings, and return what starts it and the push notifier. None if neither is used.
+    """Return a function that starts the phone gateway and the push notifier, or None if neither is configured.
 
-    `listen` and `serves_page` override `door:` in config.yaml.
+    The gateway's settings are validated first. `listen` and `serves_page` override `door:` in config.yaml.
     """
     gateway = party.config.door
     if listen is not None or serves_page:

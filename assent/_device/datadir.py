@@ -1,4 +1,4 @@
-"""Create the data directory of one party."""
+"""Create the data directory of one party: a node, coordinator, client or approver."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ from cluster.wallets.backup import read_backup
 __all__ = ["Problem", "ProblemCode", "find_problems"]
 
 CONNECT_S = 5.0
-"""Seconds that a node that has just started gets to connect to its coordinators."""
+"""Seconds to wait for a freshly started node to connect to its coordinators."""
 
 _LOOPBACK = ("tcp://127.", "tcp://localhost:", "tcp://[::1]:")
 
@@ -57,12 +57,10 @@ class Problem(Struct, frozen=True):
 
 
 def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
-    """Check a node or a client, and the client on the same device if there is one.
+    """Return the problems of the node or client in `datadir`. For a node, also check the client on its device.
 
-    `progress` receives the chain backend's sync progress and warnings.
-
-    Raises:
-        ConfigError: the data directory belongs to another role.
+    `progress` receives the chain backend's sync progress and warnings. Raises ConfigError if the data directory
+    belongs to another role.
     """
     config = read_config(datadir)
     if config.role not in {"node", "client"}:
@@ -152,7 +150,7 @@ def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
 
 
 def _check_separate_machines(node: Node, wallet: str) -> Iterator[Problem]:
-    """If every coordinator's address is on loopback, all devices must be on this machine."""
+    """Yield a problem if every coordinator's address is on loopback, which means that all devices share a machine."""
     roster = read_backup(node.backup(wallet).file.encode())[0].read_roster()
     endpoints = [coordinator.endpoint for coordinator in roster.coordinators]
     if all(endpoint.startswith(_LOOPBACK) for endpoint in endpoints):

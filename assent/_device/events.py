@@ -16,7 +16,7 @@ __all__ = [
 
 
 class SealingSeed(Event, frozen=True):
-    """A new seed is being encrypted, which takes as long as the key derivation."""
+    """A new seed is being encrypted with the passphrase, which is slow because of the key derivation."""
 
     def describe(self) -> str:
         """Return the event in plain English."""
@@ -37,7 +37,7 @@ class PartyCreated(Event, frozen=True):
 
 
 class NoAnchor(Event, frozen=True):
-    """A new node has no anchor."""
+    """A new node has no anchor file, so it cannot detect a rollback of its data without asking its peers."""
 
     level = Level.WARNING
 
@@ -51,7 +51,7 @@ class NoAnchor(Event, frozen=True):
 
 
 class AnchorOnDataDisk(Event, frozen=True):
-    """A new node's anchor is on the same disk as its data directory."""
+    """A new node's anchor file is on the same disk as its data, so it cannot detect a rollback of that disk."""
 
     level = Level.WARNING
 
@@ -64,7 +64,10 @@ class AnchorOnDataDisk(Event, frozen=True):
 
 
 class StoreExamined(Event, frozen=True):
-    """A state store was compared with the disk before a renewal. `fault` is empty if they agree."""
+    """A state store (the copy of a node's record log) was compared with the local log before being overwritten.
+
+    `fault` describes the difference, and is empty if the two agree.
+    """
 
     where: str
     fault: str
@@ -75,7 +78,7 @@ class StoreExamined(Event, frozen=True):
 
 
 class RenewalProgress(Event, frozen=True):
-    """A long renewal has written `written` of `total` records."""
+    """A slow rewrite of a node's state store has written `written` of `total` records."""
 
     written: int
     total: int

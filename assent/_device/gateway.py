@@ -1,4 +1,4 @@
-"""Start the gateway that `door:` in config.yaml describes. Imported only if a gateway or notifier is configured."""
+"""Start the gateway through which phones connect (`door:` in config.yaml). Imported only when it is needed."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def _phone_request(coordinator: DataDir, request: bytes) -> bytes:
         )
     except StateError:
         raise StateError(
-            "the wallet service for phones is not running; run `assent run` on the first device",
+            "the wallet service for phones is not running; run `assent run` on the device that ran `assent start`",
             code="not-running",
         ) from None
     except Waiting:

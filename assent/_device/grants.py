@@ -1,4 +1,8 @@
-"""Make, list and revoke a node's grants: over the control socket if it runs, and in its record log if it does not."""
+"""Make, list and revoke a node's grants: its owner's pre-approvals of payments to one payee.
+
+A running node is reached over its control socket. For a stopped node, the record log is read and written
+directly.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,7 @@ __all__ = ["draft_grant", "list_grants", "make_grant", "revoke_grant", "wallet_f
 
 
 def wallet_for_grant(datadir: DataDir, name: str) -> bytes:
-    """Return the id of the node's wallet called `name`, or of its only wallet. Raise ConfigError otherwise."""
+    """Return the id of the node's wallet `name` (empty: its only wallet). Raise ConfigError otherwise."""
     role = read_config(datadir).role
     if role != "node":
         raise ConfigError(
@@ -44,7 +48,7 @@ def wallet_for_grant(datadir: DataDir, name: str) -> bytes:
 def draft_grant(
     wallet_id: bytes, script: bytes, *, sum_sats: int, until_ms: int, payments: int, must_sign: str = ""
 ) -> GrantBody:
-    """Return an unsigned grant with the current time and a fresh nonce."""
+    """Return an unsigned grant (pre-approval of payments to `script`) with the current time and a fresh nonce."""
     return GrantBody(
         wallet_id=wallet_id,
         script=script,
@@ -58,7 +62,7 @@ def draft_grant(
 
 
 def make_grant(datadir: DataDir, body: GrantBody, unlock: Callable[[DataDir], Seed]) -> GrantShown:
-    """Sign a grant with the node's identity key and store it. Raise StateError if the node does not accept it."""
+    """Sign a grant (pre-approval) with the node's identity key and store it. Raise StateError if it is rejected."""
     node = Node(datadir)
     if not node.is_running():
         return _store_at_stopped_node(datadir, body, unlock)
@@ -69,7 +73,7 @@ def make_grant(datadir: DataDir, body: GrantBody, unlock: Callable[[DataDir], Se
 
 
 def list_grants(datadir: DataDir) -> list[GrantShown]:
-    """Return the grants that have not been revoked. Only a running node reports how much is left of each."""
+    """Return the unrevoked grants (pre-approvals). Only a running node reports how much each still allows."""
     node = Node(datadir)
     if node.is_running():
         return node.grants()
@@ -79,7 +83,10 @@ def list_grants(datadir: DataDir) -> list[GrantShown]:
 
 
 def revoke_grant(datadir: DataDir, prefix: str) -> str:
-    """Revoke the grant whose id starts with `prefix`, and return its id. Raise UsageError unless one grant matches."""
+    """Revoke the grant (pre-approval) whose id starts with `prefix`, and return its id.
+
+    Raise UsageError unless exactly one grant matches.
+    """
     matches = [grant.id for grant in list_grants(datadir) if grant.id.startswith(prefix)]
     grant_id, node = only_match(matches, prefix, "assent grant list"), Node(datadir)
     if node.is_running():

@@ -1,4 +1,4 @@
-"""Load the keys of a node or coordinator into a hardened process."""
+"""Load the keys of a node or coordinator, after locking the process's memory so that they are never swapped out."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ __all__ = ["load_keys"]
 
 
 def load_keys(party: Party, open_seed: Callable[[], Seed], on_swap_risk: Callable[[str], None]) -> Keys:
-    """Lock this process's memory, call `open_seed`, limit the memory, and return the party's keys.
+    """Lock this process's memory against swapping, decrypt the seed, cap memory use, and return the keys.
 
-    If the memory cannot be locked, `on_swap_risk` receives the reason before the seed is opened.
+    If the memory cannot be locked, `on_swap_risk` receives the reason before `open_seed` is called.
     """
     party.need_roster()
     raise_descriptors()

@@ -1,4 +1,4 @@
-"""Create a party with a new seed, for a cluster that is set up by hand."""
+"""Create a node, coordinator, client or approver with a new seed, for a cluster that is set up by hand."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class PartyOptions(Struct, frozen=True, kw_only=True):
 
 
 class NewParty(Struct, frozen=True):
-    """A party that was created. `public_part` is the file to send to the person who builds the roster."""
+    """The result of `assent init`. `public_part` is the public key file to send to the person who builds the roster."""
 
     role: str
     name: str

@@ -12,9 +12,9 @@ from cluster.errors import ConfigError, StateError
 __all__ = ["page_folder", "publish_page"]
 
 LIST, WORKER = "files.json", "sw.js"
-"""The list of all files with their hashes, and the service worker that pins the list's hash.
+"""The file that lists the app's files with their hashes, and the service worker that pins that list's hash.
 
-They are copied last, so that they never name a file that is missing.
+These two are copied last, so that they never refer to a file that is still missing.
 """
 
 

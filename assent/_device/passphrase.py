@@ -14,10 +14,10 @@ __all__ = ["change_passphrase"]
 
 
 def change_passphrase(datadir: DataDir, seed: Seed, old: bytes, new: bytes, cost: KdfCost) -> list[DataDir]:
-    """Encrypt the seeds of `datadir` and of the device's other parties with `new`, and return their directories.
+    """Re-encrypt all of a device's seeds with the passphrase `new`, and return their data directories.
 
-    `seed` is the seed of `datadir`, decrypted with `old`, and is wiped on success. After an interruption, the same
-    call finishes the change.
+    `seed` is the seed of `datadir`, decrypted with `old`, and is wiped on success. The seeds of the device's
+    coordinator and client are included. After an interruption, the same call finishes the change.
     """
     if new == old:
         raise UsageError(
@@ -33,7 +33,7 @@ def change_passphrase(datadir: DataDir, seed: Seed, old: bytes, new: bytes, cost
 
 
 def _unseal_with_either(datadir: DataDir, old: bytes, new: bytes) -> Seed:
-    """Decrypt a seed that an interrupted change may already have encrypted with `new`."""
+    """Decrypt a seed with `old`, or with `new` if an interrupted passphrase change has already re-encrypted it."""
     try:
         return unseal_seed(datadir, old)
     except WrongPassphrase:

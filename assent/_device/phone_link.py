@@ -11,10 +11,10 @@ __all__ = ["link_of"]
 
 
 def link_of(gateway: GatewayConfig, invitation: Invitation | None, ticket: bytes = b"") -> str:
-    """Return the phone app's URL with the gateway's address and, optionally, an invitation or a recovery
-    ticket.
+    """Return the phone app's URL, with the gateway's address and the `invitation` or `ticket` if given.
 
-    Raise ConfigError if the app's URL is not configured.
+    A ticket lets a replacement phone fetch a lost phone's encrypted backup. Raise ConfigError if the app's URL
+    is not configured.
     """
     if not gateway.page_url:
         raise ConfigError(

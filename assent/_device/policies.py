@@ -56,7 +56,7 @@ class PolicyCompared(Event, frozen=True):
 
 
 class StoredPolicyInvalid(Event, frozen=True):
-    """The stored policy no longer loads, so a new profile is treated as the first."""
+    """The stored policy no longer loads, so a new profile is accepted without comparison, as on a new node."""
 
     level: ClassVar[Level] = Level.WARNING
     reason: str
@@ -67,7 +67,7 @@ class StoredPolicyInvalid(Event, frozen=True):
 
 
 def difference_lines(direction: str, changes: Sequence[Difference]) -> list[str]:
-    """Format a comparison as a summary line, followed by one line for each difference."""
+    """Format the comparison of two policies as a summary line, followed by one line for each difference."""
     summaries = {"same": "the same", "both": "looser and tighter", "first": "the first profile here"}
     rows = [f"against the profile in force: {summaries.get(direction, direction)}"]
     for change in changes:
@@ -101,7 +101,7 @@ def active_texts(datadir: DataDir, wallet: str) -> Texts:
 
 
 def compare_with_active(datadir: DataDir, texts: Texts, wallet: str, progress: Progress) -> ProfileComparison:
-    """Compare a profile with a wallet's policy. A stopped node compares with its default policy."""
+    """Compare a profile with a wallet's active policy. If the node is stopped, compare with its default policy."""
     node = Node(datadir)
     if node.is_running():
         profiles = profiles_of(datadir.network)
@@ -114,10 +114,9 @@ def compare_with_active(datadir: DataDir, texts: Texts, wallet: str, progress: P
 
 
 def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, progress: Progress) -> PolicySet:
-    """Propose a profile. A tighter one becomes active at once; a looser one is returned as a pending change.
+    """Propose a profile as the node's policy. A tighter one applies at once; a looser one is left pending.
 
-    Raises:
-        StateError: the profile is looser or is for one wallet, and the node is stopped.
+    If the node is stopped, raises StateError for a profile that is looser or that applies to a single wallet.
     """
     node = Node(datadir)
     if not node.is_running():
@@ -141,7 +140,7 @@ def change_waits(change: ChangeShown) -> Waiting:
 
 
 def simulate(datadir: DataDir, draft: Texts, wallet: str, unlock: Unlock) -> Simulated:
-    """Replay past requests against a draft: the last 500 at a running node, or all at a stopped one."""
+    """Replay past requests against a draft policy: the last 500 if the node is running, or all if it is stopped."""
     node = Node(datadir)
     return (
         node.simulate(draft, wallet)
@@ -183,7 +182,10 @@ def _stored_texts(datadir: DataDir, wallet: str) -> Texts | None:
 def _set_at_stopped_node(
     datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, progress: Progress
 ) -> PolicySet:
-    """Accept only a profile that is not looser: a cooldown needs the node's clock, and its peers must be told."""
+    """Set the policy of a stopped node, unless the new profile is looser than the active one.
+
+    Loosening needs a running node, which times the activation delay and notifies its peers.
+    """
     with opened(datadir, "node") as party:
         party.keys(unlock(datadir))
         wallet_id = _stored_wallet_id(party, wallet)
@@ -219,7 +221,11 @@ def _stored_wallet_id(party: Party, name: str) -> bytes:
 
 
 def _stored_profiles(party: Party, wallet_id: bytes, progress: Progress) -> Profiles:
-    """Load the policy stored for one id. An invalid one would prevent every start, so any profile may replace it."""
+    """Load the stored policy of one wallet id.
+
+    An invalid policy would keep the node from starting, so it is reported and left out, and any profile may
+    replace it.
+    """
     profiles = profiles_of(party.datadir.network)
     record = active_policies(party).get(wallet_id)
     if record is None:

@@ -28,7 +28,7 @@ _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
 class DeviceExit(Struct, frozen=True):
-    """Why a device's processes ended: by Ctrl-C, or else with this exit code (0 after a regular stop)."""
+    """Why a device's processes ended. `interrupted` means Ctrl-C, and `exit_code` is 0 unless a process failed."""
 
     interrupted: bool
     exit_code: int
@@ -118,9 +118,10 @@ def _command(role: str, party: DataDir) -> list[str]:
 
 
 def _secret(role: str, party: DataDir, passphrase: bytes) -> tuple[str, bytes]:
-    """Return the option and the secret with which a process is started.
+    """Return the command-line option and the secret with which to start the process for `role`.
 
-    Only the node gets the passphrase. The others are exposed to the network, and could decrypt the node's seed with it.
+    Only the node gets the passphrase. The coordinator and the phone service get just their own seeds, because
+    they are exposed to the network and the passphrase would also decrypt the node's seed.
     """
     if role == "node":
         return "--passphrase-fd", passphrase

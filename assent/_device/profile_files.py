@@ -24,12 +24,11 @@ __all__ = ["first_policy", "profile_of", "profiles_of", "read_profile_files", "w
 def read_profile_files(
     file: Path, base: Path | None, network: str | None, *, shared_base: bool = False
 ) -> Texts:
-    """Read a profile file and check that it is valid and, unless `network` is None, for that network.
+    """Read a profile file, and check that it is valid and is for `network` (None: any network).
 
-    A profile with `extends: NAME` is read with `base`, or else with NAME.yaml in its directory. With
-    `shared_base`, `base` serves several files, and this one need not extend it.
-
-    Raises ConfigError, which names the file, line and key.
+    If the profile has `extends: NAME`, its parent is read from `base`, or else from NAME.yaml in the same
+    directory. Giving `base` for a profile without `extends` is an error, unless `shared_base` is set. An
+    invalid profile raises ConfigError, which names the file, line and key.
     """
     text, payees = _read(file)
     name = _extended_name(text, file)
@@ -58,7 +57,7 @@ def profile_of(texts: Texts, file: str = "profile") -> Profile:
 
 
 def _read(file: Path) -> tuple[str, PayeeLists]:
-    """Return a profile's text with the digests of its payee files added, and the lists in those files."""
+    """Return a profile's text, with the digest of each payee file it refers to inserted, and those files' lists."""
     text = read_settings_text(file)
     try:
         network = Network(str(_top_level_value(parse_settings(text, str(file)), "network")))

@@ -44,10 +44,9 @@ def read_roster(path: Path) -> Roster:
 
 
 def build_roster(part_files: Sequence[Path], out: Path) -> Roster:
-    """Combine the parties' public parts into a roster with a new cluster id, and write it to the new file `out`.
+    """Combine the public key files from `assent init` into a roster with a new cluster id, written to `out`.
 
-    Raises:
-        ConfigError: a public part is invalid, or the parts do not form a valid roster.
+    `out` must not exist. Raises ConfigError if a file is invalid, or if the files do not form a valid roster.
     """
     parts = tuple(_read_part(path) for path in part_files)
     try:
@@ -59,11 +58,10 @@ def build_roster(part_files: Sequence[Path], out: Path) -> Roster:
 
 
 def accept_roster(datadir: DataDir, file: Path, confirm: Callable[[Roster], bool]) -> Roster:
-    """Store the roster in `file` as this party's roster if `confirm` returns True. Accepting it again does nothing.
+    """Store the roster from `file` in the data directory if `confirm` returns True. A repeat does nothing.
 
-    Raises:
-        ConfigError: the roster is invalid, or does not list this party's keys.
-        StateError: the party has already accepted another roster, or `confirm` returned False.
+    Raises ConfigError if the roster is invalid or does not list this party's keys, and StateError if another
+    roster was already accepted or `confirm` returned False.
     """
     roster = read_roster(file)
     encoded = encode(roster)

@@ -33,7 +33,7 @@ _PROGRESS_INTERVAL_S = 3
 
 
 class StoreSummary(Struct, frozen=True):
-    """A state store's location (`kind` is `directory` or `vss`), its number of records, and its log head (hex)."""
+    """A state store's location (`kind` is `directory` or `vss`), its number of records, and its log's hash in hex."""
 
     kind: str
     where: str
@@ -43,7 +43,7 @@ class StoreSummary(Struct, frozen=True):
 
 
 class StoreContents(StoreSummary, frozen=True):
-    """What a state store holds. `objects` are this node's, and `foreign_objects` are anybody else's."""
+    """A state store's contents. `objects` counts this node's stored objects, and `foreign_objects` the rest."""
 
     head_version: int
     batches: int
@@ -60,9 +60,10 @@ class StoreFinding(Struct, frozen=True):
 
 
 class StoreCheck(StoreSummary, frozen=True):
-    """The result of verifying a state store, which lacks the node's newest `behind` records.
+    """The result of verifying a state store. `behind` is the number of the node's newest records that it lacks.
 
-    `compared_with` is `disk`, or `note` if the node is running and only its last confirmed position was compared.
+    `compared_with` is `disk` if the store was compared with the node's record log. It is `note` if the node is
+    running, and only the node's saved note of its last write to the store could be compared.
     """
 
     good: bool
@@ -75,12 +76,12 @@ class StoreCheck(StoreSummary, frozen=True):
 
 
 def store_error(text: str) -> StateError:
-    """Return the error for a state store finding, given as `Finding.line` formats it."""
+    """Return the error for a problem found in a state store. `text` is the message from `Finding.line`."""
     return StateError(text, code="state-store-fault")
 
 
 class NodeStore:
-    """The state store in a node's configuration, with the keys that decrypt it."""
+    """A node's configured state store (the encrypted copy of its record log), with the keys that decrypt it."""
 
     def __init__(self, datadir: DataDir, open_seed: Callable[[DataDir], Seed]) -> None:
         """Read the configuration, then call `open_seed`. The node may be running.
@@ -99,7 +100,7 @@ class NodeStore:
         self._keys = open_seed(datadir).keys(config.network)
         if self._keys.identity().public != part.identity:
             raise StateError(
-                f"the seed in {datadir.seed_file} does not match the public part of {part.name}",
+                f"the seed in {datadir.seed_file} does not match the public keys of {part.name}",
                 code="wrong-seed",
             )
         self._datadir, self._location = datadir, config.state_store
@@ -108,7 +109,7 @@ class NodeStore:
         self._marks = MarkFile(datadir.path, self._sealer.owner_tag)
 
     def contents(self) -> StoreContents:
-        """Return what the store holds, without comparing it with the disk. Raise StateError if it is damaged."""
+        """Summarize the state store, without comparing it with the local log. Raise StateError if damaged."""
         with self._connect() as store:
             inventory = take_inventory(store, self._sealer)
             try:
@@ -125,7 +126,11 @@ class NodeStore:
         )
 
     def check(self, progress: Progress) -> StoreCheck:
-        """Read and verify the whole store, and compare it with the disk, or with a running node's last position."""
+        """Read and verify the whole state store, and compare it with the local record log.
+
+        A running node has locked its log, so the store is then compared with the node's note of its last write
+        instead.
+        """
         with self._connect() as store, _opened_if_stopped(self._datadir) as party:
             mark = self._marks.read()
             if party is None:
@@ -138,11 +143,10 @@ class NodeStore:
         return result
 
     def renew(self, confirm: Callable[[int], bool], progress: Progress) -> StoreSummary:
-        """Overwrite the store with the records on the disk, if `confirm(number of records)` returns True.
+        """Overwrite the state store with the local record log, if `confirm(number of records)` returns True.
 
-        Raises:
-            StateError: the node is running, the disk was rolled back or forked, or the store is not only this node's.
-            Refused: `confirm` returned False.
+        Raises StateError if the node is running, if the local log was rolled back or has diverged from the
+        store, or if the store holds data that is not this node's. Raises Refused if `confirm` returned False.
         """
         with opened(self._datadir, "node") as party, self._connect() as store:
             roster, height = party.need_roster(), party.store.height
@@ -177,7 +181,7 @@ class NodeStore:
         )
 
     def _check_renewable(self, store: StateStore, party: Party, progress: Progress) -> Inventory:
-        """Return the store's inventory. Raise StateError if overwriting could destroy newer or others' records."""
+        """List the store's objects. Raise StateError if overwriting could destroy newer or foreign records."""
         finding = self._finding_at_start(store, party)
         fault = "" if finding is None else finding.line(self._where)
         if finding is not None and (finding.fatal or finding.code is Code.SWAPPED):
@@ -193,7 +197,7 @@ class NodeStore:
         return inventory
 
     def _finding_at_start(self, store: StateStore, party: Party) -> Finding | None:
-        """Compare the store with the disk as the node does when it starts."""
+        """Compare the state store with the local record log, as at start-up. Return the problem, if any."""
         log, mark = party.store, self._marks.read()
         try:
             seen, _ = look(store, self._sealer, log.head)

@@ -16,19 +16,18 @@ __all__ = ["UnlockedTerminal", "lock_terminals", "unlock_terminal"]
 
 
 class UnlockedTerminal(Struct, frozen=True):
-    """An unlocked terminal. `can_pay` is False on a device without a client, where it can only approve."""
+    """The result of `assent unlock`. Without a client on the device, `can_pay` is False: it can only approve."""
 
     duration_s: int
     can_pay: bool
 
 
 def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Signer]) -> UnlockedTerminal:
-    """Register a random token with the node and store it for the terminal on stdin.
+    """Let the terminal on stdin act without the passphrase for `duration_s` seconds.
 
-    `owner_signer` is called only after the checks have passed, because it may ask for the passphrase.
-
-    Raises:
-        UsageError: stdin is not a terminal, or the duration exceeds one hour.
+    A random token is registered with the node and stored in a file for this terminal. `owner_signer` may ask
+    for the passphrase, so it is called only after the checks have passed. Raises UsageError if stdin is not a
+    terminal or the duration exceeds one hour.
     """
     path = token_file(node.datadir)
     if path is None:

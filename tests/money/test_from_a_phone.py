@@ -113,7 +113,7 @@ def test_a_draft_is_void_once_a_command_began_a_payment(counter):
     counter.pocket("pay", MINER, "5_000sat", fails=Waiting.exit_code)
     with pytest.raises(Refused, match="has changed"):
         counter(Pay(drawn.token))
-    with pytest.raises(Refused, match="already started on the first device"):
+    with pytest.raises(Refused, match="already started on the device that ran `assent start`"):
         counter(RENT)
 
 

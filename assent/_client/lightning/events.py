@@ -8,7 +8,7 @@ __all__ = ["ProviderReported", "ReceiptAwaited"]
 
 
 class ReceiptAwaited(Event, frozen=True):
-    """The swap's funding transaction is unconfirmed, and the provider pays the invoice only after that."""
+    """The swap's funding transaction is unconfirmed, and the provider pays the invoice only once it confirms."""
 
     swap_id: str
 
@@ -21,7 +21,10 @@ class ReceiptAwaited(Event, frozen=True):
 
 
 class ProviderReported(Event, frozen=True):
-    """The provider's unverified status of a swap changed. After a failure, `next_step` says how to get a refund."""
+    """The status that a provider reports for a swap (unverified) has changed.
+
+    If the provider reports a failure, `next_step` says how to get a refund.
+    """
 
     swap_id: str
     status: str

@@ -1,4 +1,4 @@
-"""Get a provider's verified offer for an invoice, and keep the wallet's swaps in sync with the chain."""
+"""Get and verify a swap provider's offer to pay a Lightning invoice, and keep the swaps in sync with the chain."""
 
 from __future__ import annotations
 
@@ -42,18 +42,17 @@ def sync_swaps(wallet: SyncedWallet) -> list[StoredSwap]:
 
 
 def lockup_notes(wallet: SyncedWallet) -> dict[str, str]:
-    """Return a short status of each funded swap for a phone's history, by the txid that funded it."""
+    """Return a short status text for each funded swap, by funding txid, to show in the phone app's history."""
     swaps, offers = wallet.swaps, sync_swaps(wallet)
     refresh_reports(wallet, [offer for offer in offers if swaps.coins(offer)], max_age_s=POLL_S)
     return {coin.txid[::-1].hex(): summary(wallet, offer) for offer in offers for coin in swaps.coins(offer)}
 
 
 def check_payable(wallet: SyncedWallet, invoice: Invoice) -> None:
-    """Check that coins may be locked for an invoice.
+    """Check that it is safe to fund a swap for a Lightning invoice.
 
-    Raises:
-        Refused: a swap for it was already funded, so the provider could claim a second one for nothing.
-        UsageError: it has no amount, or expires too soon.
+    Raises Refused if a swap for the invoice was already funded, since the provider could claim both and pay
+    only once. Raises UsageError if the invoice has no amount or expires too soon.
     """
     for stored in wallet.swaps.of(invoice):
         offer = wallet.sync_swap(stored)
@@ -84,13 +83,13 @@ def check_same_invoice(offer: StoredSwap, invoice: Invoice) -> None:
 
 
 def offer_for(wallet: SyncedWallet, invoice: Invoice, provider: str) -> StoredSwap:
-    """Return the provider's earlier offer if it is still usable, and otherwise get, verify and store a new one.
+    """Return a swap provider's verified offer for an invoice, reusing a stored offer that is still usable.
 
-    An empty `provider` means the one that was used last.
+    A new offer is stored. If `provider` is empty, the provider that was used last is asked.
     """
     check_payable(wallet, invoice)
     wallet.online()
-    sync_swaps(wallet)  # the proof includes the receipts of earlier swaps
+    sync_swaps(wallet)  # the swap proof for the nodes includes the preimages of earlier swaps
     provider, height = provider or wallet.swaps.last_provider(), wallet.book.height
     if not provider:
         raise UsageError(
@@ -117,8 +116,8 @@ def _check_not_failed(wallet: SyncedWallet, offer: StoredSwap) -> None:
     refresh_reports(wallet, [offer])
     if wallet.swaps.report(offer).reports_failure:
         raise Refused(
-            f"swap {offer.id}: {provider_status(wallet, offer)}; lock no coins in it. "
-            "If none were sent, use another provider",
+            f"swap {offer.id}: {provider_status(wallet, offer)}; do not fund this swap. "
+            "If you have not funded it yet, use another provider",
             code="offer-failed",
         )
 

@@ -1,4 +1,4 @@
-"""Pay a Lightning invoice: get an offer, fund the swap, then wait for the receipt or refund the coins."""
+"""Pay a Lightning invoice: get an offer, fund the swap, then wait for the preimage or refund the coins."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class InvoicePayment:
 
     @property
     def payment_key(self) -> str:
-        """The key under which the funding transaction is stored."""
+        """The string that identifies this payment in the wallet's database, so that a retry does not pay twice."""
         return invoice_key(self.invoice)
 
     def draft(self, wallet: SyncedWallet) -> Draft:
@@ -60,7 +60,7 @@ class InvoicePayment:
 
 
 def preview_invoice(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment) -> Preview:
-    """Ask the nodes how they would decide on paying an invoice. Only the provider's offer is stored."""
+    """Dry-run the payment of an invoice to get the nodes' verdicts. Only the swap provider's offer is stored."""
     _prepare(client, wallet)
     return preview_draft(client, wallet, order.draft(wallet))
 
@@ -68,11 +68,10 @@ def preview_invoice(client: ClientSession, wallet: SyncedWallet, order: InvoiceP
 def pay_invoice(
     client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wait_s: float
 ) -> SwapInfo:
-    """Pay an invoice, or resume its swap, and wait up to `wait_s` for the receipt.
+    """Pay an invoice, or resume its swap, and wait up to `wait_s` for the preimage that proves the payment.
 
-    Raises:
-        Waiting: the coins are locked, and there is no receipt yet.
-        PeerError: the provider never paid, and the coins are being refunded.
+    Raises Waiting if the swap is funded but no preimage has appeared yet, and PeerError if the provider never
+    paid and the coins are being refunded.
     """
     _prepare(client, wallet)
     deadline, swaps = time.monotonic() + wait_s, wallet.swaps
@@ -135,8 +134,8 @@ def _no_receipt(offer: StoredSwap, report: ProviderReported) -> Waiting:
         return Waiting(report.describe(), code="provider-failed")
     status = f"{report.status}; " if report.status else ""
     return Waiting(
-        f"swap {offer.id}: no receipt yet; {status}run the same command again to keep waiting, "
-        f"or from block {offer.swap.timeout:_} on to get a refund",
+        f"swap {offer.id}: the invoice's preimage has not appeared, so there is no receipt yet; {status}"
+        f"run the same command again to keep waiting, or from block {offer.swap.timeout:_} on to get a refund",
         code="awaiting-receipt",
     )
 
@@ -144,7 +143,7 @@ def _no_receipt(offer: StoredSwap, report: ProviderReported) -> Waiting:
 def _refund_if_due(
     client: ClientSession, wallet: SyncedWallet, offer: StoredSwap, fee: Fee, wait_s: float
 ) -> None:
-    """Raise PeerError if the swap is refunded, or if its timeout has passed; in that case refund it first."""
+    """Refund the swap if its timeout has passed. Raise PeerError if it was refunded, now or earlier."""
     if wallet.swaps.state(offer) is SwapState.REFUNDED:
         raise PeerError(
             "the provider did not claim the coins, and they are back in the wallet; "

@@ -19,14 +19,14 @@ __all__ = ["RecoveredSwaps", "recover_swaps"]
 
 
 class RecoveredSwaps(Struct, frozen=True):
-    """The ids of the swaps that were added, and the names of the nodes that did not answer in full."""
+    """The ids of the swaps recovered from the nodes, and the names of the nodes that did not send their whole list."""
 
     taken: tuple[str, ...]
     silent: tuple[str, ...]
 
 
 def recover_swaps(client: ClientSession, wallet_name: str, wait_s: float) -> RecoveredSwaps:
-    """Store the swaps that the nodes know. Raise PeerError if no node answers within `wait_s`."""
+    """Fetch a wallet's swaps from the nodes and store them. Raise PeerError if no node answers within `wait_s`."""
     wallet, roster = KnownWallet.of(wallet_of(client.book, wallet_name)).wallet, client.party.need_roster()
     with client.line() as connection:
         search, step = connection.client.look_for_swaps(wallet, now(), os.urandom(32))

@@ -127,7 +127,9 @@ def _broadcast(wallet: SyncedWallet, offer: StoredSwap, signed: SignedTransactio
 def _refundable(wallet: SyncedWallet, offer: StoredSwap, lockups: Sequence[ChainTx]) -> dict[OutPoint, int]:
     """Return the unspent coins of the swap with their amounts. Raise if there are none."""
     if not all(locked_by(tx, offer) for tx in lockups):
-        raise UsageError(f"the given transaction locks nothing in swap {offer.id}", code="swap-not-funded")
+        raise UsageError(
+            f"the given transaction pays nothing to the address of swap {offer.id}", code="swap-not-funded"
+        )
     spent = wallet.swaps.spent(offer)
     given = {coin: sats for tx in lockups for coin, sats in locked_by(tx, offer).items() if coin not in spent}
     if coins := given if lockups else wallet.swaps.locked(offer):

@@ -1,4 +1,4 @@
-"""Ask providers about open swaps, and describe a swap that has no receipt yet."""
+"""Ask swap providers for the status of open swaps, and describe swaps whose invoice is not yet proven paid."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ STATUS_WAIT_S = 3.0
 """The time limit for all providers together. The connector extends it for connections through a proxy."""
 
 POLL_S = 30
-"""A command that waits, or a phone that refreshes, asks about a swap at most this often."""
+"""The minimum number of seconds between two status queries about a swap, while a command or phone is polling."""
 
 
 def connector_of(wallet: SyncedWallet) -> Connector:
-    """Return a connector for providers, which uses the SOCKS proxy of config.yaml."""
+    """Return the connector through which swap providers are reached. It uses the SOCKS proxy in config.yaml."""
     return Connector(wallet.socks)
 
 
@@ -83,7 +83,7 @@ def provider_status(wallet: SyncedWallet, offer: StoredSwap) -> str:
 
 
 def next_step(wallet: SyncedWallet, offer: StoredSwap) -> str:
-    """Describe how an open swap can end, judging by the chain alone."""
+    """Return advice on an open swap: when to refund it, or how to get a missing preimage. Uses only chain data."""
     if wallet.swaps.claims_without_receipt(offer):
         return (
             "the provider claimed the coins, which is only possible with the preimage: do not pay again. "
@@ -106,7 +106,7 @@ def _duration(blocks: int) -> str:
 
 
 def summary(wallet: SyncedWallet, offer: StoredSwap) -> str:
-    """Describe a swap for a phone's history, which shows 400 characters: the provider's free text comes last."""
+    """Describe a swap for the phone app's history. The app cuts at 400 characters, so the provider's text is last."""
     state, report = wallet.swaps.state(offer), wallet.swaps.report(offer)
     if state is SwapState.PAID:
         return "The invoice is paid."

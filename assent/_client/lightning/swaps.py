@@ -22,7 +22,8 @@ __all__ = ["SwapDetails", "SwapInfo", "get_offer", "list_swaps", "record_claim",
 class SwapDetails(Struct, frozen=True):
     """The terms and progress of a swap. The provider's status fields are unverified.
 
-    `lock_sats` is the amount that the swap needs, and `locked_sats` is what it holds now.
+    `lock_sats` is the amount that must be sent to the swap's address, and `locked_sats` is that address's
+    balance.
     """
 
     provider: str
@@ -78,7 +79,7 @@ def show_swap(wallet: SyncedWallet, swap_id: str) -> SwapInfo:
 
 
 def record_claim(wallet: SyncedWallet, swap_id: str, claim: ChainTx) -> SwapInfo:
-    """Store the preimage in the provider's claim transaction as the receipt. Raise UsageError if it has none."""
+    """Extract the preimage from the provider's claim transaction and store it. Raise UsageError if it has none."""
     offer = wallet.swaps.named(swap_id)
     if not wallet.swaps.receive_claim(offer, claim):
         raise UsageError(

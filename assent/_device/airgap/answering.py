@@ -1,4 +1,4 @@
-"""Process a bundle on the air-gapped signer: verify it, ask the owner, and produce the answer."""
+"""On the air-gapped signer, verify a bundle of messages from an online device, ask the owner, and answer it."""
 
 from __future__ import annotations
 
@@ -47,7 +47,11 @@ class NodeNotice(Event, frozen=True):
 
 
 class PoolChanged(Event, frozen=True):
-    """A nonce pool was created or used. The owner notes `words` on paper, to detect a rollback of the pool later."""
+    """A pool of pre-generated nonces was created or used.
+
+    `words` is a two-word code of the pool's state. The owner writes it on paper, to detect a later rollback of
+    the pool.
+    """
 
     level: ClassVar[Level] = Level.WARNING
     wallet: str
@@ -98,7 +102,7 @@ class BundleResult:
 
 
 def policy_proposal(texts: Texts, file: str) -> PolicyProposed:
-    """Return a profile as a proposed policy. Raise ConfigError if an air-gapped signer cannot enforce it."""
+    """Wrap a profile as a proposed policy change. Raise ConfigError if an air-gapped signer cannot enforce it."""
     for remark in offline(profile_of(texts, file)):
         raise ConfigError(
             f"{file}:{remark.line}: {remark.path} {remark.text}; {remark.mend}", code="policy-not-offline"
@@ -114,10 +118,10 @@ def answer_bundle(
     owner_for: Callable[[AirGappedSigner, Container[bytes]], Owner],
     progress: Progress,
 ) -> BundleResult:
-    """Verify a bundle, then unlock the signer and process the bundle.
+    """Verify a bundle from an online device, then unlock the air-gapped signer and produce its answer.
 
-    `owner_for` returns the object that asks the owner. It receives the signer, and the digests of the charters that
-    the owner already approved during pairing.
+    `owner_for` builds the object that prompts the owner. Its arguments are the signer and the digests of the
+    charters that the owner already approved during pairing.
     """
     with opened(datadir, "node") as party:
         verified = VerifiedBundle.read(bundle, party.need_roster(), party.part.identity)
@@ -138,7 +142,7 @@ def answer_bundle(
 
 
 def _paired_charters(party: Party) -> frozenset[bytes]:
-    """Return the digests of the charter that was agreed during pairing, and of its retries."""
+    """Return the digests of the charter approved during pairing, and of its variants for retrying key generation."""
     pairing = load_progress(party.datadir, "node", PairingProgress)
     if pairing is None or pairing.agreed is None or not pairing.accepted:
         return frozenset()
@@ -154,7 +158,7 @@ def _report_changes(run: OfflineRun, progress: Progress) -> None:
 
 
 def _finish_pairing(datadir: DataDir, wallets: Iterable[Wallet], progress: Progress) -> dict[str, str]:
-    """Return the first address of each of `wallets` that is now complete. If any is, delete the pairing state."""
+    """Return the first address of each complete wallet. If any wallet is complete, delete the pairing state."""
     complete = [wallet for wallet in wallets if wallet.may_receive]
     addresses = {wallet.charter.name: wallet.public.address(WalletPath(RECEIVE, 0)) for wallet in complete}
     for name, address in addresses.items():

@@ -24,7 +24,7 @@ _MIN_SUFFIX = 6
 
 @dataclass(frozen=True, slots=True)
 class AmountCheck:
-    """The total of `payments` outputs to others, or the fee if there are none."""
+    """An amount that the owner must type to approve: the total sent to `payments` payees, or the fee if that is 0."""
 
     sats: int
     payments: int
@@ -37,7 +37,10 @@ class AmountCheck:
 
 @dataclass(frozen=True, slots=True)
 class AddressCheck:
-    """The address of one payment. `sats` identifies the payment in a batch, and is None for a single payment."""
+    """A payee's address, whose ending the owner must type to approve.
+
+    `sats` is the amount that tells the owner which payment of a batch is meant, and None for a single payment.
+    """
 
     address: str
     sats: int | None
@@ -50,7 +53,7 @@ class AddressCheck:
 
 @dataclass(frozen=True, slots=True)
 class NumberCheck:
-    """The request's number, which `assent offline export` printed."""
+    """The request's six-digit number, which `assent offline export` printed and the owner must type to approve."""
 
     number: str
 
@@ -69,7 +72,10 @@ def checks_for(ticket: Ticket) -> list[Check]:
 
 
 def required_number(ticket: Ticket) -> str:
-    """Return the request's number if the policy asks for it or the owner rejected the request before, else ""."""
+    """Return the six-digit number that the owner must type to approve a request, or "" if none is needed.
+
+    It is needed if the policy asks for it, or if the owner rejected this request before.
+    """
     return request_number(ticket.request_id) if ticket.judgement.number or ticket.said_no else ""
 
 

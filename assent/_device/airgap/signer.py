@@ -37,7 +37,7 @@ class WalletAddress:
 
 @dataclass(frozen=True, slots=True)
 class PoolStatus:
-    """How many nonces of a pool are unused. `summary` says so in words."""
+    """How many of an air-gapped signer's pre-generated nonces are unused. `summary` is the text to display."""
 
     left: int
     size: int
@@ -98,13 +98,16 @@ class AirGappedSigner:
         return plan.charter.name
 
     def store_backup(self, plan: WalletProposal) -> tuple[Path, bytes]:
-        """Write a new wallet's backup into the data directory. Return its path and the acknowledgement read back."""
+        """Write a new wallet's backup into the data directory.
+
+        Return the file's path, and the value that confirms the backup to the node, as read back from the file.
+        """
         file = self.party.datadir.backup_dir / f"{plan.charter.name}.json"
         self._write_backup(plan, file, replace=True)
         return file, read_backup_file(file)[1].acknowledgement
 
     def status(self) -> SignerStatus:
-        """Return the signer's status. This destroys a nonce pool that was rolled back."""
+        """Return the signer's status. As a side effect, destroy any nonce pool that a disk restore has rolled back."""
         node, pools = (
             self.premises.node,
             Pools(self.premises.vault, self.premises.drawer, self.premises.chain),

@@ -1,7 +1,8 @@
-"""An air-gapped signer's driver for the pairing state machine.
+"""Run the pairing protocol on an air-gapped signer, one bundle of messages at a time.
 
-Each run processes one bundle, and the device may be switched off between runs. So, unlike a networked device, it
-stores its opening, encrypted, and pins it to the first plan that it receives.
+In pairing, each device commits to 32 random bytes (its opening) and reveals them once it has the plan: the
+proposed roster, charter and policies. An air-gapped signer may be switched off between bundles. So, unlike a
+networked device, it stores its opening, encrypted, and reveals it only for the first plan that it receives.
 """
 
 from __future__ import annotations
@@ -45,7 +46,10 @@ class PairingAnswer:
 
 
 class _StoredOpening(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A pairing's encrypted opening, and the server's reply with the only plan for which it may be revealed."""
+    """The encrypted random value (opening) that this device committed to in a pairing.
+
+    `heard` is the server's reply with the pairing plan. The value must never be revealed for a different plan.
+    """
 
     meeting: Bytes32
     sealed: bytes
@@ -53,7 +57,7 @@ class _StoredOpening(Struct, array_like=True, frozen=True, forbid_unknown_fields
 
 
 def participant_file(datadir: DataDir) -> Path:
-    """Return the path of the file that stores an air-gapped signer's opening."""
+    """Return the path of the file where an air-gapped signer keeps its secret random value during pairing."""
     return datadir.path / "joining-seat"
 
 
@@ -65,7 +69,7 @@ def answer_pairing(
     report: Report,
     kdf_memory_mib: int | None = None,
 ) -> PairingAnswer:
-    """Process one bundle from the pairing server, creating this device first if it is new."""
+    """Answer one bundle from the pairing server, first creating this device's seed and data directory if needed."""
     try:
         state = decode(bundle.heard, ServerReply)
     except ValueError:
@@ -83,7 +87,7 @@ def answer_pairing(
 
 
 class _RoundTrip:
-    """The processing of one bundle."""
+    """An air-gapped signer's handling of one pairing bundle, from loading its saved state to producing the answer."""
 
     def __init__(
         self, device: Device, progress: Progress, bundle: ServerEnvelope, owner: Owner, report: Report
@@ -96,7 +100,7 @@ class _RoundTrip:
         self._opening = self._stored_opening() or self._new_opening()
 
     def answer(self) -> bytes:
-        """Return the message for the server, after storing everything that it depends on."""
+        """Return the answer for the pairing server, after saving the state that the next bundle will need."""
         pairing = self._receive()
         participant = pairing.participant
         if participant.yes and participant.words is not None and participant.missing:
@@ -129,7 +133,7 @@ class _RoundTrip:
         return pairing
 
     def _run(self, pairing: Pairing) -> bytes:
-        """Step the machine until it has a message for the server."""
+        """Step the pairing state machine until it has a message for the server, and return that message."""
         while True:
             step = pairing.step()
             if step.store is not None:
@@ -151,7 +155,7 @@ class _RoundTrip:
                     raise error
 
     def _restore(self) -> Pairing:
-        """Rebuild the machine from the stored opening, pinned plan and approval."""
+        """Rebuild the pairing state machine from the stored random value, pairing plan and owner's approval."""
         stored = self._opening
         opening = self._vault.unseal(stored.meeting, stored.sealed)
         participant = Participant(stored.meeting, self._device.me, profile_of_text, opening)
@@ -168,7 +172,7 @@ class _RoundTrip:
         return stored if stored is not None and stored.meeting == self._bundle.meeting else None
 
     def _new_opening(self) -> _StoredOpening:
-        """Store a fresh opening, because one that was revealed for a plan must never be used for another."""
+        """Store a fresh random value (opening) to commit to. A value revealed for one plan must never serve another."""
         if self._progress.accepted:
             raise UsageError(
                 "this device has already joined a wallet, and this bundle is from another pairing",
@@ -181,15 +185,18 @@ class _RoundTrip:
         return stored
 
     def _pin_plan(self) -> None:
-        """Store the plan before the opening is sent, or the server could try other plans until the codes match."""
+        """Store the pairing plan before this device reveals its random value (opening).
+
+        Otherwise a server that knows the value could try other plans until the confirmation codes match.
+        """
         self._opening = replace(self._opening, heard=self._bundle.heard)
         write_private(self._file, encode(self._opening))
 
     def _check_needs_no_clock(self, plan: CheckedPlan) -> None:
         if any(offline(plan.profiles[plan.place])):
             raise ConfigError(
-                "the policy planned for this device needs a clock; on the first device, start again with "
-                f"`assent start --offline {self._device.name}`",
+                "the policy planned for this device needs a clock, which an air-gapped signer lacks; "
+                f"on the inviting device, start again with `assent start --offline {self._device.name}`",
                 code="policy-needs-clock",
             )
 

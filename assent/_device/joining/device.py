@@ -1,8 +1,9 @@
 """A device that is being set up: its data directories, and what it stores once all owners have approved.
 
-The first device holds three parties, each in an ordinary data directory: a node and, below it, a coordinator
-and a client. Their seeds derive one-way from the node's, so one seed phrase restores all three, and the process
-that unauthenticated peers can reach never has the node's seed.
+The device that runs `assent start` holds three parties, each in an ordinary data directory: a node and, in
+subdirectories, a coordinator and a client. The coordinator's and client's seeds derive one-way from the node's.
+So one seed phrase restores all three, and the coordinator, which unauthenticated peers can reach, never has the
+node's seed.
 """
 
 from __future__ import annotations
@@ -33,12 +34,12 @@ __all__ = ["Device", "clear_half_made", "name_beside"]
 
 
 def name_beside(name: str, role: str) -> str:
-    """Return the roster name of the first device's coordinator or client."""
+    """Return the roster name of the coordinator or client that shares a device with the node `name`."""
     return f"{name}-{role}"
 
 
 def clear_half_made(datadir: DataDir) -> None:
-    """Remove the files of an interrupted creation that wrote no seed. Nobody has seen that seed phrase."""
+    """Remove the files of a data directory whose creation was interrupted before its seed was written or shown."""
     leftovers = (
         datadir.config_file,
         public_file(datadir),
@@ -50,9 +51,10 @@ def clear_half_made(datadir: DataDir) -> None:
 
 
 def anchor_path(datadir: DataDir) -> Path:
-    """Return the path of a new device's anchor: next to its records, so that it can restart without its peers.
+    """Return the path of a new node's anchor file, which lets it detect a rollback without its peers.
 
-    An anchor on another disk would also detect a rollback of this one, which `assent doctor` recommends later.
+    The file is next to the data directory. On another disk it would also detect a rollback of the whole data
+    disk, so `assent doctor` later recommends moving it.
     """
     return datadir.root / f"{datadir.network}.anchor"
 
@@ -67,7 +69,7 @@ def _check_same_roster(party: Party, read: CheckedPlan) -> None:
 
 @dataclass(slots=True)
 class Device:
-    """An unlocked device during set-up. `seed` is the node's or approver's, and is held until the command ends."""
+    """An unlocked device during set-up. `seed` is the node's or approver's, and stays in memory until the end."""
 
     datadir: DataDir
     role: str
@@ -77,15 +79,15 @@ class Device:
     cost: KdfCost
 
     def datadir_of(self, role: str) -> DataDir:
-        """Return a party's data directory. The coordinator's and client's are below the node's."""
+        """Return the data directory of this device's `role`. A coordinator's or client's is inside the node's."""
         return self.datadir.beside(role) if role in COMPANION_ROLES else self.datadir
 
     def seed_of(self, role: str) -> Seed:
-        """Return a party's seed. The coordinator's and client's reveal nothing about the node's."""
+        """Return the seed for `role`. A coordinator's or client's seed reveals nothing about the node's."""
         return self.seed.beside(role) if role in COMPANION_ROLES else self.seed
 
     def make(self, role: str = "", *, listen: str = "", bind: str = "", roles: tuple[str, ...] = ()) -> None:
-        """Create a party's data directory, as `assent init` does. The default is the device's own role."""
+        """Create the data directory for `role` (default: this device's main role), as `assent init` does."""
         role = role or self.role
         datadir, seed = self.datadir_of(role), self.seed_of(role)
         name = name_beside(self.name, role) if role in COMPANION_ROLES else self.name
@@ -97,7 +99,7 @@ class Device:
             make_datadir(datadir, config, seed, part, self.passphrase, self.cost)
 
     def rename(self, name: str) -> None:
-        """Rename a device that is not in a plan yet. Its keys and seed phrase stay the same."""
+        """Rename this device, which must happen before the pairing plan is fixed. Its keys and seed phrase are kept."""
         self.name = name
         self.settle(lambda config: replace(config, name=name))
         roles = () if self.role == "node" else self.part().roles
@@ -105,15 +107,16 @@ class Device:
         write_public(public_file(self.datadir), write_public_part(part, self.me.identity), replace=True)
 
     def part(self, role: str = "") -> PublicPart:
-        """Return a party's public part. The default is the device's own role."""
+        """Return the name and public keys of this device's `role` (default: its main role, node or approver)."""
         return read_public_part(self._file(role or self.role))
 
     def check_own(self, role: str) -> None:
-        """Raise StateError unless the party in this role's directory has keys derived from this device's seed."""
+        """Raise StateError unless the data directory for `role` has keys derived from this device's seed."""
         own = self.seed_of(role).keys(self.datadir.network).identity().public
         if self.part(role).identity != own:
             raise StateError(
-                f"{self.datadir_of(role).path} holds another party, so nothing was changed; choose another --datadir"
+                f"{self.datadir_of(role).path} was created from a different seed, so nothing was changed; "
+                "choose another --datadir"
             )
 
     @property
@@ -127,14 +130,12 @@ class Device:
         return read_file(public_file(self.datadir_of(role)))
 
     def settle(self, change: Callable[[Config], Config], *roles: str) -> None:
-        """Apply `change` to the config.yaml of the node or approver, and of the parties in `roles`."""
+        """Apply `change` to this device's main config.yaml, and to that of each of its further `roles`."""
         for datadir in (self.datadir, *map(self.datadir_of, roles)):
             write_private(datadir.config_file, write_config(change(read_config(datadir))))
 
     def moved(self, endpoint: str, read: CheckedPlan, *roles: str) -> None:
-        """Store the coordinator's endpoint if it differs from the roster's, for this device and the parties in
-        `roles`.
-        """
+        """Save the coordinator's `endpoint`, if not the roster's, in the main config.yaml and those of `roles`."""
         entry = read.roster.coordinators[0]
         if entry.endpoint != endpoint:
             self.settle(lambda config: replace(config, coordinators={entry.name: endpoint}), *roles)
@@ -146,9 +147,10 @@ class Device:
         write_private(datadir.config_file, write_config(config))
 
     def accept(self, read: CheckedPlan) -> None:
-        """Store the approved roster in each party's directory, and the node's policy with it.
+        """Store the approved roster in each of this device's data directories, and the policy in the node's.
 
-        The node's directory is written last, so if it has the roster, all do.
+        The node's directory is written last, so once it has the roster, the coordinator's and client's have it
+        too.
         """
         roles = [role for role in COMPANION_ROLES if self.datadir_of(role).config_file.exists()]
         for role in (*roles, self.role):

@@ -1,4 +1,4 @@
-"""A networked device's driver for the pairing state machine, and its connection to the pairing server."""
+"""Run the pairing protocol on a networked device, over a connection to the pairing server."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def connect(invitation: Invitation, endpoint: str = "", socks: str = "") -> Pair
 
 
 def local_endpoint(invited: Invited) -> str:
-    """Return the endpoint at which the first device reaches its own pairing server, and later its coordinator."""
+    """Return the local endpoint of the pairing server, and later the coordinator, that `assent start` runs here."""
     return loopback_of(invited.bind or listening_at(Invitation.read(invited.invitation).endpoint))
 
 
@@ -56,7 +56,7 @@ def look(invitation: Invitation, socks: str = "") -> ServerReply:
 
 
 def begin_pairing(device: Device, progress: Progress, setup: PairingSetup | None = None) -> Pairing:
-    """Return the state machine for a device's stored progress, with a fresh opening."""
+    """Return a pairing state machine that resumes from `progress`, with a fresh random value to commit to."""
     return Pairing.begin(device.me, progress, os.urandom(32), profile_of_text, setup)
 
 
@@ -76,7 +76,7 @@ def _unreachable(invitation: Invitation) -> PeerError:
 
 @dataclass(frozen=True, slots=True)
 class Driver:
-    """Carries out the steps of a pairing with a device's disk, connection and owner."""
+    """Runs the pairing state machine and does its I/O: saving progress, messaging the server, prompting the owner."""
 
     device: Device
     connection: PairingConnection
@@ -85,7 +85,7 @@ class Driver:
     on_admitted: Callable[[], None] = lambda: None
     """Called once, after the server's first reply that admits this device."""
     check_server: Callable[[], None] = lambda: None
-    """Called when a reply is missing. On the first device, it raises if the server's process has exited."""
+    """Called when the server does not reply. Under `assent start`, it raises if the server's process has exited."""
 
     def run(self, pairing: Pairing) -> Done:
         """Run a pairing until the plan that all owners approved is stored on this device.

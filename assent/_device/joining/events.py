@@ -10,7 +10,7 @@ from cluster.joining.keygen import Awaited
 
 
 class InvitedBy(Event, frozen=True):
-    """The first device answered. `host` is its name, or "" if it has not joined its own pairing yet."""
+    """The device that runs `assent start` answered. `host` is its name, or "" if the server does not know it yet."""
 
     host: str
     network: str
@@ -42,7 +42,7 @@ class DevicesJoined(Event, frozen=True):
 
 
 class AwaitingApprovals(Event, frozen=True):
-    """The owners of these devices have not approved the plan yet."""
+    """The owners of these devices have not yet approved the pairing plan (roster, charter and policies)."""
 
     names: tuple[str, ...]
 
@@ -51,7 +51,7 @@ class AwaitingApprovals(Event, frozen=True):
 
 
 class AwaitingStorage(Event, frozen=True):
-    """These devices have not stored the approved plan yet."""
+    """These devices have not yet stored the approved pairing plan (roster, charter and policies)."""
 
     names: tuple[str, ...]
 
@@ -71,7 +71,7 @@ class FirstDeviceSilent(Event, frozen=True):
 
 
 class RepeatedAttempts(Event, frozen=True):
-    """Several pairings ended after this device revealed its opening, without an approval."""
+    """Several pairings reached the confirmation codes but were never approved, so an attacker may be guessing."""
 
     level: ClassVar[Level] = Level.WARNING
     count: int
@@ -110,7 +110,7 @@ class AwaitingKeygen(Event, frozen=True):
 
 
 class AwaitingProposal(Event, frozen=True):
-    """All owners approved, and the first device has yet to propose the wallet."""
+    """All owners approved the pairing, and `assent start` has yet to propose the wallet to the nodes."""
 
     def describe(self) -> str:
         return "all owners approved; waiting for `assent start` on this device to propose the wallet..."
@@ -135,7 +135,7 @@ class RoundTripDone(Event, frozen=True):
 
 
 class PlanRejected(Event, frozen=True):
-    """The owner of an air-gapped signer rejected the plan."""
+    """The owner of an air-gapped signer rejected the pairing plan (roster, charter and policies)."""
 
     level: ClassVar[Level] = Level.REFUSAL
 

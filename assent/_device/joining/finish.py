@@ -48,7 +48,7 @@ POLL_S = 0.1
 
 @dataclass(frozen=True, slots=True)
 class PairedWallet:
-    """The result of a set-up on one device."""
+    """The wallet that `assent start` or `assent join` created, as seen from this device."""
 
     wallet: str
     device_name: str
@@ -60,9 +60,10 @@ class PairedWallet:
 
 
 def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, proposes: bool) -> PairedWallet:
-    """Start this device's node, take part in key generation, and return the wallet once all backups are confirmed.
+    """Start this device's node, join key generation, and return the wallet once all backups are confirmed.
 
-    `proposes` is True on the first device, whose client proposes the wallet. Raises Waiting if others take too long.
+    `proposes` is True on the device that runs `assent start`, whose client proposes the wallet. Raises Waiting
+    if the other devices take too long.
     """
     if not Node(device.datadir).is_running():
         report(StartingProcesses())
@@ -75,7 +76,7 @@ def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, propos
 
 
 def _concurrently(background: Callable[[], PairedWallet], foreground: Callable[[], None]) -> PairedWallet:
-    """Run both functions and return the result of `background`, whose daemon thread cannot delay an interrupt."""
+    """Run both functions at once and return `background`'s result. It runs in a daemon thread, so Ctrl-C is prompt."""
     results: list[PairedWallet | ClusterError] = []
 
     def run() -> None:
@@ -97,7 +98,7 @@ def _concurrently(background: Callable[[], PairedWallet], foreground: Callable[[
 
 
 def _propose(device: Device, plan: CheckedPlan, report: Progress) -> None:
-    """Have the first device's client propose or resume the first attempt at the wallet that has not failed."""
+    """Propose the wallet through this device's client, resuming an open key generation or retrying a failed one."""
     with opened(device.datadir_of("client"), "client") as party:
         client = ClientSession(report, party, party.keys(device.seed_of("client")), wallets_of_client(party))
         for subject, charter in tries(plan.charter, plan.roster).items():

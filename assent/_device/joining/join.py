@@ -34,7 +34,7 @@ SUGGESTED_NAMES = ("phone", "offline", "laptop", "office", "spare")
 
 @dataclass(frozen=True, slots=True)
 class JoinOptions:
-    """The arguments of `assent join`. An empty `invitation` is taken from an interrupted run, or asked for."""
+    """The arguments of `assent join`. If `invitation` is empty, an interrupted run's is used or the user is asked."""
 
     root: Path | None = None
     network: str | None = None
@@ -79,7 +79,10 @@ def join_wallet(options: JoinOptions, owner: Owner, report: Report) -> PairedWal
 def _find_pairing(
     options: JoinOptions, owner: Owner, report: Report
 ) -> tuple[DataDir, Invitation, tuple[str, ...]]:
-    """Return the data directory, the invitation and the names in use. A new device checks the invitation first."""
+    """Return the data directory, the invitation, and the device names already taken in the pairing.
+
+    A new device contacts the pairing server before it creates anything, so a bad invitation leaves no files.
+    """
     for network in [known.value for known in Network] if options.network is None else [options.network]:
         datadir = DataDir.locate(options.root, network)
         progress = load_progress(datadir, "node", Progress)
@@ -97,7 +100,7 @@ def _find_pairing(
 
 
 def _pair(device: Device, progress: Progress, owner: Owner, report: Report) -> CheckedPlan:
-    """Run the pairing, tell the first device that it is complete here, and return the approved plan."""
+    """Run the pairing, tell the pairing server that this device has finished, and return the approved plan."""
     invitation = Invitation.read(progress.invitation)
     with connect(invitation, socks=read_config(device.datadir).socks) as connection:
         done = _run_under_free_name(Driver(device, connection, owner, report), progress)
@@ -107,7 +110,7 @@ def _pair(device: Device, progress: Progress, owner: Owner, report: Report) -> C
 
 
 def _run_under_free_name(driver: Driver, progress: Progress) -> Done:
-    """Run the pairing, asking for another name if a device took this one while the seed phrase was written down."""
+    """Run the pairing. If another device has taken this device's name meanwhile, ask for a new name and retry."""
     device = driver.device
     if progress.agreed is None and device.part().name != device.name:
         device.rename(device.name)  # an earlier rename was interrupted between its two files

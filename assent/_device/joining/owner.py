@@ -1,4 +1,4 @@
-"""The questions that pairing asks a device's owner, and the comparison of confirmation codes."""
+"""The prompts that pairing shows a device's owner, and the comparison of confirmation codes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ __all__ = ["Count", "Invite", "Owner", "PlanReview", "compare_codes"]
 
 
 class Count(Enum):
-    """A number that the first device's owner chooses."""
+    """The numbers that `assent start` may ask the user for, such as the number of devices or the threshold."""
 
     DEVICES = auto()
     SIGNING_DEVICES = auto()
@@ -29,7 +29,7 @@ class Count(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Invite:
-    """Instructions for the other devices. `phone_link` is "" unless phones may join."""
+    """The data that `assent start` shows so that other devices can join. `phone_link` is "" unless phones may."""
 
     invitation: Invitation = field(repr=False)
     other_devices: int
@@ -41,21 +41,21 @@ class Invite:
 
 @dataclass(frozen=True, slots=True)
 class PlanReview:
-    """Everything that an owner must see before approving a plan."""
+    """Everything that an owner must see before approving a pairing plan (roster, charter and policies)."""
 
     comparison: Compare
     built_in: Mapping[str, str]
-    """The name of the policy of each node that has a built-in one."""
+    """The name of the built-in policy that each node uses, by node name. Nodes with a custom policy are left out."""
     custom: Mapping[str, str]
-    """The policy text of each other node. It is untrusted."""
+    """The text of each custom policy, by node name. The text comes from a peer and is untrusted."""
     table: tuple[Row, ...]
 
 
 class Owner(Protocol):
-    """The person who sets up a device."""
+    """The prompts through which set-up interacts with the device's owner. A front end implements them."""
 
     def invitation(self) -> str:
-        """Ask for the invitation that the first device shows."""
+        """Ask for the invitation that `assent start` shows on the inviting device."""
 
     def device_name(self, suggestion: str) -> str:
         """Ask for this device's name. The caller validates it."""
@@ -76,14 +76,14 @@ class Owner(Protocol):
         """Show how the other devices join."""
 
     def review_plan(self, review: PlanReview) -> bool:
-        """Show the plan and this device's codes. Return False if the owner rejects a custom policy."""
+        """Show the pairing plan and confirmation codes. Return False if the owner rejects a custom policy."""
 
     def confirmation_code(self, name: str, *, is_retry: bool) -> str | None:
-        """Ask for the code that the device `name` shows. Return None if the owner rejects the plan."""
+        """Ask for the confirmation code that the device `name` shows. Return None if the owner rejects the pairing."""
 
 
 def compare_codes(pairing: Pairing, comparison: Compare, owner: Owner) -> None:
-    """Have the owner review the plan and type the other devices' codes, which approves or rejects it."""
+    """Have the owner review the pairing plan, then approve it by typing the other devices' codes, or reject it."""
     if not owner.review_plan(_review(comparison)):
         pairing.reject()
     for name in comparison.asked:

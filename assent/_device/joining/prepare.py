@@ -42,10 +42,10 @@ def setup_datadir(root: Path | None, network: str) -> DataDir:
 
 @contextmanager
 def setup_lock(datadir: DataDir, command: str) -> Iterator[None]:
-    """Lock a data directory for the `command` "start" or "join", so that no other set-up overwrites its files.
+    """Lock a data directory for `assent start` or `assent join`, so that no other set-up overwrites its files.
 
-    Raises:
-        StateError: a set-up is running here, or the other command was interrupted here.
+    `command` is "start" or "join". Raises StateError if a set-up is already running in the directory, or if the
+    other of the two commands was interrupted there.
     """
     created = [directory for directory in (datadir.path, datadir.root) if not directory.exists()]
     try:
@@ -85,7 +85,7 @@ def _check_same_command(datadir: DataDir, command: str) -> None:
 
 
 def device_name(datadir: DataDir, owner: Owner, suggestion: str, max_length: int = MAX_NAME) -> str:
-    """Return an existing device's name, or ask for a new one. Raise UsageError if the answer is invalid."""
+    """Return this device's stored name, or ask for a name if it is new. Raise UsageError for an invalid name."""
     if datadir.seed_file.exists():
         return read_config(datadir).name
     return check_name(owner.device_name(suggestion), max_length)

@@ -22,9 +22,7 @@ FILES = {"node": "joining", "person": "joining", "coordinator": "table"}
 
 
 class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The first device's stored invitation: the requested wallet, the expected devices and the pairing server's
-    record.
-    """
+    """The saved state of `assent start`: its invitation, the wallet and devices wanted, and the server's state."""
 
     version: int
     invitation: str
@@ -59,9 +57,7 @@ def store_progress(datadir: DataDir, role: str, what: Progress | Invited) -> Non
 
 
 def load_progress(datadir: DataDir, role: str, kind: type[Kept]) -> Kept | None:
-    """Read a progress file, or return None if there is none. Raise StateError if it is malformed or of another
-    version.
-    """
+    """Read a set-up's progress file, or return None. Raise StateError if it is malformed or from another version."""
     path = datadir.path / FILES[role]
     if not path.exists():
         return None

@@ -1,4 +1,4 @@
-"""On the first device, relay pairing messages between the pairing server and an air-gapped signer's bundles."""
+"""Relay pairing messages between the local pairing server of `assent start` and an air-gapped signer's bundles."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ OTHERS_S = 10.0
 PROPOSAL_S = 90.0
 
 _FIXED_BY_SIGNER = frozenset({"name", "other-plan"})
-"""The server's error codes that are passed on, because the air-gapped signer resolves them itself."""
+"""The pairing server's error codes that are forwarded to the air-gapped signer, which resolves them itself."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,9 +56,10 @@ def is_pairing(datadir: DataDir) -> bool:
 
 
 def export_bundle(datadir: DataDir) -> PairingBundle:
-    """Return the state of the pairing as a bundle.
+    """Return the pairing server's current state as a bundle for the air-gapped signer.
 
-    The server sends the plan only to a participant, so this repeats the signer's last message if there is one.
+    The server sends the pairing plan only in reply to a participant, so the signer's last message, if any, is
+    resent.
     """
     message = b""
     with suppress(ValueError, StateError):
@@ -106,7 +107,7 @@ def import_answer(datadir: DataDir, message: bytes, report: Progress) -> Pairing
 
 
 def _awaited(answer: DeviceMessage, reply: ServerReply) -> str:
-    """Describe who must act before the server has anything new for the signer. Return "" if it has."""
+    """Describe who must act before the server has news for the air-gapped signer. Return "" if there is news now."""
     if reply.trouble:
         return "`assent start` to resume the pairing" if answer.kept else ""
     if not reply.plan:

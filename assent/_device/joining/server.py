@@ -1,4 +1,4 @@
-"""The pairing server's process on the first device. Unauthenticated peers reach it, so it has no seed or passphrase."""
+"""The pairing server that `assent start` runs. Unauthenticated peers reach it, so it has no seed or passphrase."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def _check_running(process: subprocess.Popen[bytes]) -> None:
 
 
 def serve_pairing(node: DataDir, on_ready: Callable[[], None], should_stop: Callable[[], bool]) -> None:
-    """Sandbox this process and serve the first device's pairing. `on_ready` is called once it listens."""
+    """Sandbox this process and run the pairing server for `assent start`. `on_ready` is called once it listens."""
     conceal_process()
     deny_reading(node.path)  # if the system supports it; the seed is encrypted in any case
     datadir = node.beside("coordinator")

@@ -52,7 +52,10 @@ _NAME_RULE = f"use up to {MAX_NAME} characters of a-z, 0-9 and -, not starting w
 
 @dataclass(frozen=True, slots=True)
 class WalletOptions:
-    """The wallet to create. An empty or zero field is taken from an interrupted run, a default or the owner."""
+    """The options of `assent start` that describe the wallet to create.
+
+    A field left empty or zero is filled from an interrupted run, from its default, or by prompting the owner.
+    """
 
     set_up: str = ""
     wallet: str = ""
@@ -174,7 +177,11 @@ def _counts(
 
 
 def _reconcile(invited: Invited, progress: Progress, device: Device) -> tuple[Invited, Progress]:
-    """Keep an interrupted pairing only if both the server and this device stored it. Renew a spent invitation."""
+    """Return the saved invitation and progress of an interrupted `assent start`, made consistent.
+
+    The pairing is resumed only if both the server and this device stored an approval. Otherwise it starts over,
+    with a new invitation if the old one has expired or this device has no record of it.
+    """
     if progress.agreed is None or invited.kept is None:
         invited, progress = replace(invited, kept=None), replace(progress, agreed=None)
         if not progress.invitation or invited.ends_at_ms <= _now_ms():
@@ -186,7 +193,8 @@ def _reconcile(invited: Invited, progress: Progress, device: Device) -> tuple[In
 def _make_other_parties(device: Device, invited: Invited, *, is_approved: bool) -> None:
     """Create this device's coordinator and client if they are missing.
 
-    Until the plan is approved no other device knows them, so a party whose address has changed is created again.
+    If the coordinator's address has changed and the pairing is not approved yet, the coordinator is created
+    again. That is safe because no other device has stored it before the approval.
     """
     for role in COMPANION_ROLES:
         datadir = device.datadir_of(role)
@@ -205,7 +213,7 @@ def _make_other_parties(device: Device, invited: Invited, *, is_approved: bool) 
 
 
 def _pair(device: Device, invited: Invited, progress: Progress, owner: Owner, report: Report) -> CheckedPlan:
-    """Run the pairing server and this device's part until every device has stored the plan, and return the plan."""
+    """Run the pairing server and pair this device, until every device has stored the approved plan. Return the plan."""
     own_parties = tuple(map(device.part, COMPANION_ROLES))
     setup = PairingSetup(invited.wish, invited.nodes, invited.people, own_parties, built_in_policy_texts())
     pairing = begin_pairing(device, progress, setup)

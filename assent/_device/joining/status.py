@@ -20,12 +20,15 @@ REPLY_S = 2.0
 
 @dataclass(frozen=True, slots=True)
 class Joining:
-    """This device has not finished `assent join`. Only the first device knows which devices are missing."""
+    """Set-up state: `assent join` is unfinished here. Only the inviting device knows which devices are missing."""
 
 
 @dataclass(frozen=True, slots=True)
 class Gathering:
-    """On the first device, no owner has approved yet. `present` is empty if `assent start` is not running."""
+    """Set-up state: `assent start` is waiting for devices to join, and no owner has approved the pairing yet.
+
+    `present` names the devices that have joined, and is empty if `assent start` is not running.
+    """
 
     present: tuple[str, ...]
     missing: int
@@ -34,7 +37,7 @@ class Gathering:
 
 @dataclass(frozen=True, slots=True)
 class Finishing:
-    """On the first device, an owner has approved, and the devices in `unfinished` have not stored the plan."""
+    """Set-up state: an owner has approved the pairing, but the devices in `unfinished` have not stored its result."""
 
     unfinished: tuple[str, ...]
     own_name: str
@@ -58,7 +61,7 @@ def setup_status(datadir: DataDir) -> Joining | Gathering | Finishing | None:
 
 
 def _devices_present(invited: Invited) -> tuple[str, ...]:
-    """Ask the local pairing server who has joined, because nothing is stored before the first approval."""
+    """Ask the local pairing server which devices have joined. That list is not on disk before the first approval."""
     from assent._device.joining.driver import connect, local_endpoint
 
     try:

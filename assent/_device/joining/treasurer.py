@@ -1,6 +1,7 @@
 """The last step of `assent join --treasurer`: fetch the new wallet before the first payment request arrives.
 
-An approver's device has no key share, so it takes the wallet from the coordinator, with every member's acknowledgement.
+An approver's device takes no part in key generation, so it downloads the wallet from the coordinator, along
+with each node's signed acknowledgement of that wallet.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Recovery of a node, coordinator, client or person from a seed phrase."""
+"""Recovery of a node, coordinator, client or approver from a seed phrase."""

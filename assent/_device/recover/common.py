@@ -1,4 +1,4 @@
-"""What every kind of recovery shares: its options, its questions to the user, and the checks against the roster."""
+"""The options, prompts and roster checks that every kind of recovery from a seed phrase shares."""
 
 from __future__ import annotations
 
@@ -66,20 +66,20 @@ class RecoveryOptions(Struct, frozen=True, kw_only=True):
 
 
 class Prompts(Protocol):
-    """The questions that a recovery asks the user. It asks each at most once, and writes nothing before the last."""
+    """The prompts of a recovery. Each is shown at most once, and nothing is written until the last is answered."""
 
     def seed(self) -> Seed:
         """Return the party's seed, from its seed phrase."""
 
     def confirm_roster(self, fingerprint: tuple[str, ...]) -> bool:
-        """Return True if another party sees the same roster fingerprint."""
+        """Show the roster's fingerprint, and return True if the user confirms that another device shows the same."""
 
     def new_passphrase(self) -> bytes:
         """Return the passphrase for the new data directory."""
 
 
 class Recovered(Struct, frozen=True):
-    """A restored party, with the paths of its new data directory and its public part."""
+    """A restored node, coordinator, client or approver, with the paths of its data directory and public key file."""
 
     role: str
     name: str
@@ -89,7 +89,7 @@ class Recovered(Struct, frozen=True):
 
 
 def recovered_fields(config: Config, datadir: DataDir) -> tuple[str, str, str, str, str]:
-    """Return the fields of `Recovered`, in order."""
+    """Return the role, name, network, data directory and public key file with which to construct a `Recovered`."""
     return config.role, config.name, config.network, str(datadir.path), str(public_file(datadir))
 
 
@@ -111,7 +111,7 @@ def entry_named(entries: Sequence[E], role: str, name: str) -> E:
 
 
 def part_of_entry(config: Config, seed: Seed, entry: Entry) -> PublicPart:
-    """Derive the public part that the party of this roster entry has, if `seed` is its seed."""
+    """Build the public part (name, role and public keys) for a roster entry, with the keys derived from `seed`."""
     if isinstance(entry, NodeEntry):
         return make_part(config, seed, "", (entry.role,))
     if isinstance(entry, CoordinatorEntry):
@@ -122,7 +122,7 @@ def part_of_entry(config: Config, seed: Seed, entry: Entry) -> PublicPart:
 
 
 def verified_part(roster: Roster, config: Config, seed: Seed, entry: Entry) -> PublicPart:
-    """Return the party's public part. Raise ConfigError if `seed` does not give the keys in the roster."""
+    """Return the public part (name, role and keys) for `seed`. Raise ConfigError if its keys are not the roster's."""
     part = part_of_entry(config, seed, entry)
     try:
         own_entry(roster, part)
@@ -134,7 +134,10 @@ def verified_part(roster: Roster, config: Config, seed: Seed, entry: Entry) -> P
 
 
 def confirm_roster(prompts: Prompts, encoded_roster: bytes) -> None:
-    """Raise StateError unless the user confirms the fingerprint. A forged roster would choose the party's peers."""
+    """Raise StateError unless the user confirms the roster's fingerprint.
+
+    Without this check, a forged roster could make the restored device trust an attacker's devices as its peers.
+    """
     if not prompts.confirm_roster(match_words("roster", encoded_roster)):
         raise StateError("the fingerprint was not confirmed; nothing was written", code="not-confirmed")
 

@@ -1,4 +1,4 @@
-"""Restore the coordinator and client of the device that ran `assent start`. Their seeds derive from its node's."""
+"""Restore the coordinator and client of the device that ran `assent start`, whose seeds derive from the node's."""
 
 from __future__ import annotations
 
@@ -33,9 +33,10 @@ def recover_companions(
     backups: Sequence[Read],
     progress: Progress,
 ) -> tuple[str, ...]:
-    """Restore the roster's parties whose keys derive from `node_seed`, below the node's directory. Return their roles.
+    """Restore the roster's coordinator and client whose seeds derive from `node_seed`. Return their roles.
 
-    A party that an interrupted recovery has already written only gets the new passphrase.
+    Their data directories go inside the node's. If an interrupted recovery has already written one, only its
+    seed is re-encrypted with the new passphrase.
     """
     roles = []
     for role in COMPANION_ROLES:
@@ -65,5 +66,6 @@ def recover_companions(
 def _check_same_party(datadir: DataDir, identity: bytes) -> None:
     if own_identity_beside(datadir.database) != identity:
         raise StateError(
-            f"{datadir.path} belongs to another party; recover into a new --datadir", code="datadir-exists"
+            f"{datadir.path} was created from a different seed; recover into a new --datadir",
+            code="datadir-exists",
         )

@@ -52,6 +52,6 @@ def recover_coordinator(
 
 
 def coordinator_records(encoded_roster: bytes) -> list[Record]:
-    """Return a restored coordinator's first records: the roster, and a marker that tells audits of the lost history."""
+    """Return a restored coordinator's first records: the roster, and a note that earlier records were lost."""
     at_ms = now_ms()
     return [note(RosterRecord(at_ms, encoded_roster)), note(RecoveredRecord(at_ms, confirmed=False))]

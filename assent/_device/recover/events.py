@@ -88,7 +88,7 @@ class RestoredFromBackups(Event, frozen=True):
 
 
 class AnchorSuggested(Event, frozen=True):
-    """A restored node has no anchor, and this shell command would give it one on its own disk."""
+    """A restored node has no anchor file (rollback detection). The shell `command` would configure one on this disk."""
 
     command: str
 
@@ -110,7 +110,7 @@ class StoreVerified(Event, frozen=True):
 
 
 class RestoredFromStore(Event, frozen=True):
-    """A node was restored from its state store."""
+    """A node was restored from its state store, the encrypted copy of its record log."""
 
     level = Level.WARNING
     budgets_exhausted: bool

@@ -39,7 +39,7 @@ __all__ = ["RecoveredNode", "recover_from_backups"]
 
 
 class RecoveredNode(Recovered, frozen=True):
-    """A node restored from backups. `beside` has the roles of the parties that were restored along with it."""
+    """A node restored from wallet backups. `beside` lists the roles (coordinator, client) restored along with it."""
 
     anchor: str
     wallets: tuple[str, ...]
@@ -50,7 +50,10 @@ class RecoveredNode(Recovered, frozen=True):
 def recover_from_backups(
     options: RecoveryOptions, backup_files: Sequence[Path], anchor: str, prompts: Prompts, progress: Progress
 ) -> RecoveredNode:
-    """Write a new data directory for a node, from at least one backup. `anchor` is a path for a new anchor, or ""."""
+    """Write a new data directory for a node, from its seed phrase and at least one wallet backup.
+
+    `anchor` is the path for a new anchor file (rollback detection), or "".
+    """
     backups = [read_backup_file(path) for path in backup_files]
     roster = _common_roster(backups)
     check_network(options.network, roster)

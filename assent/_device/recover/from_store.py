@@ -1,4 +1,4 @@
-"""Restore a node from its seed phrase and its state store, with all of its records."""
+"""Restore a node with all its records, from its seed phrase and its state store (an encrypted copy of its log)."""
 
 from __future__ import annotations
 
@@ -49,10 +49,11 @@ __all__ = ["RecoveredFromStore", "recover_from_store", "store_location"]
 
 
 class RecoveredFromStore(Recovered, frozen=True):
-    """A node restored from `records` records of the state store `from_store`, up to the log head `head` (hex).
+    """A node restored from the state store (encrypted copy of its record log) at `from_store`.
 
-    `budgets` is `unproven` until peers confirm the records, or `exhausted` if no peer can. `beside` has the roles of
-    the parties that were restored along with the node.
+    `records` is the number of records restored, and `head` the hex hash of the log. `budgets` is the state of
+    the spending limits: `unproven` until peers confirm that no record is missing, or `exhausted` if no peer
+    can. `beside` lists the roles (coordinator, client) restored along with the node.
     """
 
     wallets: tuple[str, ...]
@@ -102,7 +103,7 @@ class _VerifiedStore:
     summary: _Summary
 
     def copy_to(self, database: Store) -> None:
-        """Read the records again and append them. Raise StateError unless they are the ones that were verified."""
+        """Read the store's records again and append them to `database`. Raise StateError if they changed meanwhile."""
 
         def append(batch: Batch) -> None:
             database.append(batch.records)
@@ -150,10 +151,11 @@ def recover_from_store(
     prompts: Prompts,
     progress: Progress,
 ) -> RecoveredFromStore:
-    """Verify the whole state store, then copy its records into a new data directory.
+    """Verify a whole state store (the encrypted copy of a node's log), then copy it to a new data directory.
 
-    The store is searched for the seed's records on `options.network`, or else on each of `networks`. `anchor` is the
-    old node's anchor, if it survived. An empty `options.name` stands for the name in the stored roster.
+    The store is searched for the seed's records on `options.network`, or else on each of `networks`. `anchor`
+    is the old node's anchor file (rollback detection), if it survived. If `options.name` is empty, the node's
+    name is taken from the stored roster.
     """
     seed = prompts.seed()
     candidates = networks if options.network is None else (options.network,)
@@ -208,7 +210,7 @@ def _restore(
 
 
 def _identify(summary: _Summary, seed: Seed) -> tuple[Roster, PublicPart]:
-    """Return the stored roster, and the public part of its node that has this seed."""
+    """Return the roster found in the state store, and the name and public keys of the node that `seed` belongs to."""
     try:
         roster = decode(summary.roster, Roster)
         entry = roster.node(seed.keys(roster.network).identity().public)
@@ -226,7 +228,7 @@ def _identify(summary: _Summary, seed: Seed) -> tuple[Roster, PublicPart]:
 
 
 def _checked_anchor(path: Path | None, keys: Keys, store_head: Head) -> str:
-    """Return the anchor's path for config.yaml. Raise StateError if it is unreadable or ahead of the store."""
+    """Return the anchor file's path. Raise StateError if it is unreadable or shows that the store lacks records."""
     if path is None:
         return ""
     path = path.expanduser().absolute()
@@ -235,15 +237,15 @@ def _checked_anchor(path: Path | None, keys: Keys, store_head: Head) -> str:
         raise StateError(f"--anchor: {anchor.fault}", code="invalid-anchor")
     if anchor.head.height > store_head.height:
         raise StateError(
-            f"the state store is out of date: it has {store_head.height} records and the anchor has seen "
-            f"{anchor.head.height}; find a newer copy, or recover without --anchor and end the resulting quarantine",
+            f"the state store is out of date: it has {store_head.height} records, but the anchor file counts "
+            f"{anchor.head.height}; find a newer copy, or recover without --anchor and run `assent quarantine end`",
             code="state-store-behind-anchor",
         )
     return str(path)
 
 
 def _new_records(summary: _Summary, options: RecoveryOptions) -> list[Record]:
-    """Return the records to add after the stored ones: a marker of possible loss, and the used addresses."""
+    """Return the records to append after the restored log: a note that records may be lost, and the used addresses."""
     at_ms = now_ms()
     records = [note(RecoveredRecord(at_ms, confirmed=False), NO_ID)] if summary.has_solo_wallet else []
     if options.next_receive or options.next_change:
