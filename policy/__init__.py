@@ -1,5 +1,5 @@
 """The policy engine: judges a spend from given facts and returns a verdict with reasons.
 
-This package does no I/O and reads no clock. The spend, the wallet, the owner's reply, the budgets and the time
-are arguments, and anything that the caller must store is part of the result.
+This package does no I/O and reads no clock. The spend, the wallet, the owner's reply, the spending history and
+the time are arguments, and anything that the caller must store is part of the result.
 """

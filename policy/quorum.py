@@ -1,4 +1,4 @@
-"""The conditions that an approval places on the signing quorum, and their check."""
+"""The requirements that a node's approval places on the quorum that signs with it, and the check of a quorum."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ MAX_ROLES = 7
 """The maximum number of roles that one tier may require, or one `never_only` set may contain."""
 
 MAX_TOLD_ROLES, MAX_TOLD_SETS = 16, 4
-"""The maximum numbers of roles, and of sets or pinned roles, that fit in a verdict once all tiers are combined."""
+"""The most required roles, and the most `never_only` sets or `policies` entries, that one verdict can carry."""
 
 MAX_DIGESTS = 4
 """The maximum number of policy digests that a tier may accept for one role."""

@@ -1,1 +1,1 @@
-"""Policy evaluation at a node: the active profiles, and the budgets, clock, grants and freezes that they depend on."""
+"""Policy evaluation at a node, and the state that it needs: profiles, spending history, clock and freezes."""

@@ -1,7 +1,8 @@
 """The spending history of a node's wallets, loaded as far back as each policy's budget windows reach.
 
-Snapshots retain every booking that a budget total depends on, so start-up replays them. If a new policy looks
-further back, the older bookings are read from the record log once.
+A booking is the entry for one signed spend, and a book is a wallet's ledger of bookings. Snapshots retain every
+booking that a budget total depends on, so start-up replays those. If a new policy looks further back, the older
+bookings are read from the record log once.
 """
 
 from __future__ import annotations
@@ -22,15 +23,15 @@ from policy.budget.bookings import Booking
 from taproot import OutPoint
 
 INTENT_MS = 31 * 86_400_000
-"""How long snapshots retain a booking that used an intent. After that, it is found through the intent's outpoint."""
+"""How long snapshots retain a spend made under a signed payment intent. Older ones are looked up by outpoint."""
 
 Retains = Callable[[Booking], bool]
-"""Returns True if a snapshot must retain the booking."""
+"""A predicate that is True for each booking (entry for a signed spend) that a snapshot must retain."""
 
 
 @dataclass(frozen=True, slots=True)
 class _CachedBook:
-    """A book that is complete from `since_ms`. Its times are `ahead_ms` behind the policy clock."""
+    """A spending ledger with every spend since `since_ms`. Its times are `ahead_ms` behind the policy clock."""
 
     book: Book
     since_ms: int
@@ -50,7 +51,7 @@ class Books:
         self._moves: list[SpendsMoved] = []
 
     def add(self, record: SignedRecord, wallet_id: bytes) -> None:
-        """Book a signed spend. Each spend counts once, however many requests there are for it."""
+        """Charge a signed spend to the wallet's budgets, once only, however many requests there are for it."""
         booking = self._booking(record)
         self._bookings.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
         cached = self._cached.get(wallet_id)
@@ -59,7 +60,7 @@ class Books:
             self._cached[wallet_id] = replace(cached, book=book)
 
     def add_unheard(self, record: UnrequestedSpend, wallet_id: bytes) -> None:
-        """Book a spend that was made without a request to this node. It is never archived."""
+        """Charge the budgets for a spend made without a request to this node. Its entry always stays in memory."""
         booking = self._booking(record)
         self._unrequested.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
         self._cached.pop(wallet_id, None)
@@ -76,11 +77,11 @@ class Books:
                 self._since_ms[wallet_id] = since_ms + moved.by_ms
 
     def _booking(self, record: Body) -> Booking:
-        """Return a record's booking, with all later time adjustments applied."""
+        """Return the ledger entry for a record's spend, with its time shifted by any later clock corrections."""
         return reduce(_moved, self._moves, _booking(record))
 
     def of(self, wallet_id: bytes, since_ms: int, ahead_ms: int = 0) -> Book:
-        """Return a wallet's book, complete from `since_ms`. Times in it are `ahead_ms` behind the policy clock."""
+        """Return a wallet's ledger with all spends since `since_ms`, timed `ahead_ms` behind the policy clock."""
         cached = self._cached.get(wallet_id)
         if cached is None or since_ms < cached.since_ms or ahead_ms != cached.ahead_ms:
             bookings: Mapping[bytes, Booking] = self._bookings.get(wallet_id, {})
@@ -94,9 +95,7 @@ class Books:
         return cached.book
 
     def _read_since(self, wallet_id: bytes, since_ms: int) -> Iterator[tuple[bytes, Booking]]:
-        """Yield the bookings since `since_ms` from the log, newest first, so that a spend's first booking wins
-        in a dict.
-        """
+        """Yield (spend id, booking) for each spend in the record log since `since_ms`, newest first."""
         for record in self._log.signed(wallet_id):
             booking = self._booking(read(record))
             if booking.at_ms < since_ms:
@@ -108,11 +107,10 @@ class Books:
     def choose(
         self, looks_back_to: Callable[[bytes], int], grants: frozenset[bytes], now_ms: int
     ) -> dict[bytes, int]:
-        """Select the bookings that the next snapshot retains, and return the time from which each wallet's are
-        complete.
+        """Select the signed spends that the next snapshot retains. Return each wallet's cut-off time.
 
-        Retained are those in the policy's windows, those under one of `grants` or a recent intent, and the
-        newest.
+        Retained are all spends since the cut-off (which covers the policy's windows), those under one of
+        `grants` (pre-approvals) or a recent payment intent, and the newest spend.
         """
         since = {
             wallet_id: max(self._since_ms.get(wallet_id, 0), looks_back_to(wallet_id))
@@ -131,11 +129,11 @@ class Books:
         return since
 
     def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
-        """Return True if start-up must replay this booking."""
+        """Return True if the next snapshot must retain this signed spend, so that start-up replays it."""
         return wallet_id in self._retains and self._retains[wallet_id](self._booking(record))
 
     def put_away(self, since: Iterable[tuple[bytes, int]]) -> None:
-        """Drop the bookings that the snapshot does not retain. During replay, only retained ones have been read."""
+        """Drop from memory the spends that the snapshot does not retain. `since` has each wallet's cut-off time."""
         self._since_ms.update(since)
         for wallet_id, retains in self._retains.items():
             retained = {i: booking for i, booking in self._bookings[wallet_id].items() if retains(booking)}
@@ -147,7 +145,7 @@ class Books:
 
 
 class _Older:
-    """Looks up a wallet's old bookings in the record log (implements `policy.budget.older.Older`)."""
+    """Looks up a wallet's old signed spends in the record log (implements `policy.budget.older.Older`)."""
 
     def __init__(self, chain: RecordLog, wallet_id: bytes) -> None:
         self._log = chain

@@ -40,7 +40,7 @@ class WalletOnChain:
 
 @dataclass(frozen=True, slots=True)
 class ChainReport:
-    """One report from the chain backend at `where`.
+    """The chain tip and wallet states that a chain backend reported. `where` names that backend.
 
     `tip_hash` is in display byte order. If `fault` is set, it is the reason why the report must not be used.
     """
@@ -73,9 +73,7 @@ def facts_for(
 def _unconfirmed_sats(
     news: ChainReport, wallet: WalletOnChain, book: Book, spend_id: bytes, outpoints: set[OutPoint]
 ) -> int:
-    """Return the total that this node has signed but is still unconfirmed. Of conflicting spends, the largest
-    counts.
-    """
+    """Return the total of this node's other signed, unconfirmed spends. Of conflicting spends, the largest counts."""
     newest = [
         pending
         for pending in book.newest(news.tip_ms - _MEMPOOL_EXPIRY_MS)

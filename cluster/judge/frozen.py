@@ -1,7 +1,8 @@
-"""The freezes at a node: open-ended ones by its owner or a rule, and timed ones by other nodes and approvers.
+"""Tracks which wallets are frozen (blocked from spending) at a node.
 
-All state comes from records and is timed by the policy clock, so neither a restart nor advancing the wall clock
-ends a freeze early.
+A freeze by the node's owner or a policy rule is open-ended; one by another node or an approver is timed. All
+state comes from records and uses the policy clock, so neither a restart nor advancing the wall clock ends a
+freeze early.
 """
 
 from __future__ import annotations
@@ -15,15 +16,15 @@ from cluster.roster.roster import Roster
 from policy.profile.wording import remaining
 
 ONCE_IN_MS = 30 * 86_400_000
-"""How long an issuer must wait before it may freeze the same wallet again."""
+"""How long a node or approver that froze a wallet must wait before freezing the same wallet again."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """A freeze by another party: its id, the issuer's identity key, and its start and end on the policy clock.
+    """A timed wallet freeze issued by another node or an approver, with its start and end on the policy clock.
 
-    `sure` is True if these times do not rest on the owner's clock confirmation alone. Only then does a clock
-    advance confirmed by peers count towards the freeze.
+    `issuer` is an identity key. `sure` is False if the times rely only on the owner's confirmation of the
+    clock. A later clock advance that peers confirm shortens the remaining freeze only if `sure` is True.
     """
 
     freeze_id: bytes
@@ -38,7 +39,7 @@ class Hold:
 
 
 class Holds:
-    """The freezes of all wallets at one node."""
+    """The spending freezes on each wallet at one node, whether set locally or by other nodes and approvers."""
 
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
@@ -47,7 +48,7 @@ class Holds:
         self._by_others: dict[bytes, dict[tuple[bytes, bytes], Hold]] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the freeze state from one log record, live or during replay. Other records are ignored."""
         match entry:
             case FrozenRecord(why=why):
                 self._own[wallet_id] = why
@@ -76,7 +77,7 @@ class Holds:
         return len(self._frozen_ms.get(wallet_id, []))
 
     def count_at(self, wallet_id: bytes, wall_ms: int) -> int:
-        """Return how often the wallet had been frozen before `wall_ms`, such as when a late reply was signed."""
+        """Return how many times the wallet had been frozen before the wall time `wall_ms`."""
         return sum(at_ms < wall_ms for at_ms in self._frozen_ms.get(wallet_id, []))
 
     def of(self, wallet_id: bytes) -> tuple[Hold, ...]:

@@ -1,8 +1,8 @@
-"""Grants at a node. The owner signs each one, its exact bytes are stored, and every start verifies the
-signature.
+"""A node's grants: its owner's signed pre-approvals of payments to one payee, limited in amount and time.
 
-Creating a grant needs the owner's passphrase, which decrypts the seed of the identity key. Revoking one only
-makes the policy stricter, so it needs no signature and applies at once. The amount used is tracked in the book
+Each grant's exact bytes are stored, and every start verifies the signature. Creating a grant needs the owner's
+passphrase, which decrypts the seed of the identity key. Revoking one only makes the policy stricter, so it
+needs no signature and applies at once. The amount used is tracked in the spending ledger
 (`policy.judging.granting`).
 """
 
@@ -29,17 +29,17 @@ GRANT_DOMAIN = b"assent/grant/v1\x00"
 """The prefix of the signed bytes, which keeps a grant's signature from being valid for any other purpose."""
 
 MAX_LIVE = 1_000
-"""The most grants that may be neither expired nor revoked."""
+"""The maximum number of grants (pre-approvals) that may be active, meaning neither expired nor revoked."""
 
 MAX_AHEAD_MS = 3 * 366 * 86_400_000
-"""The longest time until a grant's expiry: three years."""
+"""How far in the future a grant (pre-approval) may expire: three years."""
 
 MAX_AGE_MS = 10 * 60_000
-"""The largest allowed difference between a grant's creation time and the node's clock, which are on one machine."""
+"""How far a new grant's creation time may differ from the node's clock. Both come from the same machine."""
 
 
 class GrantBody(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The signed content of a grant: up to `sum_sats` to `script` before `until_ms`, in at most `payments` spends."""
+    """A grant's signed pre-approval: pay `script` up to `sum_sats` before `until_ms`, in at most `payments` spends."""
 
     wallet_id: Bytes32
     script: Annotated[bytes, Meta(min_length=1, max_length=10_000)]
@@ -53,7 +53,7 @@ class GrantBody(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 @dataclass(frozen=True, slots=True)
 class ActiveGrant:
-    """A grant that has not been revoked, with the id of its wallet."""
+    """A grant (pre-approval of payments) that has not been revoked, with the id of its wallet."""
 
     wallet_id: bytes
     grant: Grant
@@ -66,7 +66,7 @@ def sign_grant(body: GrantBody, sign: Callable[[bytes], bytes]) -> tuple[bytes, 
 
 
 class Grants:
-    """A node's grants, in order of creation."""
+    """The grants (pre-approvals of payments) that a node's owner has signed, in order of creation."""
 
     def __init__(self, owner: bytes) -> None:
         """Accept only grants signed by `owner`, the node's identity key (32 bytes)."""
@@ -75,7 +75,7 @@ class Grants:
         self._seen_ids: set[bytes] = set()
 
     def of(self, wallet_id: bytes) -> tuple[Grant, ...]:
-        """Return the wallet's grants that have not been revoked, including expired ones."""
+        """Return the wallet's grants (pre-approvals) that have not been revoked, including expired ones."""
         return tuple(active.grant for active in self._active.values() if active.wallet_id == wallet_id)
 
     def find(self, grant_id: bytes) -> ActiveGrant:
@@ -91,13 +91,13 @@ class Grants:
 
     @property
     def all(self) -> tuple[ActiveGrant, ...]:
-        """Every grant that has not been revoked."""
+        """Every grant (pre-approval) at this node that has not been revoked."""
         return tuple(self._active.values())
 
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record. Raises ValueError if its grant has an invalid signature, the wrong wallet or a used id."""
+        """Add or revoke a grant from a log record. Raise ValueError for a bad signature, wallet or grant id."""
         match entry:
             case GrantRecord(grant=exact, signature=signature):
                 active = self._verify(exact, signature)
@@ -115,9 +115,9 @@ class Grants:
     def check_new(
         self, encoded: bytes, signature: bytes, roles: Callable[[bytes], tuple[str, ...]], now_ms: int
     ) -> ActiveGrant:
-        """Verify and return a new grant. Raises ValueError if it cannot be accepted now.
+        """Verify and return a new grant (pre-approval). Raise ValueError if it cannot be accepted now.
 
-        `roles` returns the roles of a wallet's nodes, or nothing for an unknown wallet.
+        `roles` maps a wallet id to the roles of that wallet's nodes, or to () if the wallet is unknown.
         """
         active = self._verify(encoded, signature)
         grant, members = active.grant, roles(active.wallet_id)

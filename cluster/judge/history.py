@@ -46,10 +46,10 @@ class _Request:
 def history_of(
     records: Iterable[Record], wallet: Wallet, judge: PolicyJudge, newest: int | None = None
 ) -> tuple[Event, ...]:
-    """Return a wallet's judged requests, oldest first. `newest` limits them to that many of the latest
-    requests.
+    """Return a wallet's judged requests as events, oldest first. `newest` keeps only that many recent requests.
 
-    `judge` must be a fresh instance. Raises ValueError if a record is invalid.
+    `judge` must be a fresh instance, because the records are replayed into it. Raise ValueError if a record is
+    invalid.
     """
     requests: deque[_Request] = deque(maxlen=newest)
     outcomes: dict[bytes, Outcome] = {}

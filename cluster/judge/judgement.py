@@ -1,6 +1,6 @@
-"""The interface between a node's handlers and its judge, and the `Judgement` that the judge returns.
+"""The interface through which a node evaluates requests against its policy (`Judge`), and the result type.
 
-`cluster.judge.policy_judge` implements it with the `policy` package. Tests may substitute their own.
+`cluster.judge.policy_judge` implements the interface with the `policy` package. Tests may substitute their own.
 """
 
 from __future__ import annotations
@@ -33,20 +33,20 @@ class Judgement(Struct, frozen=True):
     """This node's current decision on one request.
 
     Attributes:
-        codes: policy tags, which may be sent to peers.
+        codes: the tags of the policy rules behind the decision, which may be sent to peers.
         reasons: explanations for the owner, which never leave the node.
         conditions: requirements on the signing quorum.
-        question: the text with which the owner is asked.
+        question: the lines of the approval prompt for the owner.
         asks_owner: the owner's approval is missing.
         number: the approval must include the number shown on the requesting device.
-        unlocked: the approval may come from an unlocked terminal.
+        unlocked: the owner may approve without the passphrase, after `assent unlock`.
         wait_until_ms: when to judge a delayed spend again, on the policy clock.
         notices: notifications for the owner.
         freezes: the wallet must be frozen at this node.
-        grant: the id (32 bytes) of the grant that a signature would use, or empty.
-        intent: the id (32 bytes) of the intent that a signature would use, or empty.
-        height: the block height known at the time.
-        shadow: the shadow policy's decision, if it differs and is not yet recorded.
+        grant: the id (32 bytes) of the grant (pre-approval) that a signature would use, or empty.
+        intent: the id (32 bytes) of the signed payment intent that a signature would use, or empty.
+        height: the block height known when the request was judged.
+        shadow: the decision of a draft policy run beside the active one, if it differs and is not yet recorded.
         chain: the blockchain facts that were used, if the node has a chain backend.
     """
 
@@ -70,7 +70,7 @@ class Judgement(Struct, frozen=True):
 
     @classmethod
     def nothing_yet(cls) -> Judgement:
-        """Return the placeholder for a request that has not been judged. It is a refusal."""
+        """Return the placeholder for a request that has not been judged yet. The placeholder refuses."""
         return cls(Decision.REFUSE, ("not-judged",), NO_ID)
 
     @classmethod
@@ -97,10 +97,10 @@ class Judgement(Struct, frozen=True):
 
 
 class OwnerReply(Struct, frozen=True):
-    """The owner's reply about a spend, at `at_ms` on the policy clock.
+    """The node owner's approval or rejection of a spend, given at `at_ms` on the policy clock.
 
-    `matched` is True if it included the requesting device's number. `unlocked` is True if it came from an
-    unlocked terminal, without the passphrase.
+    `matched` is True if the owner entered the number shown on the requesting device. `unlocked` is True if the
+    reply came without the passphrase, after `assent unlock`.
     """
 
     yes: bool
@@ -110,7 +110,7 @@ class OwnerReply(Struct, frozen=True):
 
 
 class PersonReply(Struct, frozen=True):
-    """An approver's reply about a spend, with their identity key (32 bytes) and its time on the policy clock."""
+    """An approver's approval or rejection of a spend, with their identity key and the policy clock time."""
 
     identity: bytes
     yes: bool
@@ -118,7 +118,7 @@ class PersonReply(Struct, frozen=True):
 
 
 class Replies(Struct, frozen=True):
-    """The replies about one spend at this node, and the start of its delay on the policy clock, if it has one."""
+    """The approvals and rejections of one spend at this node, and when its policy delay began, if it has one."""
 
     owner: OwnerReply | None = None
     people: tuple[PersonReply, ...] = ()
@@ -144,16 +144,16 @@ class Judge(Protocol):
 
     @property
     def swaps(self) -> NodeSwaps:
-        """The swaps that this node has stored."""
+        """The Lightning swaps (on-chain payments of invoices) that this node has stored."""
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
-        """Return True if an equal payment from other UTXOs, made after this one, would be judged no more strictly."""
+        """Return True if paying the same again from other UTXOs would get an outcome no stricter than this spend."""
 
     def book(self, record: SignedRecord, wallet_id: bytes) -> None:
         """Charge a signed spend to the budgets. Each spend counts once."""
 
     def budget_time(self, now: Now) -> int:
-        """Return the policy clock's time in ms, at which a spend signed now is booked."""
+        """Return the policy clock's time in ms, which dates a spend signed now in the budgets."""
 
     def see_clock(self, now: Now) -> None:
         """Update the policy clock from a reading of the system clocks."""
@@ -167,36 +167,36 @@ class Judge(Protocol):
 
     @property
     def clock_vouched(self) -> bool:
-        """True if peers have confirmed the wall clock and it has stayed trusted since."""
+        """True if peers have confirmed the wall clock, and it has not jumped since."""
 
     def frozen(self, wallet_id: bytes) -> str:
         """Return why the wallet is frozen at this node, or "" if it is not."""
 
     @property
     def holds(self) -> Holds:
-        """The freezes of this node's wallets."""
+        """The spending freezes on this node's wallets."""
 
     @property
     def grants(self) -> Grants:
-        """This node's grants."""
+        """The grants (pre-approvals of payments) that this node's owner has signed."""
 
     def left_of(self, grant: Grant, wallet: Wallet) -> GrantLeft | None:
-        """Return the unused part of a grant, or None if the wallet has no policy and so cannot sign."""
+        """Return the unused part of a grant (pre-approval), or None if the wallet has no policy."""
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """Select the bookings that the next snapshot retains. Return the time from which each wallet's are complete."""
+        """Select the spends that the next snapshot retains. Return the time since which all are kept, by wallet."""
 
     def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
-        """Return True if the snapshot prepared by `choose` must retain this booking."""
+        """Return True if the snapshot prepared by `choose` must retain this signed spend."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the judge's state from one log record, live or during replay."""
 
     def digest_for(self, wallet_id: bytes) -> bytes:
         """Return the digest (32 bytes) of the wallet's active policy."""
 
     def clock_entry(self, now: Now) -> Body | None:
-        """Return the next clock record to store. Call this and store the result until it returns None."""
+        """Return the next record of the clock's state to store, or None. Call and store repeatedly until None."""
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
         """Return the record to store when the clock is first confirmed after a recovery, otherwise None."""

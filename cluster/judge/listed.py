@@ -15,7 +15,7 @@ __all__ = ["ShiftedDates", "pack_dates", "listed_in"]
 
 
 def pack_dates(scripts: Iterable[bytes], since: Callable[[bytes], int]) -> tuple[tuple[int, ...], bytes]:
-    """Return the distinct dates of these scripts, and a two-byte index into those dates for each script in order."""
+    """Return the distinct listing dates that `since` gives for `scripts`, and each script's two-byte date index."""
     date_indexes, indexes = dict[int, int](), bytearray()
     for script in scripts:
         indexes += date_indexes.setdefault(since(script), len(date_indexes)).to_bytes(2, "big")
@@ -23,12 +23,12 @@ def pack_dates(scripts: Iterable[bytes], since: Callable[[bytes], int]) -> tuple
 
 
 def listed_in(record: PolicyRecord, scripts: Callable[[], Iterable[bytes]]) -> Mapping[bytes, int]:
-    """Return each script's listing date from a record. `scripts` returns all listed scripts of its profile."""
+    """Return when each payee script joined the policy's lists. `scripts` returns all scripts in those lists."""
     return _PackedDates(record, scripts()) if isinstance(record, PolicyListsRecord) else dict(record.listed)
 
 
 class _PackedDates(Mapping[bytes, int]):
-    """The listing dates in a `PolicyListsRecord`, looked up by binary search over the sorted scripts."""
+    """Maps each payee script in a `PolicyListsRecord` to when it joined the policy's lists, by binary search."""
 
     __slots__ = ("_record", "_scripts")
 
@@ -51,7 +51,7 @@ class _PackedDates(Mapping[bytes, int]):
 
 
 class ShiftedDates(Mapping[bytes, int]):
-    """A view of listing dates, each moved earlier by `by_ms`."""
+    """A view of the times at which payee scripts joined a policy's lists, each moved earlier by `by_ms`."""
 
     __slots__ = ("_by_ms", "_dates")
 

@@ -48,7 +48,7 @@ _DUMMY_ID = b"\xff" * 32
 """The id and txid of a hypothetical payment, distinct from any real one."""
 
 NO_RESCUE = "request-no-rescue"
-"""The code for a node's own request that the active policy does not, or no longer, class as a rescue."""
+"""The refusal code for a node's own request, unless the policy allows it as a rescue (emergency sweep)."""
 
 
 class PolicyJudge:
@@ -82,7 +82,7 @@ class PolicyJudge:
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the judge's state from one log record, live or during replay."""
         self.shadow.apply(entry, wallet_id)
         self.holds.apply(entry, wallet_id)
         self.swaps.apply(entry, wallet_id)
@@ -130,8 +130,8 @@ class PolicyJudge:
     def see_clock(self, now: Now) -> None:
         """Update the policy clock from a reading of the system clocks.
 
-        A suspend is treated as a restart, since the wall clock could be set back by its length without a
-        visible jump.
+        A system suspend is treated as a restart. The monotonic clock stops during a suspend, so an attacker
+        could set the wall clock back by the suspend's length without causing a visible jump.
         """
         if self._clock is not None and now.asleep_ms - self._asleep_ms <= SLACK_MS:
             self._clock = self._clock.read(wall_ms=now.wall_ms, monotonic_ms=now.monotonic_ms)
@@ -177,7 +177,7 @@ class PolicyJudge:
 
     @property
     def clock_vouched(self) -> bool:
-        """True if peers have confirmed the wall clock and it has stayed trusted since."""
+        """True if peers have confirmed the wall clock, and it has not jumped since."""
         return self._clock is not None and self._clock.vouched and not self._clock.in_doubt
 
     def clock_entry(self, now: Now) -> ClockRecord | HourRecord | SpendsMoved | None:
@@ -199,7 +199,7 @@ class PolicyJudge:
         return ClockRecord(now.wall_ms, policy_ms)
 
     def budget_time(self, now: Now) -> int:
-        """Return the policy clock's time in ms, at which a spend signed now is booked."""
+        """Return the policy clock's time in ms, which dates a spend signed now in the budgets."""
         self.see_clock(now)
         assert self._clock is not None  # created by see_clock
         return self._clock.now_ms
@@ -259,7 +259,7 @@ class PolicyJudge:
         )
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
-        """Return True if an equal payment from other UTXOs, made after this one, would be judged no more strictly."""
+        """Return True if paying the same again from other UTXOs would get an outcome no stricter than this spend."""
         profile = self.profiles.profile_for(subject.wallet.wallet_id)
         if profile is None:
             return False
@@ -349,7 +349,7 @@ class PolicyJudge:
         )
 
     def left_of(self, grant: Grant, wallet: Wallet) -> GrantLeft | None:
-        """Return the unused part of a grant, or None if the wallet has no policy and so cannot sign."""
+        """Return the unused part of a grant (pre-approval), or None if the wallet has no policy."""
         profile = self.profiles.profile_for(wallet.wallet_id)
         if profile is None:
             return None
@@ -368,16 +368,16 @@ class PolicyJudge:
         return book.exhausted(self._exhausted_ms - self._ahead_ms, self._rebuilt_at_ms)
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """Select the bookings that the next snapshot retains. Return the time from which each wallet's are complete."""
+        """Select the spends that the next snapshot retains. Return the time since which all are kept, by wallet."""
         grants = frozenset(active.grant.id for active in self.grants.all)
         return self._books.choose(self._window_start, grants, self.budget_time(now))
 
     def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
-        """Return True if the snapshot prepared by `choose` must retain this booking."""
+        """Return True if the snapshot prepared by `choose` must retain this signed spend."""
         return self._books.needs(record, wallet_id)
 
     def _window_start(self, wallet_id: bytes) -> int:
-        """Return the start of the longest budget window of the wallet's active and shadow policies."""
+        """Return the start of the longest budget window in the wallet's active policy and its draft (shadow)."""
         now_ms = self._clock.now_ms if self._clock is not None else self._last_ms or 0
         profiles = (self.profiles.profile_for(wallet_id), self.shadow.draft_for(wallet_id))
         windows = [window for profile in profiles if profile is not None for window in profile.windows]

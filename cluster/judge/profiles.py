@@ -1,7 +1,7 @@
-"""A node's active profiles. Each is defined by its latest record, so editing a file cannot change it.
+"""A node's active profiles. Each comes from its latest log record, so editing the policy file has no effect.
 
-A wallet without its own profile uses the default one. Only active profiles are parsed, so a superseded profile
-need not load any more. Versions count from 1 for each wallet id.
+A wallet without its own profile uses the default one. Only active profiles are parsed, so it does no harm if a
+superseded profile no longer parses. Versions count from 1 for each wallet id.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ class ReadPolicy(Protocol):
 class Texts:
     """The text of a profile, and of the base profile that it extends (empty if none).
 
-    `payees` holds the content of its payee files. It is ignored in comparisons, because the text contains their
-    digests.
+    `payees` holds the content of the profile's payee files. That field is ignored in comparisons, because the
+    text already contains the files' digests.
     """
 
     text: str
@@ -58,7 +58,7 @@ class ProfileComparison:
 
     @property
     def loosens(self) -> bool:
-        """True if any rule becomes looser, in which case the owner alone cannot activate it at once."""
+        """True if the proposal may loosen any rule, in which case the owner alone cannot activate it at once."""
         return not self.first and self.diff.direction in {Direction.LOOSER, Direction.BOTH}
 
 
@@ -75,19 +75,17 @@ class Profiles:
         self._base_version = 0
 
     def apply(self, record: PolicyRecord, wallet_id: bytes) -> None:
-        """Make a policy record the active one for a wallet id. It is parsed on first use."""
+        """Make a policy record the active one for a wallet id. Its profile is parsed on first use."""
         self._records[wallet_id] = record
         self._parsed.pop(wallet_id, None)
         self._listed.pop(wallet_id, None)
 
     def supersede(self, record: PolicyRecord) -> None:
-        """Continue version numbers after `record`, an active profile that can no longer be parsed and has no
-        substitute.
-        """
+        """Number new profiles after the version of `record`, a formerly active profile that no longer parses."""
         self._base_version = record.version
 
     def settle(self) -> None:
-        """Parse the active profiles after the replay. Raises ValueError if one no longer loads."""
+        """Parse the active profiles once the record log is replayed. Raise ValueError if one is now invalid."""
         for wallet_id, record in self._records.items():
             try:
                 self._profile(wallet_id)
@@ -135,7 +133,7 @@ class Profiles:
         return 1 + (self._base_version if own is None else own.version)
 
     def listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:
-        """Return the policy clock time since which each script has been in a list of the wallet's active profile."""
+        """Return when, by the policy clock, each payee script joined the lists of the wallet's active profile."""
         key = self.place(wallet_id)
         if key is None:
             return {}

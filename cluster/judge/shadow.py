@@ -18,15 +18,15 @@ from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
 
 MAX_SHOWN = 1_000
-"""The number of recent differences kept in memory."""
+"""How many recent disagreements between a draft (shadow) policy and the active one are kept in memory."""
 
 FAILED = "shadow-failed"
-"""The code for a draft whose evaluation failed."""
+"""The code recorded when evaluating a draft (shadow) policy raised an exception."""
 
 
 @dataclass(frozen=True, slots=True)
 class ShadowVerdict:
-    """The shadow policy's `decision` on a request, and the active policy's (`said`)."""
+    """The `decision` of a draft (shadow) policy on a request, and that of the active policy (`said`)."""
 
     decision: Decision
     said: Decision
@@ -34,13 +34,17 @@ class ShadowVerdict:
     note: str = ""
 
     def entry(self, at_ms: int, request_id: bytes) -> ShadowDifference:
-        """Return the record of this difference."""
+        """Return the log record of this disagreement between the draft and the active policy."""
         return ShadowDifference(at_ms, request_id, int(self.decision), int(self.said), self.codes, self.note)
 
 
 @dataclass(frozen=True, slots=True)
 class SetShadow:
-    """The owner's command to set the shadow policy, or with empty text to remove it. `NO_WALLET` sets the default."""
+    """The owner's command to evaluate a draft policy, without effect, beside the active one.
+
+    Empty `text` removes the draft. With `NO_WALLET`, the draft applies to every wallet that has none of its
+    own.
+    """
 
     text: str
     base: str = ""
@@ -48,7 +52,7 @@ class SetShadow:
     payees: PayeeLists = NO_PAYEES
 
     def entry(self, at_ms: int) -> ShadowRecord | ShadowEnded:
-        """Return the record of this command."""
+        """Return the log record that sets or removes the draft policy."""
         if not self.text:
             return ShadowEnded(at_ms)
         if self.payees:
@@ -57,10 +61,10 @@ class SetShadow:
 
 
 class Shadow:
-    """A node's shadow policies by wallet id, and their differences from the active policies."""
+    """A node's draft policies, evaluated without effect beside the active ones, and where their decisions differed."""
 
     def __init__(self, read: ReadPolicy) -> None:
-        """Start with no shadow policies."""
+        """Start with no draft policies. `read` parses a draft's text."""
         self._read = read
         self._records: dict[bytes, ShadowRecord] = {}
         self._parsed: dict[bytes, Profile] = {}
@@ -70,7 +74,7 @@ class Shadow:
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state. A new draft starts with no recorded differences."""
+        """Update the draft policies from one log record. Setting a draft clears the recorded differences."""
         match entry:
             case ShadowRecord():
                 self._forget(wallet_id)
@@ -96,15 +100,15 @@ class Shadow:
 
     @property
     def drafts(self) -> dict[bytes, ShadowRecord]:
-        """The drafts by wallet id. The default draft is under `NO_WALLET`."""
+        """The draft policies by wallet id. The default draft is under `NO_WALLET`."""
         return dict(self._records)
 
     def said(self, wallet_id: bytes) -> tuple[ShadowDifference, ...]:
-        """Return the recent differences of the draft stored under this wallet id, oldest first."""
+        """Return the recent decisions in which this wallet id's draft differed from the policy, oldest first."""
         return tuple(self._differences.get(wallet_id, ()))
 
     def count(self, wallet_id: bytes) -> int:
-        """Return the total number of differences of the draft stored under this wallet id."""
+        """Return how many decisions of this wallet id's draft policy have differed from the active policy's."""
         return len(self._recorded.get(wallet_id, ()))
 
     def _key_for(self, wallet_id: bytes) -> bytes | None:
@@ -115,7 +119,10 @@ class Shadow:
     def look(
         self, request_id: bytes, wallet_id: bytes, active: Decision, facts: Facts
     ) -> ShadowVerdict | None:
-        """Return the draft's verdict if it failed or differs from `active`, and is not yet recorded. Never raises."""
+        """Evaluate the draft policy. Return its verdict if that is an error or differs from `active`.
+
+        Return None if there is no draft or the same difference is already recorded. Never raises.
+        """
         key = self._key_for(wallet_id)
         if key is None:
             return None
@@ -125,7 +132,7 @@ class Shadow:
         return verdict if verdict.decision is not active or verdict.note else None
 
     def draft_for(self, wallet_id: bytes) -> Profile | None:
-        """Return the draft that applies to a wallet, or None if there is none or it does not load."""
+        """Return the draft policy that applies to a wallet, or None if there is none or it does not parse."""
         key = self._key_for(wallet_id)
         try:
             return None if key is None else self._draft(key)

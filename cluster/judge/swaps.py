@@ -1,4 +1,4 @@
-"""A node's swaps. Start-up replays only the open ones, and all others stay available in the record log."""
+"""A node's Lightning swaps. Start-up replays only the open ones; the others are read from the record log."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from taproot.swaps import write_swap
 
 
 class NodeSwaps:
-    """The terms and lockups of a node's swaps."""
+    """A node's Lightning swaps: the terms of each, and the signed transactions that fund them (lockups)."""
 
     def __init__(self, chain: RecordLog) -> None:
         self._log = chain
@@ -24,7 +24,7 @@ class NodeSwaps:
         self._open: dict[bytes, dict[bytes, SwapLocked]] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the swap state from one log record, live or during replay."""
         if isinstance(entry, SnapshotRecord):
             self._recent.clear()
         if isinstance(entry, SwapRecord | SwapLocked):
@@ -39,7 +39,7 @@ class NodeSwaps:
                 open_swaps[entry.payment_hash] = entry
 
     def needs(self, entry: SwapRecord | SwapLocked, wallet_id: bytes) -> bool:
-        """Return True if start-up must replay this record, because it is the lockup of an open swap."""
+        """Return True if start-up must replay this record, because it records the funding of a swap still open."""
         return self._open.get(wallet_id, {}).get(entry.payment_hash) == entry
 
     def open_of(self, wallet_id: bytes) -> dict[bytes, int]:
@@ -49,7 +49,7 @@ class NodeSwaps:
         }
 
     def lockups_for(self, spend: Spend) -> dict[bytes, tuple[frozenset[OutPoint], ...]]:
-        """Return the inputs of every signed lockup for each of the spend's payment hashes, for `Facts.lockups`."""
+        """Map each payment hash in `spend` to the inputs of every signed transaction that funds a swap for it."""
         return {
             payment_hash: tuple(
                 frozenset(OutPoint(*coin) for coin in record.outpoints)

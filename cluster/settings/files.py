@@ -65,5 +65,5 @@ def profile_of_text(
 
 
 def profile_of_texts(text: str, base: str, payees: PayeeLists = NO_PAYEES) -> Profile:
-    """Parse a profile and its base profile ("" for none) as they appear in a record or message."""
+    """Parse a profile's text, taken from a record or message, with the text of its base profile ("" for none)."""
     return profile_of_text(text, base=base, payees=payees)

@@ -29,7 +29,7 @@ _MAX_REPORTED = 5
 
 
 def with_payee_lists(text: str, folder: Path, network: Network) -> tuple[str, PayeeLists]:
-    """Read a profile's payee lists from `folder`. Return the text with digests added to the references, and the lists.
+    """Read a profile's payee files from `folder`. Return the text with each file's digest added, and the lists.
 
     A file may be missing if its reference already has a digest, because a node with that profile active has the list.
 

@@ -11,7 +11,7 @@ __all__ = ["has_payee", "payee_lists", "with_payee"]
 
 
 def payee_lists(text: str) -> tuple[str, ...]:
-    """Return the names of a profile's payee lists, except the list that is its rescue destination."""
+    """Return the names of a profile's payee lists, except the one that `rescue.to` (the emergency sweep) names."""
     tree = parse_settings(text, "profile")
     lists, rescue = _lookup(tree, "lists"), _lookup(tree, "rescue", "to")
     names = [entry.key for entry in lists.entries] if isinstance(lists, Mapping) else []
@@ -50,7 +50,7 @@ def with_payee(text: str, name: str, payee: str, note: str = "") -> str:
 
 
 def has_payee(text: str, name: str, payee: str) -> bool:
-    """Return True if the list `name` contains `payee` with the same spelling."""
+    """Return True if the list `name` in the profile `text` contains `payee`, spelled exactly the same way."""
     node = _lookup(parse_settings(text, "profile"), "lists", name)
     items = node.items if isinstance(node, Sequence) else (node,)
     written = {item.value for item in items if isinstance(item, Scalar)}

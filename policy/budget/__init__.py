@@ -1,1 +1,1 @@
-"""The record of signed spends, and the clock that budgets use."""
+"""The ledger of signed spends that spending limits are checked against, and the clock that those limits use."""

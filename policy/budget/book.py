@@ -1,13 +1,14 @@
-"""The record of what this node has signed. No timeout, policy edit or restart restores a used budget.
+"""The spending ledger ("book") of what this node has signed. No timeout, policy edit or restart restores a
+budget.
 
-A signed spend can confirm at any time, so its booking is kept. Two spends that share a coin can never both
-confirm. To avoid charging a fee bump twice, each booking is filed under exactly one of its outpoints, and a
-total counts only the largest booking under each outpoint. Totals never undercount: spends that can all confirm
-share no coin, so they are filed under different outpoints and each counts in full. The same holds for any
-subset of the spends (per recipient, initiator or grant).
+A signed spend can confirm at any time, so its entry ("booking") is kept. Two spends that share a coin can never
+both confirm. To avoid charging a fee bump twice, each booking is filed under exactly one of its outpoints, and
+a total counts only the largest booking under each outpoint. Totals never undercount: spends that can all
+confirm share no coin, so they are filed under different outpoints and each counts in full. The same holds for
+any subset of the spends (per recipient, requesting client or grant).
 
-A book may omit old spends. It is then valid for windows that start late enough, and for grants and intents
-whose bookings it has in full. It looks up earlier payees and replaced spends through `policy.budget.older`.
+A book may omit old spends. Its totals are then correct only for windows, grants and intents that include no
+omitted spend. It looks up earlier payees and replaced spends through `policy.budget.older`.
 """
 
 from __future__ import annotations
@@ -24,11 +25,11 @@ from taproot import OutPoint
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Book:
-    """An immutable view of all bookings, in policy clock order.
+    """An immutable view of a wallet's signed spends ("bookings"), in policy clock order.
 
     Adding a booking returns a new book. Books share one ledger, and each sees its first `size` entries.
-    `exhausted_since_ms` is set on a recovered node, which does not know what it signed before: every window
-    counts as full until it starts after that time. `older` looks up omitted bookings. `supposed` is a
+    `exhausted_since_ms` is the time of the node's recovery, which lost its history: every budget window counts
+    as full until the window starts after that time. `older` looks up omitted bookings. `supposed` is a
     hypothetical spend (see `supposing`).
     """
 
@@ -46,7 +47,7 @@ class Book:
         exhausted_since_ms: int | None = None,
         older: Older = NOTHING_OLDER,
     ) -> Book:
-        """Build a book from `bookings`, in the given order."""
+        """Build a spending ledger from `bookings` (entries for signed spends), in the given order."""
         ledger = Ledger()
         for booking in bookings:
             ledger.add(booking)
@@ -64,7 +65,7 @@ class Book:
 
     @property
     def entries(self) -> tuple[Booked, ...]:
-        """All bookings, each with the outpoint that it is filed under."""
+        """The entries for all signed spends, each with the outpoint that groups it with its replacements."""
         return tuple(self._ledger.booked(position) for position in range(self.size))
 
     def with_booking(self, booking: Booking) -> Book:
@@ -80,14 +81,14 @@ class Book:
         return replace(self, _ledger=ledger, size=ledger.length)
 
     def supposing(self, booking: Booking) -> Book:
-        """Return the book as it would be after one more spend, whose coins no other spend uses.
+        """Return the ledger as it would be after one hypothetical spend, whose coins no other spend uses.
 
-        The spend is kept out of the ledger, so that other books that share the ledger need not copy it.
+        The spend is kept out of the shared storage, so that other books need not copy that storage.
         """
         return replace(self, supposed=booking)
 
     def _with_supposed(self, usage: Usage, booking: Booking, start_ms: int, scope: Scope) -> Usage:
-        """Add the supposed spend, if it is in scope, to a `usage` that already includes `booking`."""
+        """Add the hypothetical spend `self.supposed`, if in scope, to a `usage` that already includes `booking`."""
         supposed = self.supposed
         if supposed is None or supposed.at_ms < start_ms or not scope.holds(supposed):
             return usage
@@ -99,7 +100,7 @@ class Book:
         )
 
     def _own_ledger(self) -> Ledger:
-        """Return a ledger that ends where this book ends, copying it if another book has extended the shared one."""
+        """Return storage that ends at this book's last entry, copying the shared storage if it has grown since."""
         if self._ledger.length != self.size:
             object.__setattr__(self, "_ledger", Ledger.of(self.entries))
         return self._ledger
@@ -118,39 +119,37 @@ class Book:
         return replace(self, _ledger=kept, size=kept.length)
 
     def exhausted(self, since_ms: int, hour_ms: int | None = None) -> Book:
-        """Return the book of a node recovered at `since_ms`, in which every window that includes that time is
-        full.
+        """Return the ledger of a node that lost its history in a recovery at `since_ms`.
 
-        `hour_ms` is the wall time of the recovery, if the clock has been corrected since.
+        Every budget window that includes that time counts as full. `hour_ms` is the wall time of the recovery,
+        if the clock has been corrected since.
         """
         since_ms = max(since_ms, self.exhausted_since_ms or 0)
         return replace(self, exhausted_since_ms=since_ms, rebuilt_at_ms=hour_ms)
 
     def forgot(self, made_ms: int) -> bool:
-        """Return True if a grant, intent or invoice created at `made_ms` may have been used before a recovery."""
+        """Return True if a recovery may have erased the use of a grant, intent or invoice created at `made_ms`."""
         return self.is_exhausted(made_ms) or (
             self.rebuilt_at_ms is not None and made_ms <= self.rebuilt_at_ms
         )
 
     def is_exhausted(self, start_ms: int) -> bool:
-        """Return True if a window that starts at `start_ms` still counts as full after a recovery."""
+        """Return True if a budget window from `start_ms` counts as full, since a recovery lost part of its spends."""
         return self.exhausted_since_ms is not None and start_ms <= self.exhausted_since_ms
 
     # Lookups.
 
     def holds(self, spend_id: bytes) -> bool:
-        """Return True if this spend is already booked."""
+        """Return True if the ledger already has an entry for this spend."""
         return self._ledger.position_of(spend_id, self.size) is not None
 
     def booked(self, spend_id: bytes) -> Booking | None:
-        """Return the booking of this spend, or None."""
+        """Return the ledger entry for this spend, or None."""
         position = self._ledger.position_of(spend_id, self.size)
         return None if position is None else self._ledger.booking(position)
 
     def last_but(self, spend_id: bytes) -> Booking | None:
-        """Return the booking just before this spend's, or the newest one if the spend is not booked. None if
-        there is none.
-        """
+        """Return the ledger entry just before this spend's, or the newest if the spend has none. None if neither."""
         position = self._ledger.position_of(spend_id, self.size)
         if position is None and self.supposed is not None:
             return self.supposed
@@ -158,7 +157,7 @@ class Book:
         return self._ledger.booking(before - 1) if before else None
 
     def newest(self, start_ms: int) -> Iterator[Booking]:
-        """Yield the bookings made since `start_ms`, newest first."""
+        """Yield the entries for the spends signed since `start_ms`, newest first."""
         for position in range(self.size - 1, -1, -1):
             booking = self._ledger.booking(position)
             if booking.at_ms < start_ms:
@@ -166,7 +165,7 @@ class Book:
             yield booking
 
     def conflicting(self, outpoints: Iterable[OutPoint]) -> tuple[Booking, ...]:
-        """Return all bookings that use any of `outpoints`, oldest first."""
+        """Return the entries for all signed spends that use any of `outpoints`, oldest first."""
         coins = tuple(outpoints)
         before = {old.spend_id: old for coin in coins for old in self._left_out(self.older.using(coin))}
         positions = {position for coin in coins for position in self._ledger.users(coin)}
@@ -188,7 +187,7 @@ class Book:
         return any(old.spend_id != spend_id for old in self._left_out(self.older.paying(script_pubkey)))
 
     def intent_spent_by(self, intent: bytes) -> bytes | None:
-        """Return the id of the first spend signed under `intent`, or None."""
+        """Return the id of the first spend signed under the payment intent with id `intent`, or None."""
         position = self._ledger.intents.get(intent)
         if position is not None and position < self.size:
             return self._ledger.spend_ids[position]
@@ -198,7 +197,7 @@ class Book:
     # Totals.
 
     def usage(self, start_ms: int, scope: Scope = WALLET) -> Usage:
-        """Return the usage of `scope` since `start_ms`."""
+        """Return the totals (amount, count, fees, recipients) of the spends in `scope` since `start_ms`."""
         if self.supposed is not None:
             return replace(self, supposed=None).usage_with(self.supposed, start_ms, scope)
         series = self._ledger.series(scope)
@@ -207,7 +206,7 @@ class Book:
         return series.usage(self._first(series, start_ms), self._end(series))
 
     def usage_with(self, booking: Booking, start_ms: int, scope: Scope = WALLET) -> Usage:
-        """Return the usage with `booking` added. A spend that is already booked is not counted twice."""
+        """Return the totals for `scope` since `start_ms` with `booking` added, unless it is already in the ledger."""
         at_ms = max(booking.at_ms, self._ledger.time_before(self.size))
         if self.holds(booking.spend_id) or at_ms < start_ms or not scope.holds(booking):
             return self.usage(start_ms, scope)
@@ -225,10 +224,10 @@ class Book:
     def must_leave_until(
         self, fits: Callable[[Usage], bool], booking: Booking, start_ms: int, scope: Scope = WALLET
     ) -> int | None:
-        """Return the time of the last booking that must leave the window before `fits` accepts the usage with
-        `booking`.
+        """Return the time of the newest spend that must age out of the window to make room for `booking`.
 
-        Return None if the usage already fits, or never will. `fits` must stay True when the usage decreases.
+        `fits` tests the window's totals, `booking` included, and must stay True when they decrease. Return None
+        if the totals already fit, or never will.
         """
         ledger = self._own_ledger()
         series = ledger.series(scope) or ledger.empty(scope)

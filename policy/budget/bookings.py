@@ -1,4 +1,4 @@
-"""The booking of a signed spend, the scopes that totals are computed for, and the totals themselves."""
+"""The ledger entry for a signed spend (`Booking`), the subsets of spends that are totalled, and their totals."""
 
 from __future__ import annotations
 
@@ -10,16 +10,17 @@ from msgspec import Struct
 from taproot import OutPoint
 
 EVER_MS = -(2**63)
-"""A start time earlier than any booking."""
+"""A window start time earlier than any spend, so that the window covers all of history."""
 
 
 class Booking(Struct, frozen=True, dict=True):
-    """One signed spend: the amount that leaves the wallet (fee included), its policy time, and its coins.
+    """The ledger entry for one signed spend: the amount that leaves the wallet (fee included), its time and
+    coins.
 
     `payments` has the script and amount of each output to others. `initiator` is the requesting client, and
-    `height` the chain height at the time, if known. `grant` and `intent` are 32-byte ids, or empty if unused.
-    `by_others` is True if this node did not sign the spend; it then counts in every total, but does not make
-    its recipients "paid before".
+    `height` the chain height at signing, if known. `grant` (a pre-approval) and `intent` (a signed payment
+    intent) are 32-byte ids, or empty. `by_others` is True if this node did not sign the spend; it then counts
+    in every total, but not for the `paid_before` condition.
     """
 
     spend_id: bytes
@@ -53,14 +54,14 @@ class Booking(Struct, frozen=True, dict=True):
 
 
 class Booked(Struct, frozen=True):
-    """A booking and the outpoint that it is filed under."""
+    """A signed spend's ledger entry, and the outpoint (`under`) that groups it with the spends that replace it."""
 
     booking: Booking
     under: OutPoint
 
 
 class Party(StrEnum):
-    """The kinds of scope that a total can have."""
+    """What a spending total is counted for: the whole wallet, or one recipient, requesting client or grant."""
 
     WALLET = "wallet"
     RECIPIENT = "recipient"
@@ -69,10 +70,12 @@ class Party(StrEnum):
 
 
 class Scope(Struct, frozen=True):
-    """The spends that a total covers: all of them, or those of one recipient, initiator or grant.
+    """The spends that a total covers: all, or those of one recipient, requesting client or grant
+    (pre-approval).
 
-    A spend's cost depends on the scope: what the recipient receives, the payments without the fee for a grant,
-    and payments plus fee otherwise. Fee totals count the full fee in every scope.
+    A spend's cost depends on the scope. For a recipient, it is what that recipient receives; for a grant, the
+    payments without the fee; otherwise, the payments plus the fee. Fee totals count the full fee in every
+    scope.
     """
 
     party: Party
@@ -90,7 +93,7 @@ class Scope(Struct, frozen=True):
 
     @classmethod
     def grant(cls, grant_id: bytes) -> Scope:
-        """Return the scope of the spends signed under this grant."""
+        """Return the scope of the spends signed under this grant (pre-approval)."""
         return cls(Party.GRANT, grant_id)
 
     @property

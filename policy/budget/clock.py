@@ -5,9 +5,9 @@ and setting it back must not let a window be used twice. The wall clock is there
 minutes of an *anchor* (a known time) plus the monotonic time elapsed since. This slack applies once per anchor,
 not per reading; otherwise one reading a second could make the clock run a hundred times too fast.
 
-The time of day ("the hour") is tracked separately, because the wall clock may have been wrong when first read.
-If a confirmed wall time is behind the policy time, the policy time keeps running and the node stores the
-offset. Ages are thus preserved, and no budget is restored twice.
+The offset from wall time (`Hour`) is tracked separately, because the wall clock may have been wrong when first
+read. If a confirmed wall time is behind the policy time, the policy time keeps running and the node stores the
+offset. Elapsed times are thus preserved, and no budget is restored twice.
 """
 
 from __future__ import annotations
@@ -18,13 +18,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 SLACK_MS = 2 * 60_000
-"""How far the wall clock may run ahead of the anchor plus the elapsed monotonic time."""
+"""How far the wall clock may differ from the last known time plus the monotonic time elapsed since."""
 
 SPREAD_MS = 4 * SLACK_MS
-"""The largest difference between two confirmations by honest peers.
+"""The largest error between two clock confirmations by honest peers: four times the tolerance `SLACK_MS`.
 
-Each confirmation may be off by the slack, another slack lies between them, and two peers' clocks may differ by
-one more. If they could differ by more than this, alternating between confirmations would gain time.
+Each of the two confirmations may be off by one tolerance, the clock may drift by one between them, and two
+peers' clocks may differ by one more. If honest confirmations could differ by more, alternating between them
+would gain time.
 """
 
 
@@ -32,7 +33,7 @@ class ClockReading(Struct, frozen=True):
     """The current time by the policy clock. `in_doubt` is True while the wall clock is unconfirmed or has
     jumped.
 
-    `sworn` is True if the owner alone has set the time back from a previously settled one.
+    `sworn` is True if the clock was set back and only the owner, not peers, has confirmed the new time.
     """
 
     now_ms: int
@@ -41,16 +42,16 @@ class ClockReading(Struct, frozen=True):
 
     @property
     def rolls(self) -> bool:
-        """True if calendar windows must act as rolling ones, because the owner could otherwise fake a midnight."""
+        """True if calendar budgets must use rolling windows, since an unverified clock could fake a new day."""
         return self.in_doubt or self.sworn
 
 
 class Hour(Struct, frozen=True):
-    """The offset of the policy time from the last confirmed wall time.
+    """How far the policy clock is ahead of the last confirmed wall time (`ahead_ms`).
 
-    `bound_ms` is the settled offset: a wall time plus this offset has certainly passed in policy time. It is
-    None before any confirmation. The first confirmation settles it, and after that only peers (`by_peers`) can.
-    If every confirmation could, an attacker could set the clock back, have it confirmed and set it right again
+    `bound_ms` is the trusted offset: on a confirmation, the policy clock may advance to the wall time plus this
+    offset. It is None until the first confirmation sets it, and after that only peers (`by_peers`) can change
+    it. If the owner could too, an attacker could set the clock back, have it confirmed and set it right again
     to gain the difference.
     """
 
@@ -60,14 +61,15 @@ class Hour(Struct, frozen=True):
 
 
 NO_HOUR = Hour()
-"""The offset before any confirmation."""
+"""The policy clock's offset from wall time before any wall time has been confirmed."""
 
 
 class PolicyClock(Struct, frozen=True):
-    """The state of the policy clock: the last policy time, its anchor, its trust flags and its offset.
+    """The state of the clock that times policy rules, which resists changes to the system's wall clock.
 
-    `confirmed` is True once peers or the owner have confirmed the anchor, and `vouched` if peers did. After a
-    start it is unconfirmed and gets no slack, since each restart would otherwise gain that much time.
+    `anchor_ms` is a known time, taken at `anchor_monotonic_ms`. `confirmed` is True once peers or the owner
+    have confirmed that time, and `vouched` if peers did. After a start the clock is unconfirmed and may not run
+    ahead at all, since each restart would otherwise gain `SLACK_MS`. `hour` is the offset from wall time.
     """
 
     now_ms: int
@@ -91,9 +93,10 @@ class PolicyClock(Struct, frozen=True):
     def read(self, *, wall_ms: int, monotonic_ms: int) -> PolicyClock:
         """Return the clock updated with a reading of the wall and monotonic clocks.
 
-        The wall clock is used if it is within the slack. Otherwise only the monotonic time since the anchor
-        counts, so a jump or a restart advances no window. A monotonic clock that went back counts as stopped. A
-        wall clock that falls behind also counts as a jump, since it would keep things from ever expiring.
+        The expected time is the last known time plus the monotonic time since. The wall clock is used only if
+        it is within `SLACK_MS` of that, so a jump or a restart advances no budget window. A monotonic clock
+        that went back counts as stopped. A wall clock that falls behind also counts as a jump, since it would
+        keep approvals from ever expiring.
         """
         elapsed = max(0, monotonic_ms - self.anchor_monotonic_ms)
         known_ms, claimed_ms = self.anchor_ms + elapsed, wall_ms + self.hour.ahead_ms
@@ -106,10 +109,9 @@ class PolicyClock(Struct, frozen=True):
         return replace(self, now_ms=now_ms, in_doubt=jumped or not self.confirmed, vouched=vouched)
 
     def confirm(self, *, wall_ms: int, monotonic_ms: int, by_peers: bool) -> PolicyClock:
-        """Return the clock re-anchored at a wall time that peers or the owner have confirmed.
+        """Return the clock reset to a wall time that peers or the owner have confirmed.
 
-        The policy time never moves back. It catches up on missed time only as far as that time has certainly
-        passed.
+        The policy time never moves back. It moves forward only by time that has certainly passed.
         """
         old = self.hour
         trusted_ms = 0 if old.bound_ms is None or (by_peers and not old.by_peers) else old.bound_ms
@@ -127,16 +129,17 @@ class PolicyClock(Struct, frozen=True):
 
     @property
     def reading(self) -> ClockReading:
-        """The reading that the judge uses."""
+        """The current wall time according to this clock, with flags that say whether policy rules can trust it."""
         sworn = self.hour.bound_ms is not None and self.hour.ahead_ms != self.hour.bound_ms
         return ClockReading(self.now_ms - self.hour.ahead_ms, self.in_doubt, sworn)
 
 
 def peers_agree(wall_ms: int, peer_clocks_ms: Iterable[int], *, n: int, t: int) -> bool:
-    """Return True if at least min(t, n-1) peers' clocks are within the slack of `wall_ms`.
+    """Return True if at least min(t, n-1) peers' clocks are within `SLACK_MS` of `wall_ms`.
 
-    At most t-1 nodes are malicious, so that many include an honest one if n > t, or if fewer are malicious.
-    Pass one clock per peer, each from a signed message bound to this boot, and never this node's own.
+    At most t-1 nodes are malicious, so t agreeing peers include an honest one. If n == t, that holds only with
+    fewer than t-1 malicious nodes. Pass one clock per peer, each from a signed message bound to this boot, and
+    never this node's own.
     """
     need = min(t, n - 1)
     return need > 0 and sum(abs(clock - wall_ms) <= SLACK_MS for clock in peer_clocks_ms) >= need

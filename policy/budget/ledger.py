@@ -1,7 +1,7 @@
-"""Column-oriented storage for bookings, compact enough for a million of them.
+"""Column-oriented storage for the entries of signed spends ("bookings"), compact enough for a million of them.
 
-A ledger is append-only. Books (`policy.budget.book`) share one, and each ignores the entries beyond its own
-length.
+A ledger is append-only. Immutable views (`policy.budget.book.Book`) share one ledger, and each view ignores the
+entries beyond its own length.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from taproot import OutPoint
 _NO_HEIGHT = -1
 
 FEW = 8
-"""Up to this many bookings of a recipient or grant are kept as bare positions, and turned into a series on demand."""
+"""A recipient or grant with up to this many spends is indexed by a plain list; its prefix sums are built on demand."""
 
 _Few: TypeAlias = "int | array[int]"
 
@@ -36,10 +36,11 @@ def _each(few: _Few) -> Sequence[int]:
 
 
 class Ledger:
-    """The booking columns, the indexes by spend and by coin, and a series for each scope.
+    """Append-only storage for signed spends, with indexes by spend id and coin, and prefix sums for budget
+    totals.
 
-    To save memory, an index entry with a single booking is a bare position. Most coins and many recipients
-    occur only once.
+    To save memory, an index entry for a single spend is just that spend's position. Most coins and many
+    recipients occur only once.
     """
 
     __slots__ = (
@@ -82,7 +83,7 @@ class Ledger:
 
     @classmethod
     def of(cls, entries: Iterable[Booked]) -> Ledger:
-        """Build a ledger from `entries`, keeping the outpoint that each is filed under."""
+        """Build a ledger from `entries`, keeping the outpoint that groups each with its replacements."""
         ledger = cls()
         for entry in entries:
             ledger.add(entry.booking, entry.under)
@@ -90,13 +91,13 @@ class Ledger:
 
     @property
     def length(self) -> int:
-        """The number of bookings."""
+        """The number of spends in the ledger."""
         return len(self.spend_ids)
 
     # Adding.
 
     def add(self, booking: Booking, under: OutPoint | None = None) -> None:
-        """Append a booking, filed under `under` or, by default, under the same coin as its newest conflict."""
+        """Append a spend, grouped by the outpoint `under` or, by default, with the newest spend it conflicts with."""
         coins = tuple(dict.fromkeys(_coin(outpoint) for outpoint in booking.outpoints))
         coin, newest = (
             self._filing_coin(coins) if under is None else (_coin(under), self._newest_under(_coin(under)))
@@ -112,12 +113,12 @@ class Ledger:
         self._count(booking, position)
 
     def founder_of(self, booking: Booking) -> int | None:
-        """Return the position of the first booking in the group that `booking` would join, or None if it starts one."""
+        """Return the position of the first spend in the conflict group that `booking` would join, or None."""
         newest = self._filing_coin([_coin(outpoint) for outpoint in booking.outpoints])[1]
         return None if newest is None else self._founders[newest]
 
     def _filing_coin(self, coins: Sequence[bytes]) -> tuple[bytes, int | None]:
-        """Return the coin to file a spend of `coins` under, and the position of the newest booking already there."""
+        """Return which of `coins` identifies a new spend's conflict group, and that group's newest position."""
         standing = [(at, coin) for coin in coins if (at := self._newest_under(coin)) is not None]
         if not standing:
             return min(coins), None
@@ -172,7 +173,7 @@ class Ledger:
     # Scopes.
 
     def _count(self, booking: Booking, position: int) -> None:
-        """Add a booking to the series of every scope that it belongs to."""
+        """Add a spend to the running totals of the wallet and of its client, recipients and grant."""
         leaving, fee, initiator, paid = (
             booking.leaving_sats,
             booking.fee_sats,
@@ -200,7 +201,7 @@ class Ledger:
     def _appended(
         self, entry: _Few | Series | None, party: Party, key: bytes, position: int, cost: int, fee: int
     ) -> _Few | Series:
-        """Return a scope's index entry with one more booking, growing it from a position to an array to a series."""
+        """Add a spend to an index entry, which grows from one position to an array and then to a `Series`."""
         if entry is None:
             return position
         if isinstance(entry, int):
@@ -235,7 +236,7 @@ class Ledger:
     # Looking up.
 
     def position_of(self, spend_id: bytes, end: int) -> int | None:
-        """Return the position of a spend, or None if it is not booked before `end`."""
+        """Return the position of a spend in the ledger, or None if it is not among the first `end` entries."""
         position = self._positions.get(spend_id)
         return None if position is None or position >= end else position
 
@@ -244,11 +245,11 @@ class Ledger:
         return self.times[end - 1] if end else EVER_MS
 
     def first_from(self, start_ms: int, end: int) -> int:
-        """Return the position of the first booking at or after `start_ms`, or `end` if there is none before it."""
+        """Return the position of the first spend at or after `start_ms` among the first `end`, or else `end`."""
         return bisect_left(self.times, start_ms, 0, end)
 
     def is_by_others(self, position: int) -> bool:
-        """Return True if this node did not sign the booking at `position`."""
+        """Return True if the spend at `position` was signed without this node."""
         return position in self._by_others
 
     def users(self, outpoint: OutPoint) -> Sequence[int]:
@@ -257,7 +258,7 @@ class Ledger:
         return (users,) if isinstance(users, int) else users
 
     def series(self, scope: Scope) -> Series | None:
-        """Return the series of a scope, or None if it has no spends."""
+        """Return the spends in `scope` with their running totals, or None if there are none."""
         match scope.party:
             case Party.WALLET:
                 return self._wallet
@@ -270,14 +271,14 @@ class Ledger:
         return entry if entry is None or isinstance(entry, Series) else self._series_of(scope, entry)
 
     def empty(self, scope: Scope) -> Series:
-        """Return an empty series for `scope`. Only wallet and initiator scopes track recipients."""
+        """Return empty running totals for `scope`. Only wallet and initiator scopes count distinct recipients."""
         return Series(self._founders, payees=scope.party in {Party.WALLET, Party.INITIATOR})
 
     def paid_before(self, scope: Scope, booking: Booking) -> list[int | None]:
         """Return, for each script that `booking` pays, the position of the scope's last payment to it, or None.
 
-        Recipient and grant scopes get an empty list. They never need it, and a per-recipient limit would
-        compute it once per recipient.
+        Recipient and grant scopes get an empty list, because they do not count distinct recipients. That saves
+        a per-recipient limit from computing the list once per recipient.
         """
         if scope.party not in {Party.WALLET, Party.INITIATOR}:
             return []
@@ -285,7 +286,7 @@ class Ledger:
         return [self._last_paid(script, initiator) for script in booking.paid_sats]
 
     def booking(self, position: int) -> Booking:
-        """Return the booking at `position`."""
+        """Return the entry for the spend at `position`."""
         coins = self._coins[self._coins_end[position] : self._coins_end[position + 1]]
         paid = slice(self._payments_end[position], self._payments_end[position + 1])
         height = self._heights[position]
@@ -304,5 +305,5 @@ class Ledger:
         )
 
     def booked(self, position: int) -> Booked:
-        """Return the booking at `position` with the outpoint that it is filed under."""
+        """Return the entry at `position`, with the outpoint that groups it with its replacements."""
         return Booked(self.booking(position), _outpoint(self._coins[self._unders[position]]))

@@ -1,4 +1,4 @@
-"""The interface through which a book looks up the old bookings that it omits."""
+"""The interface through which an in-memory spending ledger looks up the old spends that it has not loaded."""
 
 from __future__ import annotations
 
@@ -10,20 +10,20 @@ from taproot import OutPoint
 
 
 class Older(Protocol):
-    """A lookup of old bookings, newest first. Results may include bookings that the book already has.
+    """A lookup of old signed spends, newest first. Results may include spends that are already in memory.
 
-    A missed booking can only make a judgement stricter.
+    If the lookup misses a spend, the policy can only become stricter.
     """
 
     def using(self, outpoint: OutPoint) -> Iterable[Booking]:
-        """Return the old bookings that spend `outpoint`."""
+        """Return the ledger entries of old spends that use `outpoint`."""
 
     def paying(self, script_pubkey: bytes) -> Iterable[Booking]:
-        """Return the old bookings that pay `script_pubkey`."""
+        """Return the ledger entries of old spends that pay `script_pubkey`."""
 
 
 class _NothingOlder:
-    """The lookup for a book that omits nothing."""
+    """A lookup of old spends that finds none, for a ledger that is entirely in memory."""
 
     def using(self, outpoint: OutPoint) -> Iterable[Booking]:
         return ()
@@ -33,4 +33,4 @@ class _NothingOlder:
 
 
 NOTHING_OLDER: Older = _NothingOlder()
-"""The default lookup, for a book that has every booking."""
+"""The default lookup of old spends. It finds none, which suits a ledger that is entirely in memory."""

@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator, MutableSequence, Sequence
 from policy.budget.bookings import Usage
 
 _SPAN = 8
-"""The number of blocks in one level that make up a block of the next."""
+"""The branching factor of the merge sort tree `Earlier`: how many blocks of one level form a block of the next."""
 
 
 def push(column: MutableSequence[int], value: int) -> MutableSequence[int]:
@@ -30,8 +30,7 @@ def push(column: MutableSequence[int], value: int) -> MutableSequence[int]:
 
 
 class Earlier:
-    """An append-only array of numbers that can report those in a range that are below a bound (a merge sort
-    tree).
+    """A merge sort tree: an append-only array that quickly finds the numbers below a bound in an index range.
 
     Row k holds the numbers in sorted blocks of 8^k. A block is built when its last number is added.
     """
@@ -71,10 +70,11 @@ class Earlier:
 
 
 class _Groups:
-    """The spends of one series that conflict with other bookings, as one linked list per group.
+    """The spends in a `Series` that replace one another, as one linked list for each group of conflicting
+    spends.
 
-    Each row is one spend: its place, its cost and fee, the group's maxima of both so far, and the group's
-    previous row (its own row if there is none). `latest` has the last row of each group.
+    Each row is one spend: its index in the series (`places`), its cost and fee, the group's maxima of both so
+    far, and the group's previous row (its own row if there is none). `latest` has the last row of each group.
     """
 
     __slots__ = ("before", "costs", "fees", "latest", "most", "most_fee", "places")
@@ -89,7 +89,7 @@ class _Groups:
         self.latest: dict[int, int] = {}
 
     def add(self, founder: int, place: int, cost: int, fee: int) -> tuple[int, int]:
-        """Append a spend, and return by how much it raises its group's maximum cost and maximum fee."""
+        """Append a spend to the conflict group `founder`. Return the rise in the group's maximum cost and fee."""
         row = len(self.places)
         before = self.latest.get(founder, row)
         most, most_fee = (0, 0) if before == row else (self.most[before], self.most_fee[before])
@@ -103,7 +103,7 @@ class _Groups:
         return max(0, cost - most), max(0, fee - most_fee)
 
     def rows(self, founder: int, first: int) -> Iterator[int]:
-        """Yield a group's rows at or after place `first`, newest first."""
+        """Yield the rows of the conflict group `founder` from series index `first` on, newest first."""
         row: int | None = self.latest[founder]
         while row is not None and self.places[row] >= first:
             yield row
@@ -113,10 +113,10 @@ class _Groups:
         return None if self.before[row] == row else self.before[row]
 
     def correction(self, founder: int, first: int, end: int) -> tuple[int, int]:
-        """Return the cost and fee corrections to the prefix sums for a group that began before the range.
+        """Return what to add to the cost and fee totals of `first:end` for a conflict group that began earlier.
 
-        Each is the group's maximum within the range, minus what its spends in the range added to the prefix
-        sum.
+        Each correction is the group's maximum within the range, minus what the group's spends in the range
+        added to the prefix sum.
         """
         rows = [row for row in self.rows(founder, first) if self.places[row] < end]
         before, last = self.before[rows[-1]], rows[0]
@@ -125,7 +125,7 @@ class _Groups:
         return most - added, most_fee - added_fee
 
     def largest(self, founder: int, first: int) -> tuple[int, int] | None:
-        """Return a group's maximum cost and fee at or after place `first`, or None if it has no spend there."""
+        """Return a conflict group's maximum cost and fee from series index `first` on, or None if it has none."""
         rows = list(self.rows(founder, first))
         return (max(self.costs[row] for row in rows), max(self.fees[row] for row in rows)) if rows else None
 
@@ -141,7 +141,7 @@ class _Payees:
         self.paid_before = Earlier()
 
     def add(self, place: int, before: Iterable[int | None]) -> None:
-        """Append a spend. `before` has, for each script that it pays, the place of the last payment to it, or None."""
+        """Append a spend. `before` has the series index of the last payment to each of its scripts, or None."""
         new = 0
         for earlier in before:
             if earlier is None:
@@ -152,7 +152,7 @@ class _Payees:
         self.first_paid.append(self.first_paid[-1] + new)
 
     def count(self, first: int, end: int) -> int:
-        """Return the number of distinct scripts paid in the range: new ones, plus those last paid before it."""
+        """Return the number of distinct scripts paid by the spends at series indexes `first:end`."""
         new = self.first_paid[end] - self.first_paid[first]
         if first == 0 or not self.paid_again:
             return new
@@ -161,11 +161,11 @@ class _Payees:
 
 
 class Series:
-    """The spends of one scope, in book order, with prefix sums for range totals.
+    """The spends of one wallet, recipient, client or grant, in ledger order, with prefix sums for range totals.
 
-    `founders` maps each position in the book to the first spend filed under the same outpoint, which identifies
-    its group. `again` has the places of spends whose group already occurs in this series, and `before` the
-    place of that previous occurrence.
+    Spends that replace one another form a group. `founders` maps each ledger position to the first spend of its
+    group. `again` has the series indexes of spends whose group already occurs in this series, and `before` the
+    index of that previous occurrence.
     """
 
     __slots__ = ("again", "before", "costs", "fees", "founders", "fresh", "groups", "payees", "positions")
@@ -182,10 +182,10 @@ class Series:
         self.payees = _Payees() if payees else None
 
     def add(self, position: int, cost: int, fee: int, paid_before: Iterable[int | None] = ()) -> None:
-        """Append a spend that is later in the book than all others in this series.
+        """Append the spend at ledger `position`, which must be later than all others in this series.
 
-        `paid_before` has, for each script that it pays, the position of this series' last payment to it, or
-        None.
+        `paid_before` has, for each script that the spend pays, the ledger position of this series' last payment
+        to that script, or None.
         """
         place, founder = len(self.positions), self.founders[position]
         fresh = 1
@@ -204,9 +204,7 @@ class Series:
         self.fresh.append(self.fresh[-1] + fresh)
 
     def _groups_with(self, founder: int) -> _Groups:
-        """Return the groups, first adding the spend `founder` to its group if it is in this series and not yet
-        added.
-        """
+        """Return the conflict groups, after adding the spend at position `founder` if it belongs and is missing."""
         if self.groups is None:
             self.groups = _Groups()
         if founder not in self.groups.latest:
@@ -216,20 +214,18 @@ class Series:
         return self.groups
 
     def _alone(self, founder: int) -> tuple[int, int, int] | None:
-        """Return the place, cost and fee of the still unreplaced spend `founder`, or None if it is not in this
-        series.
-        """
+        """Return the series index, cost and fee of the unreplaced spend at position `founder`, or None if absent."""
         at = self.place(founder)
         if at == len(self.positions) or self.positions[at] != founder:
             return None
         return at, self.costs[at + 1] - self.costs[at], self.fees[at + 1] - self.fees[at]
 
     def place(self, position: int) -> int:
-        """Return the number of spends in this series that come before a position in the book."""
+        """Convert a ledger position to a series index: the number of this series' spends before that position."""
         return bisect_left(self.positions, position)
 
     def usage(self, first: int, end: int) -> Usage:
-        """Return the usage of the places from `first` up to, but excluding, `end`."""
+        """Return the totals of the spends at series indexes `first:end`."""
         total, fees = self.costs[end] - self.costs[first], self.fees[end] - self.fees[first]
         count = self.fresh[end] - self.fresh[first]
         if first and self.groups is not None:
@@ -245,8 +241,9 @@ class Series:
     def usage_with(
         self, first: int, founder: int | None, cost: int, fee: int, paid_before: Iterable[int | None] = ()
     ) -> Usage:
-        """Return the usage from place `first` with one more spend appended. If `founder` is None, it starts a
-        new group.
+        """Return the totals from series index `first` on, plus one more spend.
+
+        `founder` identifies the group of spends that the new one conflicts with, or is None if there is none.
         """
         now = self.usage(first, len(self.positions))
         beside = None if founder is None else self._largest(founder, first)
@@ -262,7 +259,7 @@ class Series:
         )
 
     def _largest(self, founder: int, first: int) -> tuple[int, int] | None:
-        """Return a group's maximum cost and fee at or after place `first`, or None if it has no spend there."""
+        """Return a conflict group's maximum cost and fee from series index `first` on, or None if it has none."""
         if self.groups is not None and founder in self.groups.latest:
             return self.groups.largest(founder, first)
         alone = self._alone(founder)

@@ -106,7 +106,7 @@ def quorum_words(conditions: Conditions | None) -> str:
 
 
 def change_words(rule: ChangeRule) -> str:
-    """Format a change rule: who must agree to a loosening, its delay, and who may cancel it."""
+    """Format the rule for loosening a policy: who must agree, the delay, and who may cancel."""
     who = [f"node {name}" for name in rule.nodes]
     who += [str(rule.people)] if rule.people.groups else []
     cancel = f", cancelled by {', '.join(rule.cancel)}" if rule.cancel else ""
@@ -114,7 +114,7 @@ def change_words(rule: ChangeRule) -> str:
 
 
 def rescue_words(rule: RescueRule | None) -> str:
-    """Format a rescue rule: its destinations, maximum fee and action."""
+    """Format the rule for a rescue (emergency sweep): its destinations, maximum fee and action."""
     if rule is None:
         return "none"
     return f"to [{', '.join(rule.to.words)}], fee {sats(rule.fee_sats)}, {action_words(rule.then)}"

@@ -7,10 +7,10 @@ from policy.quorum import NO_DEMANDS, Conditions
 
 
 def at_least_the_action(new: Action, old: Action) -> bool:
-    """Return True if every spend that `new` approves is provably approved by `old`, given the same grants.
+    """Return True if every spend that the action `new` approves is provably also approved by `old`.
 
-    A grant replaces the owner's approval in a tier that only asks. A tier that requires a grant also needs all
-    its approvals.
+    Both are assumed to see the same grants (pre-approvals). A grant replaces the owner's approval in a tier
+    that only asks. A tier that requires a grant still needs all its approvals too.
     """
     if new.refuse or new.freeze:
         return True

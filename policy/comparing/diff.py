@@ -18,14 +18,14 @@ from policy.comparing.strictness import at_least_as_strict
 from policy.profile.profile import Profile
 
 MAX_STEPS = 3_000_000
-"""The step limit for proving the overall direction: a few seconds. Beyond it nothing is proved, so the change waits."""
+"""The step limit (a few seconds) for proving a new profile tighter. Beyond it, the change is delayed as if looser."""
 
 MAX_EDIT_STEPS = 500_000
-"""The step limit for all single changes together. Their directions are only displayed."""
+"""The total step limit for rating each single change as tighter or looser. Those ratings are only displayed."""
 
 
 class Direction(Enum):
-    """The direction of a change. BOTH is also used when neither direction can be proved."""
+    """The effect of a policy change on strictness. BOTH means mixed, or that neither direction can be proved."""
 
     SAME = "same"
     TIGHTER = "tighter"
@@ -35,9 +35,10 @@ class Direction(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One change: its path, its line in the new file (0 if it has none) and its description.
+    """One difference between two profiles: its key path, its line in the new file (0 if none) and its
+    description.
 
-    `direction` is that of this change alone. For a change in a base profile, `line` refers to the base's file.
+    `direction` rates this change alone. For a change in a base profile, `line` refers to the base's file.
     """
 
     direction: Direction
@@ -48,7 +49,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Diff:
-    """The overall direction of a new profile, and its individual changes."""
+    """A comparison of two profiles: whether the new one is tighter or looser overall, and the individual changes."""
 
     direction: Direction
     changes: tuple[Change, ...]
@@ -99,7 +100,7 @@ def _proved(new: Layers, old: Layers, effort: Effort) -> bool:
 
 
 def _from_proofs(*, stricter: bool, milder: bool) -> Direction:
-    """Return the direction, given whether the new profile is proved at least as strict, and at most as strict."""
+    """Return the direction, given proofs that new is at least (`stricter`) and at most (`milder`) as strict as old."""
     if stricter:
         return Direction.SAME if milder else Direction.TIGHTER
     return Direction.LOOSER if milder else Direction.BOTH

@@ -1,4 +1,4 @@
-"""Splits the difference between two profiles into single edits, each described and applied to the old profile alone."""
+"""Splits the difference between two profiles into single edits, so that each can be rated on its own."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from taproot import payee_text
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """One edit: its path, its line in the new profile (or 0), its description, and the old layers with it applied."""
+    """One edit: its key path, its new line (or 0), its description, and the old profile with only this edit applied."""
 
     path: str
     line: int
@@ -36,7 +36,7 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class _Pair:
-    """Corresponding layers of the old and new profiles. `was` and `now` are the profiles that they came from."""
+    """One old and one new profile file, without their bases, to compare. `was` and `now` are the full profiles."""
 
     old: Layer
     new: Layer
@@ -45,7 +45,7 @@ class _Pair:
 
 
 Part = tuple[str, int, str, Layer]
-"""An edit of one layer: path, line, description, and the layer with the edit applied."""
+"""An edit of one profile file (`Layer`): key path, line, description, and the file with the edit applied."""
 
 
 def edits(old: Profile, new: Profile) -> Iterator[Edit]:
@@ -80,7 +80,7 @@ def _chain(profile: Profile) -> list[Profile]:
 
 
 def _paired(old: Layers, new: Layers) -> list[tuple[int, int]]:
-    """Return (old index, new index) pairs of layers, matched by name and the rest by order."""
+    """Pair old and new profile files as (old index, new index): first by equal name, then the rest in order."""
     names = {layer.name: index for index, layer in enumerate(new)}
     pairs = [(index, names[layer.name]) for index, layer in enumerate(old) if layer.name in names]
     left = (index for index in range(len(old)) if index not in {at for at, _ in pairs})
@@ -89,7 +89,7 @@ def _paired(old: Layers, new: Layers) -> list[tuple[int, int]]:
 
 
 def _listed(old: Profile, new: Profile, before: Layers, after: Layers) -> Iterator[Edit]:
-    """Yield the edit to the set of listed scripts, which only `listed_for` uses. Affected rules get their own edits."""
+    """Yield one edit if the set of all listed payees changed, which matters to the `listed_for` condition."""
     if old.listed_scripts == new.listed_scripts:
         return
     listed = after[0].ground.listed
@@ -310,9 +310,7 @@ def _tiers(pair: _Pair) -> Iterator[Part]:
 
 
 def _insertion_index(earlier: tuple[Tier, ...], old: tuple[Tier, ...]) -> int:
-    """Return the index in `old` at which to insert a new tier: after the last tier that precedes it in the new
-    order.
-    """
+    """Return the index in `old` just after the last tier that is also in `earlier`, or 0 if there is none."""
     names = {tier.name for tier in earlier}
     return max((index + 1 for index, tier in enumerate(old) if tier.name in names), default=0)
 
@@ -355,7 +353,7 @@ def _unlocked(now: bool) -> str:
 def _clause_edits(
     group: str, old: tuple[Clause, ...], new: tuple[Clause, ...], written: tuple[Clause, ...], pair: _Pair
 ) -> Iterator[tuple[str, int, str, tuple[Clause, ...]]]:
-    """Yield the edits to one section of conditions. Texts are prefixed with the section's name, except for `when`."""
+    """Yield the edits to a rule's `when`, `unless` or `limits` conditions; `group` names which of the three."""
     prefix = "" if group == "when" else f"{group} "
     lines = {clause.key: clause.line for clause in written}
     before, after = {clause.key: clause for clause in old}, {clause.key: clause for clause in new}

@@ -19,10 +19,10 @@ from policy.profile.values import CoinSet, Destinations, Hours, Words
 
 @dataclass(frozen=True, slots=True)
 class Ground:
-    """The profile-level context that affects the meaning of clauses.
+    """The profile-wide values that affect what a condition means: time zone, `evil_nodes` and payee lists.
 
-    `evil` orders the values of `evil_nodes`: 0 for none, 1 for the default (1 if there are three or more
-    nodes), and n + 1 for an explicit n. `listed` has all scripts in the lists of the profile and its base.
+    `evil` ranks the number of nodes assumed malicious: 0 for none, 1 for the default, and n + 1 for an explicit
+    n. `listed` has all scripts in the lists of the profile and its base.
     """
 
     zone: str | None
@@ -31,14 +31,14 @@ class Ground:
 
 
 def ground_of(profile: Profile, listed: frozenset[bytes]) -> Ground:
-    """Return the context of one layer. `listed` has the listed scripts of all layers."""
+    """Return the profile-wide values that conditions depend on. `listed` includes the payees of base profiles."""
     evil = 1 if profile.evil_nodes is None else profile.evil_nodes + (profile.evil_nodes > 0)
     return Ground(None if profile.zone is None else profile.zone.name, evil, listed)
 
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A clause with its profile's context."""
+    """A rule's condition, with the profile-wide values (time zone, lists, `evil_nodes`) that affect its meaning."""
 
     clause: Clause
     ground: Ground
@@ -46,19 +46,19 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Fit:
-    """A tier, with its profile's context, that a spend is assumed to match."""
+    """A tier that a spend is assumed to match, with the profile-wide values that affect the tier's meaning."""
 
     tier: Tier
     ground: Ground
 
     @property
     def clauses(self) -> list[Held]:
-        """The tier's `when` clauses, which all hold for such a spend."""
+        """The tier's `when` conditions, all of which are true for a spend that matches the tier."""
         return [Held(clause, self.ground) for clause in self.tier.clauses]
 
     @property
     def unless(self) -> list[Held]:
-        """The tier's `unless` clauses, which do not all hold for such a spend."""
+        """The tier's `unless` conditions, which are not all true for a spend that matches the tier."""
         return [Held(clause, self.ground) for clause in self.tier.unless]
 
 
@@ -76,7 +76,7 @@ GROUNDED: dict[str, Callable[[Ground, Ground], bool]] = {
     # A newly listed script eventually satisfies any `listed_for`, so a larger list is looser.
     "listed_for": lambda a, b: a.listed <= b.listed,
 }
-"""For each context-dependent condition, a test that a clause true in the first context is true in the second."""
+"""For each condition that depends on profile-wide values: a test that truth in one profile carries to the other."""
 
 
 def implies(a: Held, b: Held) -> bool:
@@ -89,7 +89,7 @@ def implies(a: Held, b: Held) -> bool:
 
 
 def implies_undecided(a: Held, b: Held) -> bool:
-    """Return True if `b` is provably true or undecidable whenever `a` is.
+    """Return True if, whenever `a` is true or undecidable, `b` is provably true or undecidable too.
 
     Velocity clauses must be equal, because one window can be undecidable while another is not.
     """
@@ -146,7 +146,7 @@ def _excludes(a: Held, b: Held) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """Assumptions about a spend: the tiers that certainly match it and those that may. Each check uses up `effort`."""
+    """A proof's assumptions about a spend: the tiers that it certainly matches (`sure`) and may match (`maybe`)."""
 
     effort: Effort
     sure: tuple[Fit, ...]
@@ -154,12 +154,12 @@ class Known:
 
     @property
     def holding(self) -> list[Held]:
-        """The clauses known to hold."""
+        """The conditions that are true for the assumed spend, because it certainly matches their tiers."""
         return [held for fit in self.sure for held in fit.clauses]
 
     @property
     def not_failing(self) -> list[Held]:
-        """The clauses known to be true or undecidable."""
+        """The conditions that are true or undecidable for the assumed spend, because it may match their tiers."""
         return [held for fit in self.maybe for held in fit.clauses]
 
     def look(self, *groups: tuple[Clause, ...]) -> None:
@@ -237,7 +237,10 @@ def clash(known: Known) -> bool:
 
 
 def denied(rules: Iterable[tuple[Deny, Ground]], known: Known) -> bool:
-    """Return True if one of the deny rules provably applies. It applies with certainty if `known` has no `maybe`."""
+    """Return True if some deny rule provably refuses every spend that satisfies the assumptions in `known`.
+
+    If `known.maybe` is empty, the rule really matches; otherwise it may refuse only because it is undecidable.
+    """
     for rule, ground in rules:
         known.look(rule.clauses)
         if not rule.unless and _none_fails((Held(clause, ground) for clause in rule.clauses), known):
@@ -246,7 +249,7 @@ def denied(rules: Iterable[tuple[Deny, Ground]], known: Known) -> bool:
 
 
 def covers(new: Deny, new_ground: Ground, old: Deny, old_ground: Ground, effort: Effort) -> bool:
-    """Return True if the new deny rule applies whenever the old one does, and with certainty whenever that does."""
+    """Return True if the deny rule `new` refuses whatever `old` refuses, and is a sure match whenever `old` is."""
     looks = sum([_weight(clause) for clause in (*new.clauses, *new.unless)])
     effort.spend(1 + looks * (len(old.clauses) + len(old.unless)))
     theirs = [Held(clause, old_ground) for clause in old.clauses]

@@ -1,4 +1,4 @@
-"""A profile and its bases as comparable layers, without line numbers, so that equal layers have equal meaning."""
+"""Splits a profile into layers, one for itself and one for each base that it extends, so they can be compared."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from taproot import Network
 
 @dataclass(frozen=True, slots=True)
 class Layer:
-    """One profile without its base and without line numbers.
+    """The rules of one profile file, without the base that it extends and without line numbers, for comparison.
 
-    `tiers` is None if an extending profile defers to its base. `settings` is in the order of SETTINGS.
+    `tiers` is None if the file has none and uses only its base's. `settings` is in the order of SETTINGS.
     """
 
     name: str
@@ -45,7 +45,7 @@ Layers = tuple[Layer, ...]
 
 
 def layers_of(profile: Profile) -> Layers:
-    """Return the layers of a profile and all its bases."""
+    """Return the rules of a profile and of each base that it extends, one `Layer` for each file."""
     layers: list[Layer] = []
     listed, current = profile.listed_scripts, profile
     while True:
@@ -93,7 +93,7 @@ def _bare_tier(tier: Tier) -> Tier:
 
 
 def rescue_ways(layers: Layers) -> Layers | None:
-    """Return the layers that judge a rescue (see `policy.judging.rescuing`), or None if there is no rescue."""
+    """Return the rules that apply to a rescue (emergency sweep), or None if the profile allows no rescue."""
     if layers[-1].rescue is None:
         return None
     return tuple(

@@ -81,13 +81,13 @@ def _single(rule: Velocity) -> Iterator[Velocity]:
 
 
 def _leaves(new: Layers, old: Layers) -> bool:
-    """Return True if no recovery leaf is newly allowed. A leaf is allowed only if every layer allows it."""
+    """Return True if `new` allows no recovery leaf that `old` forbids. A profile and its bases must all allow one."""
     mine, theirs = _allowed(new), _allowed(old)
     return theirs is None or (mine is not None and mine <= theirs)
 
 
 def _allowed(layers: Layers) -> frozenset[str] | None:
-    """Return the allowed leaves, or None if no layer limits them, as when a single edit has removed the base."""
+    """Return the recovery leaves that all layers allow, or None if no layer restricts them."""
     named = [layer.leaves for layer in layers if layer.leaves is not None]
     return frozenset.intersection(*named) if named else None
 
@@ -126,7 +126,7 @@ def _intents(new: Layers, old: Layers) -> bool:
 
 
 def _intent(new: IntentRule | None, old: IntentRule) -> bool:
-    """Return True if `new` requires intents from no more devices than `old`. An empty set means any device."""
+    """Return True if `new` accepts payment intents only from devices that `old` accepts (empty means any device)."""
     return new is not None and (not old.devices or (bool(new.devices) and new.devices <= old.devices))
 
 
@@ -134,7 +134,7 @@ def _intent(new: IntentRule | None, old: IntentRule) -> bool:
 
 
 def _alarms(new: Layers, old: Layers) -> bool:
-    """Return True if others can freeze for no shorter a time, and no more drills per day are allowed."""
+    """Return True if `new` neither shortens freezes by others nor allows more drills (test signatures) per day."""
     longest = [max((layer.freeze_ms or 0 for layer in layers), default=0) for layers in (new, old)]
     fewest = [
         min((layer.drills for layer in layers if layer.drills is not None), default=0)
@@ -144,7 +144,7 @@ def _alarms(new: Layers, old: Layers) -> bool:
 
 
 def _rescue(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Return True if there is no new rescue, or if its rules are at least as strict as the old rescue's."""
+    """Return True if `new` allows no rescue (emergency sweep), or allows one under rules no looser than `old`."""
     mine, theirs = rescue_ways(new), rescue_ways(old)
     return mine is None or (theirs is not None and at_least_as_strict(mine, theirs, effort))
 
@@ -153,7 +153,7 @@ def _rescue(new: Layers, old: Layers, effort: Effort) -> bool:
 
 
 def _change(new: Layers, old: Layers) -> bool:
-    """Return True if the combined change rule of all layers is at least as strict as before."""
+    """Return True if loosening the policy needs at least the same approvals and delay under `new` as under `old`."""
     mine, theirs = _together(new), _together(old)
     return (
         set(mine.nodes) >= set(theirs.nodes)
@@ -220,10 +220,10 @@ def _at_least(new: Fit, old: Fit, holding: list[Held]) -> bool:
 
 
 def _tiers(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Return True if the tiers of each old layer are enforced by the tiers of some new layer.
+    """Return True if the tiers of each old profile file are enforced by the tiers of some new file.
 
-    Old layers with different `evil_nodes` may need two grants at once, which is refused, so those values must
-    be kept.
+    If the old files differ in `evil_nodes`, a spend may need two grants (pre-approvals) at once and be refused
+    for that. The new files must then keep those `evil_nodes` values, so that the refusal remains.
     """
     denies, two = _denies(new), len({layer.ground.evil for layer in old}) > 1
     return all(
@@ -238,8 +238,9 @@ def _tiers(new: Layers, old: Layers, effort: Effort) -> bool:
 
 
 def _verdict_overflow(new: Layers, old: Layers) -> bool:
-    """Return True unless the tiers changed while the old quorum requirements could overflow a verdict, which
-    refuses.
+    """Return True if the old quorum requirements always fit in a verdict, or if the tiers are unchanged.
+
+    Requirements that do not fit cause a refusal, so changing such tiers could allow a spend that was refused.
     """
     quorums = [tier.quorum for layer in old for tier in layer.tiers or () if tier.quorum is not None]
     never = {roles for conditions in quorums for roles in conditions.never_only}
@@ -255,7 +256,7 @@ def _refuses(fit: Fit) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Pair:
-    """The new and old tiers of one layer. In each list, the first match decides.
+    """Compares the tier lists of a new and an old profile file. In each list, the first matching tier decides.
 
     Two fields only save work: `alike` is the length of the lists' common prefix, and `places` maps a new tier's
     name to its index.
@@ -270,7 +271,7 @@ class _Pair:
 
     @classmethod
     def of(cls, new: Layer, old: Layer, denies: list[tuple[Deny, Ground]], effort: Effort) -> _Pair:
-        """Pair the tiers of two layers, each with its context."""
+        """Build the comparison of the tiers in `new` and `old`. `denies` are the new profile's deny rules."""
         mine = tuple(Fit(tier, new.ground) for tier in new.tiers or ())
         theirs = tuple(Fit(tier, old.ground) for tier in old.tiers or ())
         alike = next(
@@ -287,8 +288,8 @@ class _Pair:
         )
 
     def _kept(self, index: int) -> bool:
-        """Return True if the old tiers are no stricter for any spend whose first certain match is the new tier
-        `index`.
+        """Return True if every spend that the new tier `index` decides is treated at least as strictly as
+        before.
 
         The old tiers are checked in order, up to one that certainly matches. Earlier ones that may match also
         count.
@@ -311,7 +312,7 @@ class _Pair:
         return self._never_first(self.new, index, known) or denied(self.denies, known)
 
     def _answered(self, new: int, old: int) -> bool:
-        """Return True if the requirements of tier `old` are met whenever tier `new` is the first certain match."""
+        """Return True if the old tier at index `old` is still enforced on spends decided by the new tier at `new`."""
         mine, theirs = self.new[new], self.old[old]
         if _at_least(mine, theirs, mine.clauses):
             return True
@@ -332,16 +333,15 @@ class _Pair:
         )
 
     def _shadowed_by(self, index: int, theirs: Fit) -> bool:
-        """Return True if the old tier appears unchanged before the new tier `index`, and so matches its spends
-        first.
-        """
+        """Return True if the old tier `theirs` appears unchanged in the new list, before position `index`."""
         at = self.places.get(theirs.tier.name, index)
         return at < index and self.new[at] == theirs
 
     def _noticed(self, index: int) -> bool:
-        """Return True if the notifications and freezes of the old tier `index` still happen.
+        """Return True if the notifications and freezes of the old tier `index` still happen under the new
+        profile.
 
-        A tier that allows spends notifies about those. If they are now refused, no notification is needed.
+        If the old tier allowed a spend with a notification and the new profile refuses it, none is needed.
         """
         theirs = self.old[index]
         notify, freeze = theirs.tier.notify, theirs.tier.then.freeze
@@ -366,7 +366,7 @@ class _Pair:
         ]
 
     def _never_first_both(self, new: int, old: int) -> bool:
-        """Return True if no spend has both of these tiers as its first certain match."""
+        """Return True if no spend is decided both by the new tier at index `new` and by the old tier at `old`."""
         both = Known(self.effort, (self.new[new], self.old[old]))
         return clash(both) or self._never_first(self.new, new, both) or self._never_first(self.old, old, both)
 

@@ -1,7 +1,7 @@
-"""Advice for each tag on what would change a verdict.
+"""Advice on what would change a verdict, for each kind of reason (tag) that a policy can give.
 
 Like reasons, advice is shown only to the node's owner. It points to the rule involved without recommending that
-it be loosened. It guarantees nothing, since a changed spend is judged again under all rules.
+the rule be loosened. It guarantees nothing, since a changed spend is judged again under all rules.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ Advise = Callable[[Look], str]
 
 
 def advice(reason: Reason, profile: Profile, facts: Facts) -> str:
-    """Return what would resolve `reason`. Never raises."""
+    """Return advice on what to change so that `reason` no longer holds the spend back. Never raises."""
     try:
         return ADVICE[reason.tag](Look(reason, layer_of(reason, profile) or profile, facts))
     except Exception as error:
@@ -337,4 +337,4 @@ ADVICE: dict[str, Advise] = {
     "policy-swap-open": _fixed("wait until a swap is paid or times out, or raise limits.swaps.open"),
     **{condition.tag: _condition for condition in CONDITIONS.values()},
 }
-"""The advice function for each tag."""
+"""The function that writes the advice for each kind of reason, by the reason's tag."""

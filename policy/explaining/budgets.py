@@ -24,7 +24,7 @@ MAX_RECIPIENTS = 20
 """The maximum number of recipients for which a per-recipient limit is shown."""
 
 _DUMMY_OUTPOINT = OutPoint(bytes(32), 0xFFFFFFFF)
-"""The outpoint of a dummy booking. No transaction can spend it."""
+"""The outpoint of a dummy spend used in budget calculations. No real transaction can spend it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,17 +47,17 @@ MEASURES = (
     Measure("fees", lambda rule: rule.fees_sats, lambda usage: usage.fees_sats, sats),
     Measure("recipients", lambda rule: rule.recipients, lambda usage: usage.recipients, _count),
 )
-"""All measures, in display order."""
+"""The quantities that a spending limit over time can restrict, in display order."""
 
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """The current state of one limit.
+    """How much of one spending limit over time this node has used, and when more becomes available.
 
-    `rule` is the name of the rule that contains it, or "" for `limits.velocity`. `whose` describes the
+    `rule` is the name of the tier that contains the limit, or "" for `limits.velocity`. `whose` describes the
     recipient or requester, or is "" for the whole wallet. `limit` is the wallet's limit and `part` this node's
-    share. `more_ms` and `all_ms` are the times until some, and all, of the usage leaves the window; None means
-    never or unknown.
+    portion of it. `more_ms` and `all_ms` are the times until some, and all, of the usage leaves the window;
+    None means never or unknown.
     """
 
     profile: str
@@ -180,7 +180,7 @@ def stand(
     clock: ClockReading,
     book: Book,
 ) -> Budget:
-    """Return the current state of one limit for one scope."""
+    """Return how much of one velocity limit the spends in `scope` have used, and when more becomes available."""
     limit = measure.limit(rule) or 0
     start_ms = rule.window.start_ms(clock.now_ms, in_doubt=clock.rolls)
     used = measure.used(book.usage(start_ms, scope))
@@ -238,5 +238,5 @@ def _time_until_free(
 
 
 def assumed(profile: Profile, wallet: WalletFacts) -> str:
-    """Format the parameters that determine a node's share, such as "2-of-3, 1 assumed evil"."""
+    """Format the parameters that set a node's portion of a wallet limit, such as "2-of-3, 1 assumed evil"."""
     return f"{fewest_signers(profile, wallet)}-of-{wallet.n}, {evil_nodes(profile, wallet)} assumed evil"

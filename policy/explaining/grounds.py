@@ -1,4 +1,4 @@
-"""Finds the profile layer, tier and condition that a reason came from."""
+"""Finds the profile file (the profile itself or a base), tier and condition behind one reason of a verdict."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from policy.verdict import Reason
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """A reason with its context. `profile` is the layer that it came from, as far as its line shows."""
+    """One reason of a verdict, with the facts and the profile file (itself or a base) that produced the reason."""
 
     reason: Reason
     profile: Profile
@@ -62,7 +62,7 @@ class Look:
 
 
 def layer_of(reason: Reason, profile: Profile) -> Profile | None:
-    """Return the layer of `profile` that `reason` came from, or None if that is ambiguous."""
+    """Return the profile, `profile` itself or a base, that `reason` came from, or None if that is ambiguous."""
     candidates = []
     layer: Profile | None = profile
     while layer is not None:
@@ -75,7 +75,7 @@ def layer_of(reason: Reason, profile: Profile) -> Profile | None:
 
 
 def _lines(layer: Profile) -> set[int]:
-    """Return the lines that rules other than tiers can cite."""
+    """Return the line numbers of a profile's settings and rules, other than tiers, that a reason can refer to."""
     lines = {rule.line for rule in layer.velocity or ()} | {rule.line for rule in layer.deny}
     lines |= {written.line for written in layer.written.values()}
     return lines | {

@@ -184,7 +184,7 @@ CONDITION_WORDS: dict[str, Say] = {
     "leaf_timed": _flag("its leaf has a lock time", "no leaf with a lock time is used"),
     "outsiders": _flag("participants other than nodes may also sign", "only nodes sign"),
 }
-"""The phrase for each condition, by key."""
+"""The function that describes each policy condition in plain language, by the condition's key."""
 
 SETTING_WORDS: dict[str, str] = {
     "baseline.max_inputs": "A spend uses at most {} coins.",

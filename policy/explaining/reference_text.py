@@ -1,4 +1,4 @@
-"""The hand-written sections of the reference page."""
+"""The fixed prose sections of the generated policy language reference, `docs/policy.md`."""
 
 from __future__ import annotations
 

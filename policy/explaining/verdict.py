@@ -22,10 +22,9 @@ _HEADS = {
 
 @dataclass(frozen=True, slots=True)
 class Explained:
-    """One reason with its advice, which is "" if nothing needs to change.
+    """One reason of a verdict with its advice, which is "" if nothing needs to change.
 
-    `profile` names the file that `line` refers to, if the policy has several layers and the layer is
-    unambiguous.
+    If the policy extends a base, `profile` names the file that `line` refers to, where that is known.
     """
 
     outcome: Outcome

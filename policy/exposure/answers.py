@@ -1,4 +1,4 @@
-"""Probes the real judge with synthetic spends, to find out which approvals a node needs before it signs."""
+"""Evaluates a node's profile on synthetic spends, to find out which approvals the node needs before it signs."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _FAR_MS = 400 * 86_400_000
 
 @dataclass(frozen=True, slots=True, order=True)
 class Need:
-    """What a node needs before it approves: its owner, other approvers, a grant or a delay. All False is automatic."""
+    """What a node needs before it signs: its owner's or others' approval, a grant (pre-approval), a delay, or none."""
 
     owner: bool = False
     people: bool = False
@@ -44,7 +44,7 @@ class Need:
 
     @property
     def humans(self) -> bool:
-        """True if a person must approve the spend or must have issued a grant for it."""
+        """True if a person must approve the spend, either when asked or in advance by a grant."""
         return self.owner or self.people or self.grant
 
     @property
@@ -60,7 +60,7 @@ ALONE = Need()
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The easiest way to get a node's approval: its `need` (None if it never signs), quorum requirements and tiers."""
+    """The least that a node needs to approve a spend (`need`; None if it never does), and the tiers that decide."""
 
     need: Need | None
     conditions: Conditions = NO_DEMANDS
@@ -70,10 +70,10 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node of the wallet, with its role and the profile that the survey probes.
+    """A node under analysis: its role, and the profile that is evaluated on synthetic spends.
 
     Synthetic spends pay no fee, so `profile` has no minimum fee. `digest` is still that of the active profile.
-    If `is_unaided`, no approvals or grants are tried.
+    If `is_unaided`, only spends without any approval or pre-approval (grant) are tried.
     """
 
     role: str
@@ -83,7 +83,7 @@ class Member:
 
     @classmethod
     def of(cls, role: str, profile: Profile) -> Member:
-        """Return the member for a node with this role and active profile."""
+        """Prepare a node with this role and active profile for analysis, by removing its minimum fees."""
         return cls(role, feeless(profile), profile.digest)
 
     @property
@@ -114,7 +114,7 @@ def feeless(profile: Profile) -> Profile:
 
 
 def made_spend(place: Place, sats: int, now: Circumstance, profile: Profile) -> Spend:
-    """Build a spend of one coin, paid in full to `place`, with no fee."""
+    """Build a synthetic spend of one coin worth `sats`, paid in full to the destination `place`, with no fee."""
     each, rest = divmod(sats, now.outputs)
     amounts = [each + (number < rest) for number in range(now.outputs)]
     sequence = 0xFFFFFFFD if now.replaceable else 0xFFFFFFFE
@@ -148,7 +148,7 @@ def facts_for(
 
 
 def _book(place: Place, now: Circumstance) -> Book:
-    """Return an empty book or, if the recipient counts as paid before, one with an old payment of zero."""
+    """Return an empty spending history or, if `now.paid_before`, one with an old zero payment to `place`."""
     if not now.paid_before:
         return Book()
     return Book.of(
@@ -180,7 +180,7 @@ def _hopeless(profile: Profile, judgement: Judgement) -> bool:
 
 
 def _helped(member: Member, plain: Facts, place: Place, need: Need) -> Iterator[Facts]:
-    """Yield the facts with `need` satisfied, once for each distinct delay if it includes waiting."""
+    """Yield `plain` with the approvals in `need` added. If `need` includes a delay, yield once per delay."""
     assert plain.clock is not None
     now_ms = plain.clock.now_ms
     changes = plain
@@ -223,7 +223,7 @@ def _people(profile: Profile, now_ms: int) -> tuple[PersonSaid, ...]:
 
 
 def _fitting(profile: Profile, facts: Facts) -> Iterator[str]:
-    """Yield the name of the deciding tier in each layer."""
+    """Yield the name of the first matching tier in the profile and in each of its bases."""
     for layer in layers(profile):
         tier = fitting_tier(layer, facts)
         if tier is not None:

@@ -1,4 +1,4 @@
-"""Amount bands. All amounts between two neighbouring thresholds of the profiles get the same answers."""
+"""Splits payment amounts into ranges ("bands") within which every node's policy gives the same outcome."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _EACH = frozenset({"each_up_to", "each_above"})
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """Each node's answer for one destination class, one circumstance, and amounts in (`above`, `up_to`] sats."""
+    """What each node needs to approve a payment in (`above`, `up_to`] sats to `place`, in the situation `now`."""
 
     place: Place
     now: Circumstance
@@ -63,7 +63,7 @@ def thresholds(profile: Profile, wallet: WalletFacts, outputs: int = 1) -> Itera
 def cells(
     members: Sequence[Member], wallet: WalletFacts, places: Iterable[Place], nows: Sequence[Circumstance]
 ) -> Iterator[Cell]:
-    """Yield a cell for every destination class, circumstance and band, probing each band at its largest amount."""
+    """Yield each node's requirements for every destination class, situation and range of amounts."""
     for now in nows:
         own = {member.role: set(thresholds(member.profile, wallet, now.outputs)) for member in members}
         cuts = set[int]().union(*own.values())
@@ -104,7 +104,7 @@ def satisfied(
 
 
 def signs(cell: Cell, quorum: Quorum, digests: Mapping[str, bytes], needs: frozenset[Need]) -> bool:
-    """Return True if every node in `quorum` signs with one of `needs` and accepts that quorum."""
+    """Return True if every node in `quorum` accepts that quorum and requires only something listed in `needs`."""
     return all(
         cell.answers[role].need in needs and satisfied(cell.answers[role].conditions, quorum, digests)
         for role in quorum

@@ -1,7 +1,7 @@
-"""The inputs of rules other than destination and amount: requester, time, coin and number of outputs.
+"""Enumerates the situations in which to analyse a spend: its requester, time, coin and number of outputs.
 
-Only the inputs that some rule checks are varied. An attacker picks the most favourable ones, so anything
-possible under one circumstance counts as possible.
+Only the values that some rule checks are varied. An attacker picks the most favourable situation, so anything
+possible in one situation counts as possible.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from policy.profile.values import CoinSet, Hours, Value, Words
 from taproot import OutPoint, WalletPath
 
 MAX_CIRCUMSTANCES = 64
-"""The maximum number of circumstances examined. The survey reports when there are more."""
+"""The maximum number of combinations of requester, time, coin and outputs examined. Any excess is reported."""
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _COIN = OutPoint(b"\x5a" * 32, 0)
@@ -42,7 +42,7 @@ class Circumstance:
 
 
 def circumstances_of(profiles: Iterable[Profile], now_ms: int) -> tuple[tuple[Circumstance, ...], bool]:
-    """Return the circumstances that the profiles distinguish, and True if that list was truncated."""
+    """Return the situations (requester, time, coin, outputs) that the rules tell apart, and True if truncated."""
     every = tuple(profiles)
     clauses = [clause for profile in every for clause in clauses_of(profile)]
     keys = {clause.key for clause in clauses}

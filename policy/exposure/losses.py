@@ -32,7 +32,7 @@ from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Vel
 from taproot.spend import MAX_MONEY_SATS
 
 MAX_SWITCHES = 3
-"""The maximum number of velocity-dependent rules that are tried both with and without budget left."""
+"""The maximum number of rules with a `velocity` condition that are analysed both with and without budget left."""
 
 DAY = Rolling(86_400_000)
 _AUTOMATIC = frozenset({ALONE, Need(wait=True)})
@@ -58,11 +58,11 @@ class Payments:
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """The most that can be spent to `place` ("" for any) in a window with these nodes stolen. None means
-    everything.
+    """The most that a thief with the `stolen` nodes can spend in `window` to the destination `place` ("" for
+    any).
 
-    `exact` is True if replaying the plan reached `sats`; otherwise it is an upper bound. `waits` is True if
-    part of the loss needs a delay that nobody cancels.
+    `sats` is None for the whole balance. `exact` is True if simulating `plan` reached `sats`; otherwise `sats`
+    is an upper bound. `waits` is True if part of the loss needs a delay that nobody cancels.
     """
 
     stolen: tuple[str, ...]
@@ -156,7 +156,7 @@ def _without(tier: Tier, names: set[str]) -> Iterator[Tier]:
 
 
 def _budgets(member: Member, cell: Cell, wallet: WalletFacts, horizon: Window) -> Iterator[Budget]:
-    """Yield every budget of `member` that a payment in `cell` uses."""
+    """Yield every spending limit of the node `member` that a payment of the kind in `cell` counts against."""
     facts = facts_for(member, cell.place, cell.up_to, cell.now, wallet)
     for depth, layer in enumerate(layers(member.profile)):
         tier = fitting_tier(layer, facts)
@@ -244,7 +244,7 @@ class Thefts:
     def _rehearsed(
         self, taken: Packed, ways: Mapping[Way, tuple[Cell, Quorum, bool]], stolen: Quorum, window: Window
     ) -> bool:
-        """Return True if the plan succeeds against the real judge and real books."""
+        """Return True if the honest nodes' policies sign the whole theft plan `taken` in a simulation."""
         theft = Rehearsal(self._members, self._wallet, stolen)
         for part in taken.plan:
             cell, signers, _ = ways[part.way]
@@ -254,8 +254,9 @@ class Thefts:
     def _ways(
         self, cell: Cell, stolen: Quorum, window: Window, budgets: dict[str, Budget]
     ) -> Iterator[tuple[Way, Quorum, bool]]:
-        """Yield each minimal set of honest nodes that signs `cell` with the stolen ones, and add its limits to
-        `budgets`.
+        """Yield each minimal set of honest nodes that, with the `stolen` nodes, signs the payments in `cell`.
+
+        The spending limits of those honest nodes are added to `budgets`.
         """
         honest = [role for role in self._faces if role not in stolen]
         for chosen in self._chosen(cell, honest):
@@ -280,7 +281,10 @@ class Thefts:
                 yield Way(frozenset(uses), cell.above + 1, cell.up_to), group, waits
 
     def _chosen(self, cell: Cell, honest: list[str]) -> Iterator[dict[str, str]]:
-        """Yield every combination of one automatically approving profile variant per honest node that has one."""
+        """Yield each way to pick, for every honest node, a profile variant that approves `cell` automatically.
+
+        The variants have budgets empty or used up (see `faces`). A node with no approving variant is left out.
+        """
         options = {
             role: [
                 key
@@ -295,7 +299,7 @@ class Thefts:
 
 
 def _joined(seen: Mapping[Way, tuple[Cell, Quorum, bool]]) -> dict[Way, tuple[Cell, Quorum, bool]]:
-    """Merge the ways that use the same budgets and whose amount ranges touch or overlap."""
+    """Merge the signing options (`Way`) that use the same budgets and whose amount ranges touch or overlap."""
     groups: dict[frozenset[str], list[Way]] = {}
     for way in seen:
         groups.setdefault(way.budgets, []).append(way)

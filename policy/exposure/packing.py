@@ -1,7 +1,7 @@
-"""Maximises the amount that rotating quorums can spend, as a small packing problem.
+"""Maximises the amount that a thief can spend by alternating between quorums, as a small packing problem.
 
-A way to sign lists the budgets that each of its payments uses (those of its honest signers) and the range of
-one payment's amount. The goal is the largest total that the budgets allow.
+A `Way` is one option for getting a payment signed. It lists the budgets that each payment uses (those of its
+honest signers) and the range of one payment's amount. The goal is the largest total that the budgets allow.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ MAX_BRANCHES = 40
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """One way to sign: the names of the budgets it uses, and the minimum and maximum amount of one payment."""
+    """One option for getting payments signed: the budgets that it uses, and the range of one payment's amount."""
 
     budgets: frozenset[str]
     low: int
@@ -29,7 +29,7 @@ class Way:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A number of payments by one way, totalling `sats`."""
+    """One step of a spending plan: `payments` payments that total `sats`, all signed through the option `way`."""
 
     way: Way
     payments: int
@@ -43,7 +43,7 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class Packed:
-    """The maximum total and a plan for it. If `exact` is False, the plan falls short and `sats` is an upper bound."""
+    """The most that the budgets allow (`sats`), and a plan to spend it. Unless `exact`, `sats` is an upper bound."""
 
     sats: int
     exact: bool
@@ -116,7 +116,7 @@ def _usable(way: Way, sums: Mapping[str, int], counts: Mapping[str, int]) -> boo
 
 
 def _best(ways: Iterable[Way]) -> tuple[Way, ...]:
-    """Drop each way that another dominates, by covering its amounts with a subset of its budgets."""
+    """Drop each signing option for which another covers the same amounts with a subset of the budgets."""
     kept: list[Way] = []
     for way in sorted(set(ways), key=lambda way: (len(way.budgets), way.low, -way.high, sorted(way.budgets))):
         if not any(
@@ -127,7 +127,7 @@ def _best(ways: Iterable[Way]) -> tuple[Way, ...]:
 
 
 def _in_turns(ways: tuple[Way, ...], sums: Mapping[str, int], counts: Mapping[str, int]) -> Packed | None:
-    """Solve with `rotate` if the ways are all k-subsets of some amount budgets, with one amount range. Else None."""
+    """Solve with `rotate` if the options are all k-subsets of the amount budgets and share one range, else None."""
     names = sorted(frozenset().union(*(way.budgets for way in ways)))
     needed = {len(way.budgets) for way in ways}
     alike = len(needed) == len({(way.low, way.high) for way in ways}) == 1
@@ -149,7 +149,10 @@ def _in_turns(ways: tuple[Way, ...], sums: Mapping[str, int], counts: Mapping[st
 
 @dataclass(frozen=True, slots=True)
 class _Problem:
-    """The integer program: z_k payments by way k carry low_k * z_k + w_k, with 0 <= w_k <= (high_k - low_k) * z_k."""
+    """The integer program that maximises the total spent within the budgets.
+
+    Signing option k makes z_k payments that total low_k * z_k + w_k, with 0 <= w_k <= (high_k - low_k) * z_k.
+    """
 
     ways: tuple[Way, ...]
     sums: Mapping[str, int]
@@ -208,7 +211,7 @@ class _Problem:
     def _branch(
         self, least: tuple[int, ...], most: tuple[int | None, ...]
     ) -> tuple[int, tuple[Fraction, ...], tuple[Fraction, ...]] | None:
-        """Solve the relaxation with bounds on each way's number of payments. Return None if that is infeasible."""
+        """Solve the linear relaxation with each option's payment count bounded. Return None if that is infeasible."""
         size, rows = len(self.ways), []
         zero = (Fraction(0),) * size
         for budgets, by_sum in ((self.sums, True), (self.counts, False)):

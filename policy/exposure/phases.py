@@ -16,12 +16,13 @@ from policy.exposure.packing import Packed, Part, Way, pack
 
 MAX_ORDERED = 6
 MAX_ORDERS = 100
-"""Above these numbers of budgets or orders, the orders are not enumerated and the result is an upper bound."""
+"""With more tier budgets (`MAX_ORDERED`) or spending orders than this, only an upper bound is computed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """One limit over the horizon: its capacity, how many `times` it can be used in full, and its scope.
+    """A node's spending limit over the analysed period: its total capacity, and how many `times` it can be
+    filled.
 
     Budgets with the same `scope` count the same spends. If `of_tier`, the budget limits only the spends of its
     tier.
@@ -43,7 +44,7 @@ class Budget:
 
 
 def in_phases(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed | None:
-    """Return the most that can be spent over all orders of phases, or None if it is unbounded."""
+    """Return the most that can be spent, over all orders of using up the tier budgets, or None if unbounded."""
     total, exact, plan = 0, True, list[Part]()
     for group in _independent_groups(ways):
         packed = _solve_group(group, {name: budgets[name] for way in group for name in way.budgets})
@@ -93,7 +94,7 @@ def _solve_group(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed
 
 
 def _orders(ordered: list[Budget]) -> Iterator[tuple[Budget, ...]]:
-    """Yield the orders that could be optimal, in which a smaller budget never follows a larger one of its scope."""
+    """Yield the useful orders of using up tier budgets: of two that count the same spends, the smaller first."""
     if len(ordered) > MAX_ORDERED:
         return
     kept = []
@@ -111,7 +112,7 @@ def _orders(ordered: list[Budget]) -> Iterator[tuple[Budget, ...]]:
 def _in_order(
     ways: tuple[Way, ...], budgets: Mapping[str, Budget], order: tuple[Budget, ...]
 ) -> Packed | None:
-    """Solve for one order, with a copy of each way for every phase in which all its tiers are still usable."""
+    """Return the most that can be spent if the tier budgets are used up in `order`, or None if it is unbounded."""
     copies: dict[Way, tuple[int, Way]] = {}
     for phase in range(len(order) + 1):
         over = {budget.name for budget in order[:phase]}
@@ -139,7 +140,7 @@ def _scopes(way: Way, budgets: Mapping[str, Budget]) -> set[str]:
 
 
 def _nested(way: Way, budgets: Mapping[str, Budget], ordered: list[Budget]) -> Iterator[str]:
-    """Yield the budgets that bound `way` in any order: its own, and the larger tier budgets of the same scopes."""
+    """Yield the budgets that limit `way` in any spending order: its own, and larger tier budgets of equal scope."""
     for name in way.budgets:
         mine = budgets[name]
         yield name

@@ -1,4 +1,4 @@
-"""Destination classes ("places"). One sample script represents all destinations that no rule distinguishes."""
+"""Groups destinations into classes (`Place`) that no policy rule tells apart, each with one sample script."""
 
 from __future__ import annotations
 
@@ -29,9 +29,10 @@ _OWN_SCRIPT = b"\x51\x20" + bytes.fromhex("0a7e55e7") * 8
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A class of destinations: its name, a sample script, and its number of scripts (None if unlimited).
+    """A class of destinations that all rules treat alike: its name, a sample script, and its size (None: no
+    limit).
 
-    `own` marks the wallet itself. `listed` is True if a list or rule of some profile names the class.
+    `own` is True for the wallet itself. `listed` is True if a list or rule of some profile names the class.
     """
 
     name: str
@@ -131,7 +132,7 @@ def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
 def _named(
     groups: dict[tuple[object, ...], list[bytes]], sets: list[tuple[str, Destinations]]
 ) -> list[Place]:
-    """Return a class for each group, named after the lists that contain it. Duplicate names are numbered."""
+    """Return a destination class for each group of scripts, named after its lists. Duplicate names are numbered."""
     places, times = [], dict[str, int]()
     for scripts in groups.values():
         names = dict.fromkeys(

@@ -1,4 +1,4 @@
-"""Simulates a theft by replaying a plan of payments against the real judge and real books."""
+"""Simulates a theft by evaluating a plan of payments under each node's policy, tracking the budgets as they fill."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from taproot import OutPoint
 
 MAX_PAYMENTS = 400
 MAX_STEPS = 1_000
-"""The limits on payments and time steps. Larger plans are not replayed."""
+"""The most payments (`MAX_PAYMENTS`) and time steps in a simulated theft. A larger plan is not verified."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class _Payment:
 
 
 class Rehearsal:
-    """A simulated theft, in which the honest nodes start with empty books and the thief controls the `stolen` nodes."""
+    """A simulated theft: the thief controls the `stolen` nodes, and the honest ones start with unused budgets."""
 
     def __init__(self, members: Mapping[str, Member], wallet: WalletFacts, stolen: Quorum) -> None:
         self._members, self._wallet, self._stolen = members, wallet, stolen

@@ -1,8 +1,8 @@
-"""Surveys all profiles of one wallet: who can sign what, and the effect of lost or stolen nodes.
+"""Analyses all profiles of one wallet together: who can sign what, and the effect of lost or stolen nodes.
 
-Every amount at which some profile's answer changes is a threshold. The real judge is probed once per
-destination class between each two thresholds, and its answer holds for that whole band. Quorums are then
-enumerated, which limits the number of nodes.
+Every amount at which some profile's outcome changes is a boundary. Each profile is evaluated once per class of
+destinations between each two boundaries, and its outcome holds for that whole range ("band"). All quorums are
+then enumerated, so only small wallets can be analysed.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from policy.profile.wording import sats
 from taproot.spend import MAX_MONEY_SATS
 
 MAX_NODES = 7
-"""The maximum number of nodes. More have too many quorums to enumerate."""
+"""The maximum number of nodes in an analysed wallet. A larger wallet has too many quorums to enumerate."""
 
 Role = str
 _NEEDS = frozenset(
@@ -68,10 +68,10 @@ class Kept:
 
 @dataclass(frozen=True, slots=True)
 class Rescue:
-    """Where the whole balance can go in one payment: with all nodes (`places`), and after any loss (`always`).
+    """The destinations that can receive the whole balance in one payment, other than the wallet itself.
 
-    The wallet itself does not count, since its coins would still need the same nodes. `gap` describes what is
-    missing, or is "".
+    `places` are reachable with all nodes, and `always` even after losing any n-t nodes. `gap` explains why
+    `always` is empty, or is "".
     """
 
     places: tuple[str, ...]
@@ -106,10 +106,11 @@ def survey(
     now_ms: int,
     stolen: Sequence[Iterable[Role]] | None = None,
 ) -> Survey:
-    """Survey a wallet's profiles, one per node. By default, `stolen` is each single node and each set of f
-    nodes.
+    """Analyse who can sign what under a wallet's profiles (one per node), and the worst-case losses.
 
-    Raise ValueError if the profiles do not form a wallet, or if there are too many nodes or stolen nodes.
+    `stolen` lists the sets of nodes to assume stolen. The default is each single node, and each set of
+    `evil_nodes` nodes. Raise ValueError if the profiles do not form a wallet, or if there are too many nodes or
+    stolen nodes.
     """
     _check(profiles, threshold)
     roles, every = tuple(profiles), tuple(profiles.values())

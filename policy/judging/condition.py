@@ -22,7 +22,7 @@ from policy.profile.values import Value
 V = TypeVar("V", bound=Value)
 
 CHAIN = "this node's own chain backend"
-"""The source of the facts that a node cannot know without a chain backend."""
+"""The `source` label of conditions and rules whose facts only a chain backend can supply."""
 
 WHEN = "when"
 LIMITS = "limits"
@@ -57,7 +57,7 @@ class Condition:
 def typed(
     kind: type[V], check: Callable[[V, Profile, Facts], Said]
 ) -> Callable[[Value, Profile, Facts], Said]:
-    """Adapt a check for values of type `kind` to the generic signature. The parser guarantees the type."""
+    """Wrap a `check` for values of type `kind` so that it accepts any `Value`. The parser guarantees the type."""
 
     def run(value: Value, profile: Profile, facts: Facts) -> Said:
         assert isinstance(value, kind)
@@ -67,7 +67,7 @@ def typed(
 
 
 def ordered(kind: type[V], narrower: Callable[[V, V], bool]) -> Callable[[Value, Value], bool]:
-    """Adapt a `narrower` for values of type `kind` to the generic signature. Other types compare as False."""
+    """Wrap a comparison of two `kind` values so that it accepts any `Value`s, returning False for other types."""
 
     def run(a: Value, b: Value) -> bool:
         return isinstance(a, kind) and isinstance(b, kind) and narrower(a, b)
@@ -109,10 +109,10 @@ def measured(
     *,
     tags: tuple[str, str],
 ) -> tuple[Condition, Condition]:
-    """Build the two conditions for one measure: `NAME_up_to`, which may also be a tier's limit, and
-    `NAME_above`.
+    """Build the conditions `NAME_up_to` and `NAME_above` for one measured quantity of a spend.
 
-    `what` starts the text of a reason, and `meaning` starts the entry on the reference page.
+    `NAME_up_to` may also be a tier's limit. `what` starts the text of a reason, and `meaning` starts the entry
+    on the reference page.
     """
     read = read_unit(unit)
     example = unit.example.split("`")[1]

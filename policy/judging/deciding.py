@@ -16,7 +16,7 @@ from policy.verdict import Outcome, Reason
 
 
 class Decided(Struct, frozen=True):
-    """The result of applying one tier: its reasons, its open requirements, and the grant to book with a signature."""
+    """The result of applying one tier: its reasons, what is still required, and the grant that signing would use."""
 
     reasons: tuple[Reason, ...]
     conditions: Conditions = NO_DEMANDS
@@ -83,7 +83,7 @@ def _clock_untrusted(facts: Facts) -> bool:
 
 
 def _approval_reasons(tier: Tier, ask: Ask, facts: Facts, *, answered: bool) -> list[Reason]:
-    """Return a reason for each required approval. `answered` is True if a grant replaces the owner's approval."""
+    """Return a reason for each required approval. `answered` is True if the owner pre-approved by a grant."""
     reasons = []
     if ask.owner and not answered:
         reasons.append(_owner(tier, ask, facts))
@@ -91,7 +91,7 @@ def _approval_reasons(tier: Tier, ask: Ask, facts: Facts, *, answered: bool) -> 
 
 
 def _people(tier: Tier, ask: Ask, facts: Facts) -> list[Reason]:
-    """Return the reasons about approvers: those with the named roles, or all of them if only `distinct` is set."""
+    """Return the reasons that say whether enough approvers have approved, or that one has rejected the spend."""
     reasons = []
     roles = {role for role, _ in ask.people.groups}
     rejection = next(

@@ -98,8 +98,8 @@ class PersonSaid(Struct, frozen=True):
 class OwnerSaid(Struct, frozen=True):
     """The owner's current approval or rejection of this spend, and its time by the policy clock.
 
-    `matched` is True if it came with the correct number, `unlocked` if it came from an unlocked terminal
-    without the passphrase.
+    `matched` is True if the owner entered the number shown on the requesting device. `unlocked` is True if the
+    reply came without the passphrase, after `assent unlock`.
     """
 
     yes: bool
@@ -155,7 +155,7 @@ class Facts(Struct, frozen=True, dict=True):
         return self.spend.sent_sats + self.spend.fee_sats
 
     def booking(self, now_ms: int, grant: bytes = b"") -> Booking:
-        """Return the booking that signing this spend at `now_ms` would add to the budgets."""
+        """Return the ledger entry that signing this spend at `now_ms` would add to the budgets."""
         booking = self._booking
         return (
             booking
@@ -164,7 +164,7 @@ class Facts(Struct, frozen=True, dict=True):
         )
 
     def usage(self, start_ms: int, scope: Scope) -> Usage:
-        """Return the usage since `start_ms` if this spend were signed now. Requires `clock` and `book`."""
+        """Return the spending totals since `start_ms` if this spend were signed now. Requires `clock` and `book`."""
         assert self.clock is not None
         assert self.book is not None
         if (start_ms, scope) not in self._usages:
@@ -177,7 +177,7 @@ class Facts(Struct, frozen=True, dict=True):
 
     @cached_property
     def _booking(self) -> Booking:
-        """This spend's booking, cached because every limit of every window needs it."""
+        """This spend's entry for the spending ledger, cached because every limit of every window needs it."""
         spend = self.spend
         return Booking(
             self.spend_id,

@@ -1,6 +1,6 @@
-"""Checks whether a grant covers a spend, so that the owner need not approve it again.
+"""Checks whether a grant (the owner's pre-approval) covers a spend, so that the owner need not be asked.
 
-A grant's usage is booked with each partial signature, so a restart does not reset it and a replacement counts
+A grant's usage is stored with each partial signature, so a restart does not reset it and a replacement counts
 once. A grant covers nothing if a needed fact is unknown: the time, what was signed before a recovery, or which
 node must sign.
 """
@@ -25,7 +25,7 @@ _NO_GRANT = (tags.GRANT, "there is no grant for this recipient")
 
 @dataclass(frozen=True, slots=True)
 class Covered:
-    """The grant that covers a spend or, if `grant` is None, the (tag, text) reasons in `why`."""
+    """The grant (pre-approval) that covers a spend or, if `grant` is None, the (tag, text) reasons in `why`."""
 
     grant: Grant | None = None
     conditions: Conditions = NO_DEMANDS
@@ -35,7 +35,7 @@ class Covered:
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """The portion of a grant that this node may approve. `whole` is True if that is the entire grant."""
+    """The portion of a grant (pre-approval) that this node may sign for. `whole` is True if that is all of it."""
 
     sum_sats: int
     payments: int
@@ -48,24 +48,24 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class GrantLeft:
-    """This node's share of a grant, and how much of it is used."""
+    """This node's portion of a grant (pre-approval), and how much of that portion is used."""
 
     share: Share
     used: Usage
 
     @property
     def sum_sats(self) -> int:
-        """The remaining amount."""
+        """The amount that this node may still sign under the grant."""
         return max(0, self.share.sum_sats - self.used.sum_sats)
 
     @property
     def payments(self) -> int:
-        """The remaining number of payments."""
+        """The number of payments that this node may still sign under the grant."""
         return max(0, self.share.payments - self.used.count)
 
 
 def share_of(grant: Grant, profile: Profile, wallet: WalletFacts) -> Share:
-    """Return this node's share of a grant: all of it if one named node must sign every payment, else a fraction."""
+    """Return this node's portion of a grant (pre-approval): all if it names a required signer, else a fraction."""
     if grant.must_sign:
         return Share(grant.sum_sats, grant.payments, whole=True)
     parts = node_part(grant.sum_sats, profile, wallet), node_part(grant.payments, profile, wallet)
@@ -73,7 +73,7 @@ def share_of(grant: Grant, profile: Profile, wallet: WalletFacts) -> Share:
 
 
 def left_of(grant: Grant, profile: Profile, wallet: WalletFacts, book: Book) -> GrantLeft:
-    """Return what remains of a grant at this node. Nothing remains if a recovery lost its usage."""
+    """Return what remains of a grant (pre-approval) at this node: nothing if a recovery erased its usage."""
     share = share_of(grant, profile, wallet)
     if book.forgot(grant.made_at_ms):
         return GrantLeft(share, Usage(share.sum_sats, share.payments))
@@ -89,7 +89,7 @@ def until(at_ms: int) -> str:
 
 
 def covering(profile: Profile, facts: Facts) -> Covered:
-    """Return the first grant that covers all the spend's payments to others, or the reasons why none does."""
+    """Return the first grant (pre-approval) that covers all the spend's payments to others, or why none does."""
     paid = {output.payee for output in facts.spend.outputs_to_others}
     candidates = [grant for grant in facts.grants if paid == {grant.script}]
     why: list[tuple[str, str]] = []
@@ -138,7 +138,7 @@ def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str
 
 
 def _used_with(grant: Grant, book: Book, facts: Facts) -> Usage:
-    """Return the grant's usage including this spend. A spend already booked under the grant counts once."""
+    """Return the grant's usage including this spend. A spend already charged to the grant counts once."""
     assert facts.clock is not None  # checked by _faults
     return book.usage_with(facts.booking(facts.clock.now_ms, grant.id), EVER_MS, Scope.grant(grant.id))
 

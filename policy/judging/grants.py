@@ -7,11 +7,12 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """An owner's approval to pay `script` up to `sum_sats`, in at most `payments` spends, until `until_ms`.
+    """An owner's pre-approval to pay `script` up to `sum_sats`, in at most `payments` spends, until `until_ms`.
 
     `id` is 32 bytes. If `must_sign` is set, the one node with that role must be among the signers, and each
-    node may approve the whole amount; otherwise each approves only its share. `made_at_ms` is the creation
-    time. A node recovered after that cannot know the grant's usage, so it never accepts a grant with time 0.
+    node may approve the whole amount; otherwise each approves only its portion. A node recovered after
+    `made_at_ms` cannot know how much was used, and refuses the grant. With the default of 0, every recovered
+    node refuses it.
     """
 
     id: bytes

@@ -13,7 +13,7 @@ CHECKPOINTS = {Network.MAINNET: (938_343, 1_772_055_173_000), Network.SIGNET: (2
 The block hashes end in 4bfad51ba5ac and 08a01ff5c329. Update them with each release.
 """
 DRIFT_PERCENT = 3
-"""The allowed deviation in block rate. From block 840,000 to the checkpoint, blocks came 0.9 % faster."""
+"""The allowed deviation from one block per ten minutes. From 840,000 to the checkpoint, blocks came 0.9 % faster."""
 
 
 def heights(facts: Facts) -> tuple[int, int] | None:

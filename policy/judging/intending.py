@@ -1,7 +1,7 @@
-"""The rules that require a spend to match one unused, signed intent.
+"""The rules that require a spend to match an unused payment intent, which a client signed in advance.
 
-They apply only if the profile has `intents:`. Each checks one property of the request's intent. If the intent
-is missing, only the first rule reports that.
+The rules apply only if the profile has `intents:`. Each checks one property of the request's intent. If the
+intent is missing, only the first rule reports that.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from policy.profile.wording import sats, shown
 
 
 def _demanded(profile: Profile, facts: Facts) -> tuple[IntentRule, Intent] | None:
-    """Return the profile's intent rule and the request's intent, or None if either is missing."""
+    """Return the profile's `intents` rule and the request's signed payment intent, or None if either is missing."""
     if profile.intents is None or facts.intent is None:
         return None
     return profile.intents, facts.intent
@@ -111,4 +111,4 @@ CHECKS: dict[str, Callable[[Profile, Facts], Findings]] = {
     "intent-expired": intent_expired,
     "intent-spent": intent_spent,
 }
-"""All intent checks, by tag without the `policy-` prefix."""
+"""All checks of a signed payment intent, by tag without the `policy-` prefix."""

@@ -28,7 +28,7 @@ from policy.quorum import NO_DEMANDS, Conditions
 from policy.verdict import Judgement, Outcome, Reason, strictest
 
 MAX_FINDINGS = 16
-"""The maximum number of findings kept per rule. Reasons are stored, and each of 1,000 outputs could have one."""
+"""The maximum number of violations kept per rule. Reasons are stored, and each of 1,000 outputs could add one."""
 
 
 class _Layer(Struct, frozen=True):
@@ -94,7 +94,7 @@ def _bases(profile: Profile) -> Iterator[Profile]:
 
 
 def _prefixed(layer: _Layer, base: Profile) -> _Layer:
-    """Prefix each reason of a base profile with its name, because its line numbers refer to another file."""
+    """Prefix each reason from a base profile with the base's name, since its line number is in the base's file."""
 
     def named(reasons: tuple[Reason, ...]) -> tuple[Reason, ...]:
         return tuple(replace(reason, text=f"{base.name}: {reason.text}") for reason in reasons)
@@ -176,7 +176,10 @@ def _hit(rule: Deny, profile: Profile, facts: Facts) -> _Hit | None:
 
 
 class _Tiers(Struct, frozen=True):
-    """The first tier that certainly matches, the undecidable tiers before it, and why each missed if none matches."""
+    """The first tier that certainly matches a spend, and the undecidable tiers before it.
+
+    If no tier matches, `missed` has the reasons why each did not.
+    """
 
     fitting: Tier | None
     missed: tuple[Reason, ...] = ()
@@ -260,7 +263,7 @@ def _owner(facts: Facts) -> list[Reason]:
 
 
 def _one_grant(decided: list[Decided]) -> list[Reason]:
-    """Refuse a spend that needs two grants. It is booked under only one, so the other would never be charged."""
+    """Refuse a spend that needs two grants (pre-approvals), because it could be charged to only one of them."""
     if len({result.grant for result in decided if result.grant}) < 2:
         return []
     return [Reason(tags.GRANT, 0, "it would need two different grants at once", Outcome.REFUSE)]

@@ -1,7 +1,8 @@
-"""Swap refunds, which the owner can approve even if the profile would refuse them.
+"""Refunds of Lightning swaps, which the owner can approve even if the profile would refuse them.
 
-The lockup was already judged and booked in full. A refund is therefore judged a second time, against only the
-baseline and the maximum fee and fee rate, and the more permissive judgement wins.
+The transaction that funded the swap was already judged and charged to the budgets in full. A refund is
+therefore judged twice: as an ordinary spend, and against only the baseline rules and the maximum fee and fee
+rate. The more permissive judgement wins.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ _TIER = Tier("refund", (Clause("round_trip", True, 0),), (), Action(ask=Ask()), 
 def with_refund(
     everyday: Judgement, profile: Profile, facts: Facts, judge: Callable[[Profile, Facts], Judgement]
 ) -> Judgement:
-    """Return the judgement of a spend that may be a refund. `everyday` is its judgement as an ordinary spend."""
+    """Return `everyday`, the spend's ordinary judgement, or a more permissive one if the spend refunds a swap."""
     try:
         if everyday.freezes or not facts.spend.is_refund or facts.spend.outputs_to_others:
             return everyday

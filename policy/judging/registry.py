@@ -22,10 +22,10 @@ Check = Callable[[Profile, Facts], Iterable[rules.Finding]]
 
 @dataclass(frozen=True, slots=True)
 class Tag:
-    """One registered tag.
+    """A tag, the stable code that identifies a policy rule in a verdict, with the rule's documentation.
 
     `check` is the rule, or None if the judge assigns the tag while applying deny rules, tiers and replies.
-    `keys` are the profile keys that control it, and `source` describes where its facts come from.
+    `keys` are the profile keys that control the rule, and `source` describes where its facts come from.
     """
 
     name: str
@@ -236,4 +236,4 @@ def _condition_tags() -> tuple[Tag, ...]:
 
 
 TAGS: tuple[Tag, ...] = (*RULES, *DECISIONS, *_condition_tags())
-"""All registered tags."""
+"""Every tag (rule code) that a verdict's reason can carry."""

@@ -23,7 +23,7 @@ _LIMITS = "limits."
 
 
 def is_rescue(profile: Profile, spend: Spend) -> bool:
-    """Return True if every output of `spend` pays a rescue destination, with no change and no other recipient."""
+    """Return True if every output of `spend` pays the profile's rescue (emergency sweep) destinations."""
     scripts = profile.rescue_scripts
     return (
         bool(scripts) and bool(spend.outputs) and all(out.script_pubkey in scripts for out in spend.outputs)
@@ -31,7 +31,10 @@ def is_rescue(profile: Profile, spend: Spend) -> bool:
 
 
 def with_rescue(profile: Profile, facts: Facts, judge: Callable[[Profile, Facts], Judgement]) -> Judgement:
-    """Judge a spend with `judge`, and again as a rescue if it is one. The rescue's judgement wins a tie."""
+    """Judge a spend and, if it is a rescue (emergency sweep), judge it again under the rescue rules.
+
+    The more permissive judgement wins; on a tie, that of the rescue.
+    """
     everyday = judge(profile, facts)
     try:
         rescue_profile = rescue_way(profile) if is_rescue(profile, facts.spend) else None
@@ -52,7 +55,7 @@ def with_rescue(profile: Profile, facts: Facts, judge: Callable[[Profile, Facts]
 
 @lru_cache(maxsize=64)
 def rescue_way(profile: Profile) -> Profile | None:
-    """Return the derived profile that judges a rescue, or None if `profile` allows no rescue."""
+    """Return `profile` reduced to the rules for a rescue (emergency sweep), or None if it allows no rescue."""
     base = None if profile.base is None else rescue_way(profile.base)
     if base is None and (profile.base is not None or profile.rescue is None):
         return None
@@ -68,12 +71,12 @@ def rescue_way(profile: Profile) -> Profile | None:
 
 
 def rescue_tier(rule: RescueRule) -> Tier:
-    """Return the rescue rule as a tier."""
+    """Return a tier that matches payments to the rescue (emergency sweep) destinations and applies `rule.then`."""
     return Tier("rescue", (Clause("pays_only", rule.to, rule.line),), (), rule.then, rule.line)
 
 
 def _written(profile: Profile) -> dict[str, Written[int | None]]:
-    """Return the settings for judging a rescue: the baseline unchanged, and no limit but the rescue's fee."""
+    """Return the settings for a rescue (emergency sweep): the baseline, and no limit except the rescue's fee."""
     kept = {key: value for key, value in profile.written.items() if not key.startswith(_LIMITS)}
     none: dict[str, Written[int | None]] = {
         setting.key: Written(None) for setting in SETTINGS if setting.key.startswith(_LIMITS)

@@ -1,4 +1,4 @@
-"""The rules for outputs that pay Lightning invoices or claim to. Other spends pass them all."""
+"""The rules for swap outputs, which pay a Lightning invoice through a provider. Spends without swaps pass them."""
 
 from __future__ import annotations
 
@@ -141,7 +141,7 @@ def swap_fee(profile: Profile, facts: Facts) -> Findings:
 
 
 def ended_swaps(facts: Facts) -> frozenset[bytes]:
-    """Return the hashes of open swaps whose preimage this spend reveals or whose refund height is certainly reached."""
+    """Return the payment hashes of open swaps that have ended: `facts` has their preimage or they have timed out."""
     min_height, _ = heights(facts) or (0, 0)
     settled = {hashed for output, _ in facts.spend.swaps for hashed in output.settled}
     return frozenset(
@@ -170,4 +170,4 @@ PROOFS: dict[str, Callable[[Profile, Facts], Findings]] = {
     "swap-key-path": swap_key_path,
     "swap-output": swap_output,
 }
-"""The rules that refuse a failed swap proof, by tag without the `policy-` prefix."""
+"""The rules that refuse an output not proven to pay its Lightning invoice, by tag without the `policy-` prefix."""

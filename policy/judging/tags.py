@@ -1,4 +1,4 @@
-"""The tags that the judge assigns itself. `policy.judging.registry` describes each."""
+"""The reason codes (tags) for deny rules, tiers, approvals and quorums. `policy.judging.registry` describes each."""
 
 from __future__ import annotations
 

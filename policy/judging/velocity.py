@@ -1,4 +1,4 @@
-"""Velocity rules, which compare the spends signed in a window with this node's share of the wallet's limit."""
+"""Velocity rules, which compare the spends signed in a time window with this node's part of the wallet's limit."""
 
 from __future__ import annotations
 
@@ -135,7 +135,7 @@ def _findings(measure: _Measure, rule: Velocity, profile: Profile, facts: Facts)
 
 
 def _scopes(rule: Velocity, facts: Facts) -> Iterator[tuple[Scope, str]]:
-    """Yield each scope that the rule counts for this spend, with a phrase that describes it."""
+    """Yield the wallet, client or recipients whose totals the rule limits for this spend, each with a phrase."""
     match rule.per:
         case None:
             yield WALLET, ""
@@ -149,7 +149,7 @@ def _scopes(rule: Velocity, facts: Facts) -> Iterator[tuple[Scope, str]]:
 
 
 class _WindowCheck(Struct, frozen=True):
-    """The check of one quantity in one window at the current time."""
+    """Checks a spend against one limit (amount, count, fees or recipients) of one time window."""
 
     measure: _Measure
     rule: Velocity
@@ -164,7 +164,7 @@ class _WindowCheck(Struct, frozen=True):
         return self.rule.window.start_ms(self.clock.now_ms, in_doubt=self.clock.rolls)
 
     def used_up(self) -> str:
-        """Return the reason given by a recovered node, which no longer knows what it signed."""
+        """Return the refusal text of a recovered node, whose budget counts as full because it lost its history."""
         window = self.rule.window
         text = f"this node was recovered and cannot know what it signed in {window.past}: the budget counts as used up"
         match window:
@@ -179,7 +179,7 @@ class _WindowCheck(Struct, frozen=True):
         return f"{text} for {remaining(end_ms - self.clock.now_ms)} more"
 
     def over(self, scope: Scope, whose: str, part: int) -> tuple[str, str] | None:
-        """Return texts for the excess and for when budget frees up, or None if the usage stays within `part`."""
+        """Return two texts, how the limit `part` is exceeded and when budget frees up, or None if not exceeded."""
         used = self.measure.used(self.facts.usage(self.start_ms, scope))
         if used <= part:
             return None
@@ -225,7 +225,10 @@ def blocks_between(profile: Profile, facts: Facts) -> Findings:
 
 
 def _pace_of_locks(least: int, facts: Facts) -> str | None:
-    """Check the pace on an air-gapped signer, which sees no blocks, by comparing the spends' locktime heights."""
+    """Return why the spend's locktime height is fewer than `least` blocks after the last spend's, or None.
+
+    An air-gapped signer sees no blocks, so it measures the spacing of spends by their locktimes.
+    """
     if facts.height is None or facts.book is None:
         return "an air-gapped signer counts blocks by locktime, and this spend has no locktime height"
     last = facts.book.last_but(facts.spend_id)

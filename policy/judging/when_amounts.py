@@ -47,7 +47,7 @@ def _fee(_profile: Profile, facts: Facts) -> int:
 
 
 def _rate(_profile: Profile, facts: Facts) -> int | str:
-    """Return the fee rate in msat/vB, rounded up so that a fraction cannot exceed a limit."""
+    """Return the fee rate in msat/vB, rounded up so that a rate slightly above a limit does not pass."""
     size = facts.spend.signed_vsize
     return -(-facts.spend.fee_sats * 1000 // size) if size > 0 else "the size is not known"
 
@@ -69,10 +69,9 @@ def _remaining_balance(_profile: Profile, facts: Facts) -> int | str:
 
 
 def _bump(_profile: Profile, facts: Facts) -> Said:
-    """Check whether the spend is a fee bump of one that this node signed, with all its coins and the same
-    payments.
+    """Check whether the spend is a fee bump: it has all the coins and payments of one that this node signed.
 
-    All coins are required. If one were enough, a chain of replacements could drop the first coin and pay twice.
+    If one shared coin were enough, a chain of replacements could drop the first coin and pay twice.
     """
     if facts.book is None:
         return Said(None, "this node has no record of earlier spends")

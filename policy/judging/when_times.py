@@ -20,7 +20,7 @@ _CLOCK = "the policy clock, in the profile's time zone"
 _SPEND = "the transaction"
 NO_CLOCK = "this node has no clock"
 IN_DOUBT = "the clock jumped, or the node restarted, and nobody has confirmed the time"
-"""The reason why time conditions are undecidable: the policy clock may be behind, making old things seem recent."""
+"""The reason given when a time condition cannot be decided, because the unconfirmed policy clock may be behind."""
 _DATE = re.compile(r"([0-9]{4})-([0-9]{2})-([0-9]{2})")
 
 

@@ -29,7 +29,7 @@ class Remark:
 
     @classmethod
     def error(cls, line: int, path: str, text: str, mend: str) -> Remark:
-        """Return a remark on something that cannot be intended."""
+        """Return a lint error, for something that is certainly a mistake."""
         return cls(Severity.ERROR, line, path, text, mend)
 
     @classmethod

@@ -1,4 +1,4 @@
-"""Lint checks for single rules: contradictory conditions, past dates, and facts without a source."""
+"""Lint checks for single rules: contradictory conditions, past dates, and the need for a clock or chain backend."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def implies(have: tuple[Clause, ...], wanted: tuple[Clause, ...]) -> bool:
 
 
 def rules(profile: Profile, known: Known) -> Iterator[Remark]:
-    """Yield the remarks that concern a single rule."""
+    """Yield the lint remarks that each deny rule, tier and velocity limit earns on its own."""
     clocked = False
     for rule in rules_in(profile):
         yield from _contradicts(rule)

@@ -14,7 +14,7 @@ from policy.profile.wording import sats
 
 
 def lint_set(profiles: Mapping[Role, Profile], found: Survey) -> tuple[Remark, ...]:
-    """Return the remarks on a set of profiles, most severe first. They have the path `set` and no line."""
+    """Return the lint remarks on a wallet's profiles taken together, most severe first, each with the path `set`."""
     remarks = [
         *_signable(found), *_rescue(profiles, found), *_losses(profiles, found), *_outvoted(profiles, found)
     ]  # fmt: skip

@@ -48,8 +48,8 @@ class Wait:
 class Action:
     """A tier's action on a matching spend: refuse, freeze, or approve once its requirements are met.
 
-    `grant` requires a covering grant. `ask` and `wait` can be combined. With no field set, the spend is
-    approved at once.
+    `grant` requires the owner's pre-approval of the spend. `ask` and `wait` can be combined. With no field set,
+    the spend is approved at once.
     """
 
     refuse: bool = False

@@ -44,7 +44,8 @@ class CaseClient:
 class CaseWord:
     """An approval or rejection in a test case, from an approver or (if `name` is "") from the owner.
 
-    `matched` is True if it came with the correct number, `unlocked` if it came from an unlocked terminal.
+    `matched` is True if it included the number shown on the requesting device. `unlocked` is True if it came
+    without the passphrase, after `assent unlock`.
     """
 
     name: str = ""
@@ -59,8 +60,8 @@ class CaseWord:
 class CaseSpent:
     """An earlier spend that this node signed, in a test case.
 
-    `grant` is the 1-based index of the case's grant that covered it, or 0. If `replaced` is True, the case's
-    own spend replaces it, with the same coins and payments.
+    `grant` is the 1-based index of the case's grant (pre-approval) that covered it, or 0. If `replaced` is
+    True, the spend under test replaces this one, with the same coins and payments.
     """
 
     ago_ms: int
@@ -84,7 +85,7 @@ class CaseChain:
 
 @dataclass(frozen=True, slots=True)
 class CaseIntent:
-    """The intent sent with a test case's spend. Fields that are None match the spend."""
+    """The signed payment intent sent with a test case's spend. A field that is None takes the spend's own value."""
 
     device: str
     pays: tuple[CasePayment, ...] | None = None
@@ -95,7 +96,7 @@ class CaseIntent:
 
 @dataclass(frozen=True, slots=True)
 class CaseGrant:
-    """A grant in a test case. `left_ms` is its remaining validity, negative if it has expired."""
+    """A grant (pre-approval) in a test case. `left_ms` is its remaining validity, negative if it has expired."""
 
     script: bytes
     sum_sats: int
@@ -106,7 +107,7 @@ class CaseGrant:
 
 @dataclass(frozen=True, slots=True)
 class CaseSwap:
-    """The swap used for each invoice of a test case: the provider's fee and the lockup's timeout.
+    """The Lightning swap used for each invoice of a test case: the provider's fee and the time until a refund.
 
     `open` is the number of other open swaps. `twice` is True if other coins were already locked for the same
     invoice.

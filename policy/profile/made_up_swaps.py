@@ -1,4 +1,4 @@
-"""Synthetic swaps for test cases and surveys."""
+"""Synthetic Lightning swap outputs, for a profile's test cases and for the analysis of who can sign what."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _NEVER_S = 2**36
 
 
 def made_up_lockup(index: int, amount_sats: int, payee: bytes, how: CaseSwap, height: int = 0) -> SpendOutput:
-    """Return an output that pays an invoice of `payee`. The invoice is for regtest, so that `height` is trusted."""
+    """Return a synthetic swap output that pays an invoice of `payee`. It uses regtest, where `height` is trusted."""
     hashed = tagged_hash("assent/policy/invoice", index.to_bytes(4, "big"))
     expires_s = 0 if how.expired else _NEVER_S
     invoice = Invoice(

@@ -50,5 +50,5 @@ def payees_digest(data: bytes) -> bytes:
 
 
 def missing_list(digest: bytes) -> bytes:
-    """Return the placeholder script for an unavailable list. It is longer than any script that a profile can name."""
+    """Return a script that stands in for an unavailable payee list. It is too long to equal any script in a profile."""
     return b"payees" + digest + bytes(_LONGEST * 3)

@@ -1,4 +1,4 @@
-"""The typed, validated policy of one node. Only line numbers remain of the file's layout."""
+"""The typed, validated policy of one node. It keeps line numbers for messages, but no comments or formatting."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Clause:
 
 @dataclass(frozen=True, slots=True)
 class Deny:
-    """A rule that refuses a spend if all `clauses` hold. A non-empty `unless` whose clauses all hold exempts it."""
+    """A rule that refuses a spend if all `clauses` hold, except if `unless` is non-empty and all of it holds too."""
 
     name: str
     clauses: tuple[Clause, ...]
@@ -59,7 +59,7 @@ class Tier:
     """A rule for the spends that match all its `clauses`. The first matching tier decides.
 
     A tier does not match if it has `unless` clauses and all of them hold. `unlocked` lets the owner approve
-    from an unlocked terminal.
+    without the passphrase, after `assent unlock`.
     """
 
     name: str
@@ -75,7 +75,7 @@ class Tier:
 
 @dataclass(frozen=True, slots=True)
 class IntentRule:
-    """The requirement that every spend matches an intent signed by one of `devices` (any client, if empty)."""
+    """The requirement that every spend matches a payment intent signed by one of `devices` (any client, if empty)."""
 
     devices: frozenset[str]
     line: int = 0
@@ -100,14 +100,15 @@ DEFAULT_FREEZE_MS = 72 * 3_600_000
 """The default limit on how long other parties can freeze a wallet at this node."""
 
 DEFAULT_DRILLS = 10
-"""The default number of drills per day that a node takes part in."""
+"""The default maximum number of drills (test signatures) per day that a node takes part in."""
 
 
 @dataclass(frozen=True, slots=True)
 class RescueRule:
-    """The destination, maximum fee and approvals of a rescue, which works even while the wallet is frozen.
+    """The destination, maximum fee and approvals of a rescue: an emergency sweep that works even during a
+    freeze.
 
-    `then` always asks the node's owner. A rescue adds no quorum requirement, so the remaining nodes can sign
+    `then` always asks the node's owner. A rescue adds no quorum requirement, so any t surviving nodes can sign
     it.
     """
 
@@ -162,10 +163,10 @@ class Profile:
         return hash(self.digest)
 
     def value(self, setting: Setting[T]) -> T | None:
-        """Return a setting's written value or its default. None means no limit.
+        """Return a setting's value from the file, or else its default. None means no limit.
 
-        A profile with a base gets defaults only for baseline settings; it leaves other unset settings to the
-        base.
+        A profile that extends a base has defaults only for `baseline` settings. Its other unset settings are
+        None, because the base enforces them.
         """
         entry = self.written.get(setting.key)
         if entry is not None:
@@ -182,15 +183,13 @@ class Profile:
 
     @property
     def allowed_leaves(self) -> frozenset[str] | None:
-        """The recovery leaves that this layer allows, or None if it defers to its base."""
+        """The recovery leaves that this profile allows, or None if only the base that it extends restricts them."""
         written = self.leaves.value
         return frozenset() if written is None and self.base is None else written
 
     @property
     def rescue_scripts(self) -> frozenset[bytes]:
-        """The scripts that a rescue may pay: those allowed by every layer with a `rescue`. Empty if the base
-        has none.
-        """
+        """The scripts that a rescue (emergency sweep) may pay. A base that this profile extends must allow them too."""
         mine = None if self.rescue is None else self.rescue.to.scripts
         if self.base is None:
             return frozenset() if mine is None else mine
@@ -205,7 +204,7 @@ class Profile:
 
     @property
     def others_freeze_ms(self) -> int:
-        """How long other parties may freeze a wallet at this node: the longest duration in any layer."""
+        """How long other parties may freeze a wallet at this node: the longest time in this profile and its bases."""
         written = self.freeze_ms.value
         if self.base is None:
             return DEFAULT_FREEZE_MS if written is None else written
@@ -213,7 +212,7 @@ class Profile:
 
     @property
     def drills_a_day(self) -> int:
-        """The number of drills per day that this node takes part in: the lowest in any layer."""
+        """The maximum number of drills (test signatures) per day: the lowest in this profile and its bases."""
         written = self.drills.value
         if self.base is None:
             return DEFAULT_DRILLS if written is None else written
@@ -233,9 +232,7 @@ class Profile:
 
     @property
     def missing_payees(self) -> frozenset[bytes]:
-        """The digests of payee files that were unavailable at parse time. If there are any, do not judge by
-        this profile.
-        """
+        """The digests of payee files that were unavailable at parse time. If any, the profile must not judge spends."""
         return frozenset[bytes]().union(*(destinations.missing for destinations in self._destinations))
 
     @property

@@ -70,7 +70,7 @@ class Readers:
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """The file-level definitions needed to parse a rule."""
+    """What a rule may refer to while it is parsed: the profile's network, named lists, coins and time zone."""
 
     network: Network
     readers: Readers

@@ -20,10 +20,11 @@ class Stricter(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Setting(Generic[T]):
-    """One setting. A default of None means no limit.
+    """The definition of one single-valued profile setting, such as `limits.fee.max`. A None default is no
+    limit.
 
-    If `required`, the profile must give a value or `unlimited`. If `tighten_only`, no value may be looser than
-    `loosest`, or than the default where that is unset. `unlimited` allows that keyword as a value.
+    If `required`, the profile must set it. If `tighten_only`, no value may be looser than `loosest`, or than
+    the default where that is unset. If `unlimited`, the keyword `unlimited` is a valid value.
     """
 
     key: str

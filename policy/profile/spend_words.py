@@ -11,7 +11,7 @@ from taproot import Locks, Network, Spend
 from taproot.spend import Swap, Unproven
 
 HIGH_RATE, LOW_RATE = 500_000, 100
-"""Fee rates in msat/vB: one that the network has hardly ever required, and the lowest that it relays."""
+"""The fee rates in msat/vB above which a fee is unusually high, and below which it is not relayed."""
 
 HIGH_SHARE, HIGH_FEE_SATS = 10, 10_000
 """A fee is unusually high if it exceeds both this percentage of the amount sent and this many sats."""
@@ -127,7 +127,7 @@ class Unusual:
             yield f"each of its coins is old enough ({remaining(1_000 * locks.coin_s)})"
 
     def facts(self) -> dict[str, object]:
-        """Return the same information as JSON fields, which are None or empty for an ordinary spend."""
+        """Return the spend's timelocks, unusual fee and replaced spends as JSON fields; None or empty if absent."""
         locked = {
             "height": self.locks.height or None,
             "until_ms": 1_000 * self.locks.time_s or None,

@@ -12,7 +12,7 @@ BLOCK_MS = 600_000
 
 @dataclass(frozen=True, slots=True)
 class SwapLimits:
-    """The four swap limits, which all apply. `fee_share` is in basis points of the invoice amount."""
+    """The limits on Lightning swaps: provider fee, timeout and number open. `fee_share` is in basis points."""
 
     fee_sats: int
     fee_share: int

@@ -1,6 +1,6 @@
 """A settings file as a tree in which every node has its line and path.
 
-`cluster.settings.files` builds trees from YAML. Parsers such as `policy.read_profile` turn them into typed
+`cluster.settings.files` builds trees from YAML. The parsers in `policy.reading` turn them into typed
 values.
 """
 

@@ -61,7 +61,7 @@ class Unit(Generic[T]):
 
 
 def _quantity(value: str | int | bool | None, scales: dict[str, int], what: str) -> int:
-    """Return the exact value in the smallest unit. `scales` maps each unit to its size in that unit."""
+    """Parse a number with a unit into an exact count of the smallest unit. `scales` has each unit's multiplier."""
     if isinstance(value, int) and not isinstance(value, bool):
         raise NotAQuantity(f"{shown(str(value), 24)} has no unit")
     if not isinstance(value, str):
@@ -90,7 +90,7 @@ def _quantity(value: str | int | bool | None, scales: dict[str, int], what: str)
 def _is_ambiguous(match: re.Match[str], scale: int, *, strict: bool) -> bool:
     """Return True if the separator before the last three digits could mark either thousands or decimals.
 
-    `strict` is False for the form `500.000sat`, which active profiles may contain and which means 500.
+    With `strict` False, `500.000sat` is accepted as 500 sats, because active profiles may already contain it.
     """
     if match["mark"] == "," and match["whole"].count(",") == 1 and match["part"] is None:
         return scale > 1 or match["whole"].startswith("0")

@@ -19,7 +19,7 @@ Plain = None | int | str | bytes | tuple["Plain", ...]
 MEMO = b"\x6a" + bytes(520)
 """A placeholder for any zero-value data output. It is longer than any script that a profile can name."""
 INVOICES = NODE + bytes(520)
-"""A placeholder, equally long, for any output proven to pay a Lightning invoice."""
+"""A placeholder script for any output proven to pay a Lightning invoice. No profile can name a script this long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ class Destinations:
         return self.anyone and output.address is not None
 
     def is_memo(self, output: SpendOutput) -> bool:
-        """Return True if `output` matches only through `memo`, and therefore pays nobody."""
+        """Return True if `output` is a zero-value OP_RETURN that this set allows only by its `memo` keyword."""
         return MEMO in self.scripts and output.script_pubkey not in self.scripts and carries_only_data(output)
 
     def within(self, other: Destinations) -> bool:
@@ -190,7 +190,7 @@ class People:
 
 
 NOBODY = People(())
-"""The requirement of no approvals."""
+"""An approval requirement that needs no approvers."""
 
 Value = int | Destinations | Words | CoinSet | Hours | People | Velocity
 """The value of a condition."""

@@ -70,7 +70,7 @@ class Rolling:
     length_ms: int
 
     def start_ms(self, now_ms: int, *, in_doubt: bool = False) -> int:
-        """Return the window's first millisecond. `in_doubt` is ignored, since the policy clock never runs ahead."""
+        """Return the window's first millisecond. A rolling window ignores `in_doubt` (an untrusted clock)."""
         return now_ms - self.length_ms + 1
 
     def covers(self, other: Window) -> bool:
@@ -163,7 +163,7 @@ class Lifetime:
     """A window that covers everything this node has ever signed."""
 
     def start_ms(self, now_ms: int, *, in_doubt: bool = False) -> int:
-        """Return a time before all bookings."""
+        """Return a start time earlier than any spend."""
         return EVER_MS
 
     def covers(self, other: Window) -> bool:
@@ -188,10 +188,10 @@ Window = Rolling | Calendar | Lifetime
 
 @dataclass(frozen=True, slots=True)
 class Velocity:
-    """A limit on spending within a window, overall or per recipient or initiator. Each node enforces its share.
+    """A limit on spending within a time window: for the whole wallet, or per recipient or requesting client.
 
-    None means no limit of that kind. Per recipient, `sum_sats` limits the amount received; otherwise it
-    includes fees.
+    Each node enforces its own part of the limit. None means no limit of that kind. Per recipient, `sum_sats`
+    limits the amount received; otherwise it includes fees.
     """
 
     window: Window

@@ -11,7 +11,7 @@ from policy.profile.values import MEMO, is_lightning
 from policy.reading.rules import read_action
 
 MAX_FREEZE_MS = 30 * 86_400_000
-"""The longest freeze. Each party may freeze once in this period, so a longer freeze could be renewed for ever."""
+"""The longest freeze by another party. A party may freeze once in 30 days, so a longer one need never end."""
 
 
 def read_rescue(node: Node | None, context: Context, base: Profile | None) -> RescueRule | None:
@@ -35,7 +35,9 @@ def read_rescue(node: Node | None, context: Context, base: Profile | None) -> Re
         )
     if base is not None and base.rescue_scripts == frozenset():
         raise ProfileError(
-            node.line, node.path, f"`{base.name}` has no rescue, and an extending profile cannot add one"
+            node.line,
+            node.path,
+            f"the base profile `{base.name}` has no rescue, and an extending profile cannot add one",
         )
     return RescueRule(
         destinations, SATS.read(fee), Action(ask=Ask()) if then is None else _rescue_action(then), node.line
@@ -43,7 +45,7 @@ def read_rescue(node: Node | None, context: Context, base: Profile | None) -> Re
 
 
 def _rescue_action(node: Node) -> Action:
-    """Parse a rescue's `then`, which must always ask the owner."""
+    """Parse the `then` action of a rescue (emergency sweep), which must always ask the owner."""
     action = read_action(node)
     if action.ask is None or not action.ask.owner or action.grant:
         raise ProfileError(
@@ -64,13 +66,15 @@ def read_freeze(node: Node | None) -> Written[int | None]:
     length_ms = DURATION.read(limit)
     if length_ms > MAX_FREEZE_MS:
         raise ProfileError(
-            limit.line, limit.path, "is more than 30d; write at most 30d, the interval between two freezes"
+            limit.line,
+            limit.path,
+            "is more than 30d; write at most 30d, the minimum interval between two freezes by one party",
         )
     return Written(length_ms, limit.line)
 
 
 def read_drills(node: Node | None) -> Written[int | None]:
-    """Parse `drills: none` or `drills: {a_day: 10}`."""
+    """Parse the daily limit on drills (test signatures): `drills: none` or `drills: {a_day: 10}`."""
     if node is None:
         return Written(None)
     if isinstance(node, Scalar) and node.value == "none":

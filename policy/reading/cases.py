@@ -226,7 +226,11 @@ def _client(node: Node) -> CaseClient:
     fields = Fields(node, ("name", "person", "roles"))
     name, person, roles = fields.get("name"), fields.get("person"), fields.get("roles")
     if roles is not None and person is None:
-        raise ProfileError(roles.line, roles.path, "only a person has roles; write `person:` too")
+        raise ProfileError(
+            roles.line,
+            roles.path,
+            "`roles` belong to the approver who owns the client; name that approver with `person:`",
+        )
     return CaseClient(
         "client" if name is None else read_who(name),
         "" if person is None else read_who(person),
@@ -304,9 +308,7 @@ def _owner(node: Node) -> CaseWord:
 
 
 def _people(node: Node | None, *, yes: bool) -> tuple[CaseWord, ...]:
-    """Parse approvers' replies: `{treasurer: 2}` for two of a role, or `{alice: [treasurer, auditor]}` for one
-    by name.
-    """
+    """Parse approvers' replies: a count per role (`{treasurer: 2}`) or a name with roles (`{alice: [auditor]}`)."""
     if node is None:
         return ()
     hint = "write `{ROLE: HOW MANY}`, or `{NAME: [ROLE, ...]}`"
@@ -331,7 +333,9 @@ def _spent(node: Node, context: Context) -> CaseSpent:
     replaced = _flag(fields, "replaced")
     if replaced and (to is not None or amount is not None):
         raise ProfileError(
-            node.line, node.path, "a replaced spend has the case's own payments; remove `to` and `amount`"
+            node.line,
+            node.path,
+            "with `replaced: true`, the payments are those of the spend under test; remove `to` and `amount`",
         )
     if amount is None and not replaced:
         raise ProfileError(node.line, node.path, "has no amount; write `amount:`")
@@ -361,7 +365,7 @@ def _chain(node: Node) -> CaseChain:
 
 
 def _intent(node: Node, context: Context) -> CaseIntent:
-    """Parse an intent: a device name for one that matches the spend, or a mapping of what differs."""
+    """Parse a test case's payment intent: the signing device's name, or a mapping of how it differs from the spend."""
     if not isinstance(node, Mapping):
         return CaseIntent(read_who(node))
     fields = Fields(node, ("device", "pay", "max_fee", "expired", "spent"))

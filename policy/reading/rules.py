@@ -221,7 +221,11 @@ def _wait(node: Node) -> Wait:
     expires, cancel = fields.get("expires"), fields.get("cancel")
     expires_ms = None if expires is None else DURATION.read(expires)
     if expires is not None and expires_ms is not None and expires_ms <= delay:
-        raise ProfileError(expires.line, expires.path, "is not longer than `delay`; make it longer")
+        raise ProfileError(
+            expires.line,
+            expires.path,
+            "is not longer than `delay`, so the spend could never be signed; make it longer",
+        )
     roles = () if cancel is None else tuple(sorted(read_whos(cancel).words))
     return Wait(delay, expires_ms, roles)
 
@@ -250,7 +254,8 @@ def _quorum(node: Node) -> Conditions:
         raise ProfileError(
             node.line,
             node.path,
-            f"is too long; the maximum is {MAX_SETS} sets, {MAX_SETS} policy roles, {MAX_ROLES} roles per list",
+            f"is too long; the maximum is {MAX_SETS} `never_only` sets, {MAX_SETS} roles under `policies` "
+            f"and {MAX_ROLES} roles per list",
         )
     if conditions == NO_DEMANDS:
         raise ProfileError(node.line, node.path, "is empty; write nodes, roles, never_only or policies")

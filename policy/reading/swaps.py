@@ -35,7 +35,11 @@ def read_case_swap(node: Node | None) -> CaseSwap:
         return (found := fields.get(key)) is not None and read_bool(found)
 
     if number("open") > _MOST_OPEN:
-        raise ProfileError(node.line, fields.path("open"), f"write at most {_MOST_OPEN:_}")
+        raise ProfileError(
+            node.line,
+            fields.path("open"),
+            f"too many open swaps in this test case; write at most {_MOST_OPEN:_}",
+        )
     return CaseSwap(
         number("fee"), number("timeout") or BLOCK_MS, flag("expired"), number("open"), flag("twice")
     )

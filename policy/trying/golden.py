@@ -1,4 +1,4 @@
-"""Runs a profile's test cases through the real judge, on facts built from each case.
+"""Runs the test cases in a profile's `tests:` section through the policy engine.
 
 No wallet is needed. Coins and addresses are synthetic, and sizes are those of a Taproot wallet.
 """

@@ -1,9 +1,9 @@
-"""Replays a wallet's past requests under a draft policy, and reports where the first outcome would have
-differed.
+"""Replays a wallet's past requests under a draft policy, and reports those that it would have treated
+differently.
 
-The replay keeps the draft's own budgets. It books a spend if the draft approves it automatically, or if it was
-signed and the draft does not refuse it. Later approvals are ignored on both sides, so the report compares each
-policy's first outcome and shows how often the draft would have asked.
+The replay keeps the draft's own budgets. A spend is charged to them if the draft approves it automatically, or
+if it was signed and the draft does not refuse it. The report compares each policy's initial outcome, before any
+manual approval, so it also shows how often the draft would have asked.
 """
 
 from __future__ import annotations
@@ -33,9 +33,11 @@ MAX_REASONS = 3
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One past request. The book, clock and replies in `facts` are ignored.
+    """One past request to replay under a draft policy. The spending history, clock and replies in `facts` are
+    ignored.
 
-    `said` is its first outcome, and `signed` is True if this node eventually signed it.
+    `said` is the request's outcome before any manual approval. `signed` is True if this node eventually signed
+    it.
     """
 
     id: str
@@ -121,7 +123,10 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
 def _lock(
     facts: Facts, lockups: dict[bytes, tuple[frozenset[OutPoint], ...]], open_swaps: dict[bytes, int]
 ) -> None:
-    """Track a spend's swaps as a node would. A history file has no invoices, so its swaps count as new and paid."""
+    """Record a spend's Lightning swaps in `lockups` and `open_swaps`, as a node that signed it would.
+
+    Swaps from a history file have no invoice and are skipped, so each counts as new and already paid.
+    """
     real = [swap for _, swap in facts.spend.swaps if swap.invoice.text]
     for payment_hash in ended_swaps(facts) if real else ():
         del open_swaps[payment_hash]

@@ -363,7 +363,7 @@ FAULTS = {
     "expect: approve, pay: {friends: 1btc}, wallet: 4-of-3": "is invalid",
     "expect: approve, pay: {friends: 1btc}, wallet: big": "is not a wallet",
     "expect: approve, pay: {friends: 1btc}, wallet: {nodes: [a, b], threshold: 2, me: c}": "not one of the nodes",
-    "expect: approve, pay: {friends: 1btc}, client: {roles: [x]}": "only a person has roles",
+    "expect: approve, pay: {friends: 1btc}, client: {roles: [x]}": "name that approver with",
     "expect: approve, pay: {friends: 1btc}, owner: yes": "yes",
     "expect: approve, pay: {friends: 1btc}, people: treasurer": "HOW MANY",
     "expect: approve, pay: {friends: 1btc}, spent: [{ago: 2h}]": "has no amount",
