@@ -1,1 +1,1 @@
-"""The requests, replies and handlers of the control socket. Nothing here does I/O."""
+"""The requests, replies and handlers of the Unix socket through which an owner controls a running process. No I/O."""

@@ -33,7 +33,7 @@ __all__ = [
 ]
 
 MAX_SIGNED = 100
-"""The number of spends that `signed_spends` returns."""
+"""The maximum number of spends that `signed_spends` returns."""
 
 
 def weigh_policy(node: Node, request: WeighPolicy) -> PolicyWeighed:
@@ -68,8 +68,8 @@ def _payment(script: bytes, amount_sats: int, network: Network) -> Payment:
 
 
 def _complete_wallet(node: Node, name: str) -> Wallet:
-    """Return the named wallet. Raise StateError until every owner has confirmed a copy of its backup."""
-    plan = called(
+    """Return the named wallet. Raise StateError until every owner has confirmed having a copy of the wallet backup."""
+    proposal = called(
         name,
         [
             candidate
@@ -77,12 +77,12 @@ def _complete_wallet(node: Node, name: str) -> Wallet:
             if candidate.stage in {Stage.MADE, Stage.COPIED, Stage.COMPLETE}
         ],
     )
-    if plan.stage != Stage.COMPLETE:
+    if proposal.stage != Stage.COMPLETE:
         raise StateError(
-            f"wallet {plan.charter.name} has no addresses until every device has confirmed a copy of its backup",
+            f"wallet {proposal.charter.name} has no addresses until every device has confirmed a copy of its backup",
             code="wallet-incomplete",
         )
-    return node.keygen.wallets[plan.charter.wallet_id]
+    return node.keygen.wallets[proposal.charter.wallet_id]
 
 
 def receive_address(node: Node, request: GetAddress) -> AddressShown:
@@ -105,9 +105,10 @@ def receive_address(node: Node, request: GetAddress) -> AddressShown:
 
 
 def signed_spends(node: Node, request: ListSigned, records: Iterable[Record]) -> SignedSpends:
-    """Return the latest spends that this node signed, newest first and once for each request.
+    """Return the latest spends that this node signed, newest first, with one entry for each request.
 
-    Unfinished ones are included, since a signature stays usable while its coins are unspent.
+    Spends that were never fully signed are included, since this node's signature stays usable while the coins
+    are unspent.
     """
     wallet = called(request.wallet, node.keygen.wallets.values())
     latest: deque[SignedRecord] = deque(maxlen=MAX_SIGNED)

@@ -1,4 +1,4 @@
-"""The node's part in `assent offline export` and `import`: it relays bundles to and from the coordinators."""
+"""Relays bundles between an air-gapped signer and the coordinators, for `assent offline export` and `import`."""
 
 from __future__ import annotations
 
@@ -14,18 +14,19 @@ __all__ = ["poll_job", "start_job"]
 
 
 def start_job(node: Node, request: StartBundleJob, now: Now, entropy: bytes) -> tuple[BundleJobStatus, Step]:
-    """Relay a `BundleAsk`, replacing any earlier job. Raise UsageError if it is malformed or empty."""
+    """Relay an air-gapped signer's export or import, replacing any earlier one. Raise UsageError if invalid."""
     try:
         step = node.carry(decode(request.ask, BundleAsk), now, entropy)
     except (ValueError, BadMessage):
         raise UsageError(
-            "ask must be a bundle request or an air-gapped signer's reply", code="invalid-field"
+            "the field `ask` must hold an air-gapped signer's reply, or a request for its next bundle",
+            code="invalid-field",
         ) from None
     return _status(node), step
 
 
 def poll_job(node: Node, request: GetBundleJob) -> BundleJobStatus:
-    """Return the status of the current job. Raise StateError if the request names another."""
+    """Return the status of the current export or import job. Raise StateError if `request` has another job's id."""
     if request.errand != node.courier.errand.hex():
         raise StateError(
             "another export or import started on this device; run this command again",

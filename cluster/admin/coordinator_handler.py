@@ -22,7 +22,7 @@ STATES = ("open", "final", "refused", "expired", "closed")
 
 
 class CoordinatorHandler:
-    """The handler of a coordinator. All of its requests are read-only, because only nodes make decisions."""
+    """Answers a coordinator's control socket requests. All are read-only, because only nodes make decisions."""
 
     def __init__(self, coordinator: Coordinator, identity: bytes, roster_exact: bytes) -> None:
         self._coordinator = coordinator
@@ -30,7 +30,7 @@ class CoordinatorHandler:
         self._roster_exact = roster_exact
 
     def handle(self, request: Json, now: Now, entropy: bytes) -> tuple[Struct, Step | None]:
-        """Answer one request. The step is always None."""
+        """Return the reply to one request, and None in place of a `Step`, since there is never anything to commit."""
         request_type = COORDINATOR_VERBS.get(str(request.get("do")))
         match request_type and request_type.from_json(request):
             case GetCoordinatorStatus():

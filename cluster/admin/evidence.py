@@ -38,7 +38,7 @@ class WalletWithBackup:
 
 
 class EvidenceHandler:
-    """The handler of the `evidence` verb. An exported file contains everything needed to verify the complaint."""
+    """Lists and exports signed proof that a peer misbehaved. An exported file has everything needed to verify it."""
 
     def __init__(
         self,
@@ -46,7 +46,7 @@ class EvidenceHandler:
         roster: Roster,
         held: Callable[[bytes], WalletWithBackup | None],
     ) -> None:
-        """Create the handler. `held` looks up a wallet by id, and returns any wallet for an id of 32 zero bytes."""
+        """Create the handler. `held` returns the wallet with a given id, or any wallet if the id is 32 zero bytes."""
         self._records = records
         self._roster = roster
         self._held = held
@@ -87,15 +87,16 @@ class EvidenceHandler:
 
     def _file(self, complaint: ComplaintRecord) -> bytes:
         header = open_inner(complaint.evidence[-1], *Kind).header
-        held, messages = self._held(header.wallet_id), tuple(dict.fromkeys(complaint.evidence))
+        with_backup, messages = self._held(header.wallet_id), tuple(dict.fromkeys(complaint.evidence))
         if complaint.code != FORKED:
             messages = (*self._request(header.request_id), *messages)
-        if held is None:
+        if with_backup is None:
             raise StateError(
-                "cannot export the evidence: its wallet no longer exists here", code="unknown-wallet"
+                "cannot export the evidence: the wallet that it concerns no longer exists in this data directory",
+                code="unknown-wallet",
             )
-        receive, change = (min(index, MAX_INDEX) for index in held.wallet.next_indexes)
-        evidence = Evidence(_kind(complaint), held.backup, receive, change, messages)
+        receive, change = (min(index, MAX_INDEX) for index in with_backup.wallet.next_indexes)
+        evidence = Evidence(_kind(complaint), with_backup.backup, receive, change, messages)
         return write_evidence(evidence, self._roster.name_of(complaint.about))
 
     def _request(self, request_id: bytes) -> tuple[SignedMessage, ...]:
@@ -110,7 +111,7 @@ class EvidenceHandler:
 
 
 def _kind(complaint: ComplaintRecord) -> str:
-    """Return the evidence code, which depends on the kind of message, not on the fault that the complaint recorded."""
+    """Return the code for an evidence file. The kind of the offending message overrides `complaint.code`."""
     if complaint.code == FORKED:
         return FORKED
     return _EVIDENCE_CODES.get(open_inner(complaint.evidence[-1], *Kind).header.kind, complaint.code)

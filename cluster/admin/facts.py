@@ -27,7 +27,7 @@ __all__ = [
 
 
 class Chartered(Protocol):
-    """Any record of a wallet that has its charter."""
+    """Any object that describes a wallet and has that wallet's charter."""
 
     @property
     def charter(self) -> Charter:
@@ -51,7 +51,7 @@ def called(name: str, wallets: Iterable[C]) -> C:
 
 
 def address_window(wallet: Wallet) -> AddressWindow:
-    """Return a wallet's next unused indexes, and the ends of its gap-limit windows."""
+    """Return a wallet's next unused receive and change indexes, and the index at which each gap limit ends."""
     receive, change = wallet.next_indexes
     known = {"next_receive": receive, "next_change": change}
     looked_for = (wallet.public.gap_end(RECEIVE, **known), wallet.public.gap_end(CHANGE, **known))
@@ -59,19 +59,19 @@ def address_window(wallet: Wallet) -> AddressWindow:
 
 
 def complaints_shown(counts: Mapping[tuple[bytes, str], int], roster: Roster) -> tuple[Complaint, ...]:
-    """Return the number of complaints for each sender and code."""
+    """Return the number of invalid messages received, for each sender and error code."""
     return tuple(Complaint(roster.name_of(who), code, count) for (who, code), count in counts.items())
 
 
 def is_drill_due(passed_ms: int | None, wall_ms: int) -> bool:
-    """Return True if no drill has ever passed, or none within `DRILL_DUE_MS`."""
+    """Return True if no drill (test signature) has ever passed, or none within the last `DRILL_DUE_MS`."""
     return passed_ms is None or wall_ms - passed_ms >= DRILL_DUE_MS
 
 
 def grant_facts(
     grant: Grant, wallet: str, network: str, now_ms: int, here: GrantLeftHere | None = None
 ) -> GrantShown:
-    """Summarize a grant. `here` is this node's remaining part of it, if known."""
+    """Summarize a grant (pre-approval). `here` is how much of the grant this node can still sign, if known."""
     return GrantShown(
         id=grant.id.hex(),
         wallet=wallet,

@@ -1,4 +1,4 @@
-"""Summarize a node's wallets, freezes, grants, peers and alarms for its owner."""
+"""Summarize a node's wallets, freezes, grants (pre-approvals), peers and alarms for the node's owner."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ __all__ = ["chain_shown", "grants_facts", "heads_facts", "replaced_here", "walle
 
 
 def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> NodeWallet:
-    """Summarize a wallet, with its freezes, its rescue addresses and its last drill."""
+    """Summarize a wallet, with its freezes, its emergency sweep addresses and its last drill (test signature)."""
     wallet_id, policy_ms, name_of = plan.charter.wallet_id, judge.budget_time(now), node.roster.name_of
     issued, drilled_ms = node.freezes.issued.get(wallet_id), node.drills.passed_ms.get(wallet_id)
     holds = [(hold.issuer, hold.left_ms(policy_ms)) for hold in judge.holds.of(wallet_id)]
@@ -66,7 +66,7 @@ def _everywhere(node: Node, issued: Issued) -> FrozenEverywhere:
 
 
 def replaced_here(judge: Judge, subject: Subject) -> tuple[Earlier, ...]:
-    """Return the spends that this node signed earlier and that share an input with this one. Only one can confirm."""
+    """Return the spends that this node signed earlier and that share an input with `subject`, so conflict with it."""
     if not isinstance(judge, PolicyJudge):
         return ()
     coins = (coin.outpoint for coin in subject.spend.inputs)
@@ -79,7 +79,7 @@ def replaced_here(judge: Judge, subject: Subject) -> tuple[Earlier, ...]:
 
 
 def _rescue_addresses(judge: Judge, wallet_id: bytes) -> tuple[str, ...]:
-    """Return the addresses to which the policy allows a rescue. A script without an address appears as `script:HEX`."""
+    """Return the addresses that the policy allows for an emergency sweep. A script with no address is `script:HEX`."""
     profile = judge.profiles.profile_for(wallet_id)
     if profile is None:
         return ()
@@ -90,7 +90,7 @@ def _rescue_addresses(judge: Judge, wallet_id: bytes) -> tuple[str, ...]:
 
 
 def grants_facts(node: Node, judge: Judge, now: Now) -> list[GrantShown]:
-    """Return the grants that have not been revoked, oldest first."""
+    """Return the grants (pre-approvals of payments) that have not been revoked, oldest first."""
     return [_grant_with_remainder(stored, node, judge, now) for stored in judge.grants.all]
 
 
@@ -103,7 +103,7 @@ def _grant_with_remainder(stored: ActiveGrant, node: Node, judge: Judge, now: No
 
 
 def heads_facts(node: Node, now: Now) -> Heads:
-    """Return the state of this node's record log, the peers' own reports of theirs, and all alarms."""
+    """Return the rollback status of this node's record log, what each peer reports of its own log, and all alarms."""
     heads = node.heads
     return Heads(
         lineage=heads.lineage,

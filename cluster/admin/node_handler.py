@@ -53,14 +53,14 @@ Command = Callable[[Any, Now, bytes], Result]
 
 
 class Handler(Protocol):
-    """The receiver of a process's control requests."""
+    """An object that answers the requests on a running process's control socket."""
 
     def handle(self, request: Json, now: Now, entropy: bytes) -> Result:
-        """Return the reply and the step to commit first, if any. After a ClusterError, nothing has changed."""
+        """Return the reply, and any `Step` to commit before replying. A ClusterError means that nothing changed."""
 
 
 class NodeHandler:
-    """The handler of a node. `NodeQueries` answers the read-only requests, and this class runs the others."""
+    """Runs the commands on a node's control socket, and passes the read-only requests to `NodeQueries`."""
 
     def __init__(
         self,
@@ -70,7 +70,7 @@ class NodeHandler:
         records: Callable[[], Iterable[Record]] = tuple,
         sessions: Sessions | None = None,
     ) -> None:
-        """Create the handler. `records` rereads the whole record log, and `sessions` holds the unlocked terminals."""
+        """Create the handler. `records` rereads the record log. `sessions` has the tokens issued by `assent unlock`."""
         self._node = node
         self._judge = judge
         self._challenges = Challenges(node.me)
@@ -112,7 +112,7 @@ class NodeHandler:
         return self._commands[request_type](parsed, now, entropy)
 
     def _authenticate_approval(self, approval: requests.Decide, request: Json, now: Now) -> None:
-        """Require the owner's proof, or a terminal's token if the policy tier of the request allows that."""
+        """Require the owner's signature, or an `assent unlock` token if the policy allows one for this payment."""
         if approval.token is None:
             self._challenges.check(request, now)
             return
@@ -138,7 +138,7 @@ class NodeHandler:
         return replies.ClockConfirmation(now.wall_ms), self._run(ClockConfirmed(), now, entropy)
 
     def _freeze(self, request: requests.FreezeWallet, now: Now, entropy: bytes) -> Result:
-        """Freeze a wallet. Like a rejection, this cannot release funds and so needs no proof."""
+        """Freeze a wallet. Freezing cannot release funds, so the request needs no signature from the owner."""
         plan = called(request.wallet, self._view.keyed_plans())
         if request.everywhere_ms > MAX_FREEZE_MS:
             raise UsageError("everywhere_ms must be at most 30 days", code="invalid-field")

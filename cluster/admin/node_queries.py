@@ -1,4 +1,4 @@
-"""Answer a node's read-only control requests. None of them needs the owner's proof."""
+"""Answer the read-only requests on a node's control socket. None of them needs the owner's passphrase."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ STATES = ("open", "may-be-signed", "refused", "closed", "final")
 
 
 class NodeQueries:
-    """A read-only view of a node, in the shape of the control socket's replies."""
+    """Answers the read-only requests on a node's control socket."""
 
     def __init__(
         self, node: Node, roster_exact: bytes, judge: Judge, records: Callable[[], Iterable[Record]]
@@ -92,12 +92,12 @@ class NodeQueries:
         }
 
     def keyed_plans(self) -> list[WalletProposal]:
-        """Return the plans of the wallets whose key generation has finished."""
+        """Return the wallet proposals whose key generation has finished."""
         stages = {Stage.MADE, Stage.COPIED, Stage.COMPLETE}
         return [plan for plan in self._node.keygen.plans.values() if plan.stage in stages]
 
     def matter(self, subject_id: bytes, policy_ms: int, lines: tuple[str, ...] = ()) -> Matter:
-        """Return the wallet, request or policy change with a known id. `lines` is the node's question about it."""
+        """Summarize the wallet proposal, request or policy change with this id. `lines` is its approval prompt."""
         plan, ticket = self._node.plan(subject_id), self._node.ticket(subject_id)
         if plan is not None:
             return self._plan(plan, lines)

@@ -1,7 +1,8 @@
-"""Replies about matters for the owner to decide: signing requests, wallets, backup copies and policy changes.
+"""Control socket replies about what the owner must decide: signing requests, new wallets, backups and policy
+changes.
 
-Field names and order are those of the JSON. A field with its default value is omitted, as when the matter has
-ended or the process runs release 1.
+Field names and order are those of the JSON. A field is omitted if it has its default value, for example because
+the item has ended or the running process is of release 1.
 """
 
 from __future__ import annotations
@@ -15,9 +16,7 @@ if TYPE_CHECKING:
 
 
 class InvoicePaid(Struct, frozen=True):
-    """A Lightning invoice paid through a swap, with the provider's fee and the height from which a refund is
-    possible.
-    """
+    """A Lightning invoice paid through a swap, with the provider's fee and the block height that allows a refund."""
 
     amount_sats: int
     provider_fee_sats: int
@@ -73,7 +72,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):
-    """A proposed wallet. The command computes its fingerprint, `words`, from the hex `charter`."""
+    """A proposed wallet. The CLI fills in `words`, the twelve-word fingerprint, from the hex-encoded `charter`."""
 
     expires_at_ms: int
     lines: list[str]
@@ -90,7 +89,7 @@ class CopyAwaited(_Matter, frozen=True, tag="copy"):
 
 
 class Difference(Struct, frozen=True):
-    """One difference between two profiles. `line` is 0 if it has no line in the file."""
+    """One difference between two policy profiles. `line` is its line number in the file, or 0 if there is none."""
 
     direction: str
     path: str
@@ -104,9 +103,10 @@ class Difference(Struct, frozen=True):
 
 
 class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
-    """A policy change: this node's `own`, with what it still needs, or one that another node announced.
+    """A proposed policy change, either by this node (`own` is True) or announced by another node.
 
-    An ended change has no `version`.
+    This node's own change also lists the consents and time still needed. `version` is None once a change has
+    ended.
     """
 
     version: int | None = None
@@ -130,7 +130,7 @@ Matter = RequestShown | WalletProposed | CopyAwaited | ChangeShown
 
 
 class DecisionResult(Struct, frozen=True):
-    """The owner's decision (`answered` is True for an approval), and the resulting state of the matter."""
+    """The owner's decision (`answered` is True for an approval), and the new state of the item that was decided."""
 
     answered: bool
     about: Matter
@@ -148,7 +148,7 @@ class PolicySet(Struct, frozen=True, omit_defaults=True):
 
 
 class PolicyWeighed(Struct, frozen=True):
-    """How a profile differs from the active policy. `waits` is True if it would need consents and a cooldown."""
+    """How a profile differs from the active policy. `waits` is True if activating it needs consents and a delay."""
 
     digest: str
     waits: bool

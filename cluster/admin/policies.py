@@ -94,9 +94,7 @@ def payee_files(node: Node) -> PayeeFiles:
 
 
 def wallet_named(node: Node, name: str) -> bytes:
-    """Return the id of the wallet called `name`, or `NO_WALLET` if `name` is empty. Raise StateError if it is
-    unknown.
-    """
+    """Return the id of the wallet called `name`, or `NO_WALLET` if `name` is empty. Raise StateError if unknown."""
     if not name:
         return NO_WALLET
     matches = [wallet_id for wallet_id, wallet in node.keygen.wallets.items() if wallet.charter.name == name]
@@ -114,18 +112,18 @@ def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
 
 
 def diff_facts(diff: Diff, *, first: bool = False) -> tuple[str, list[Difference]]:
-    """Return the overall direction of a comparison and its differences, or `("first", [])` for a first policy."""
+    """Return a policy change's direction (such as looser) and differences, or `("first", [])` for a first policy."""
     return ("first", []) if first else (diff.direction.value, Difference.all_of(diff))
 
 
 def changes_shown(node: Node, now_ms: int) -> list[ChangeShown]:
-    """Return this node's pending changes, then those that other nodes announced. `now_ms` is on the policy clock."""
+    """Return this node's pending policy changes, then other nodes'. `now_ms` is on the clock used for budgets."""
     own = [own_change(node, change, now_ms) for change in node.policies.own.pending.values()]
     return [*own, *(_heard_change(node, change) for change in node.policies.heard.heard.values())]
 
 
 def find_changes(node: Node, prefix: str, now_ms: int) -> list[ChangeShown]:
-    """Return the changes, including ended ones, whose id starts with `prefix`."""
+    """Return the policy changes, including ended ones, whose id starts with `prefix`."""
     ended = [
         ChangeShown(change_id.hex(), "", outcome.code, own=True, lines=[])
         for change_id, outcome in node.policies.own.ended.items()
@@ -135,7 +133,7 @@ def find_changes(node: Node, prefix: str, now_ms: int) -> list[ChangeShown]:
 
 
 def change_texts(node: Node, change_id: bytes) -> ChangeTexts:
-    """Return the old and new profile of a pending or announced change. Raise StateError if the id is unknown."""
+    """Return the old and new profile text of a pending policy change. Raise StateError if the id is unknown."""
     heard = node.policies.heard.heard.get(change_id)
     if heard is not None:
         change = heard.change
@@ -151,7 +149,7 @@ def change_texts(node: Node, change_id: bytes) -> ChangeTexts:
 
 
 def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
-    """Summarize one of this node's pending changes, with the consents and time that it still needs."""
+    """Summarize one of this node's pending policy changes, with the consents and waiting time that it still needs."""
     terms, handler = pending.terms, node.policies.own
     standing = handler.standing(pending, now_ms)
     missing = [*standing.missing]
@@ -197,7 +195,7 @@ def _heard_change(node: Node, heard: PeerChange) -> ChangeShown:
 def change_facts(
     terms: Terms, diff: Diff | None, roster: Roster, *, wallet: str | None, state: str
 ) -> ChangeShown:
-    """Summarize a change in the form that nodes and approvers share. `diff` is None if the profile cannot be parsed."""
+    """Summarize a policy change for a node or an approver. `diff` is None if the profile cannot be parsed."""
     direction, changes = ("unreadable", []) if diff is None else diff_facts(diff)
     return ChangeShown(
         id=terms.id.hex(),
@@ -215,7 +213,7 @@ def change_facts(
 
 
 def _wallet(node: Node, wallet_id: bytes) -> str | None:
-    """Return a wallet's name, the start of its id if it is unknown here, or None for the default policy."""
+    """Return a wallet's name, a prefix of its id if this node does not know the wallet, or None for `NO_WALLET`."""
     if wallet_id == NO_WALLET:
         return None
     wallet = node.keygen.wallets.get(wallet_id)

@@ -1,6 +1,6 @@
-"""Read-only reports on a node's policy: explained verdicts, remaining budgets, simulations and shadow drafts.
+"""Read-only reports on a node's policy: explained verdicts, remaining budgets, and tests of draft policies.
 
-A running node imports this module only when its owner asks for one of them.
+A running node imports this module only when its owner asks for such a report.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ Records = Callable[[], Iterable[Record]]
 
 MAX_FOUND = 8
 MAX_SIMULATED = 500
-"""The number of requests that a running node replays. It is limited because the node signs nothing meanwhile."""
+"""The most past requests that a running node replays in a simulation, during which the node can sign nothing."""
 
 
 def answer_query(node: Node, judge: Judge, request: PolicyQuery, now: Now, records: Records) -> Struct:
@@ -207,9 +207,10 @@ def _grant(grant: Grant, left: GrantLeft) -> GrantBudget:
 def simulated(
     node: Node, judge: PolicyJudge, draft: Texts, name: str, records: Records, newest: int | None = None
 ) -> Simulated:
-    """Replay all requests of a wallet, or the `newest` few, against a draft profile.
+    """Evaluate a wallet's past requests (all, or only the last `newest`) against a draft profile.
 
-    Raises StateError if the draft or a record is invalid, and the errors of `called` for the wallet's name.
+    Raises StateError if the draft or a record is invalid or no wallet matches `name`, and UsageError if several
+    do.
     """
     wallet = called(name, node.keygen.wallets.values())
 
@@ -225,7 +226,7 @@ def simulated(
 
 
 def report_facts(report: Report) -> Simulated:
-    """Convert a simulation report to its reply."""
+    """Convert the report of a policy simulation to a control socket reply."""
     return Simulated(
         requests=report.events,
         said={item.name.lower(): report.said.get(item, 0) for item in Outcome},

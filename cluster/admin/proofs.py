@@ -27,18 +27,18 @@ MAX_CHALLENGES = 16
 
 
 def proof_message(request: Request) -> bytes:
-    """Return the bytes that a proof signs: a domain tag, then the request without `proof` as JSON with sorted keys."""
+    """Return the bytes the owner signs: a domain tag, then the request without `proof` as JSON with sorted keys."""
     body = {key: value for key, value in request.items() if key != "proof"}
     return PROOF_DOMAIN + json.dumps(body, sort_keys=True, ensure_ascii=True).encode()
 
 
 def proof_of(request: Request, sign: Callable[[bytes], bytes]) -> Facts:
-    """Return the request with the owner's `proof` added. The request must already contain its `challenge`."""
+    """Return the request with the owner's signature added as `proof`. The request must already have a `challenge`."""
     return {**request, "proof": sign(proof_message(request)).hex()}
 
 
 class Challenges:
-    """The outstanding challenges of a node. Each can be used once, within `CHALLENGE_LIFE_MS`."""
+    """The challenges that a node has issued for its owner to sign. Each works once, within `CHALLENGE_LIFE_MS`."""
 
     def __init__(self, key: bytes) -> None:
         self._key = key
@@ -53,7 +53,7 @@ class Challenges:
         return challenge
 
     def check(self, request: Request, now: Now) -> None:
-        """Consume the request's challenge. Raise AuthenticationError unless it is live and the proof is the owner's."""
+        """Use up the request's challenge. Raise AuthenticationError if it expired or the owner did not sign it."""
         expires_ms = self._expires_ms.pop(str(request.get("challenge", "")), 0)
         if expires_ms < now.monotonic_ms:
             raise AuthenticationError(

@@ -1,7 +1,7 @@
-"""The replies of a running node or coordinator, shared by the process that sends them and the caller.
+"""The types of the replies that a running node or coordinator sends on its control socket.
 
-Field names and order are those of the JSON. Release 1 sends every field that has no default. A field added
-later needs a default, because an older process does not send it.
+Field names and order are those of the JSON. Every field without a default has been sent since release 1. A
+field added later needs a default, because an older process does not send it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from cluster.admin.pending import (
 
 
 class BackupFile(Struct, frozen=True):
-    """A wallet's name and stage, and the contents of its backup file."""
+    """A wallet's name, the stage that its creation has reached, and the contents of its backup file."""
 
     wallet: str
     stage: str
@@ -23,14 +23,14 @@ class BackupFile(Struct, frozen=True):
 
 
 class Copied(Struct, frozen=True):
-    """Confirmation that a backup copy is intact, with the wallet's new stage."""
+    """Confirmation that a backup copy is intact, with the stage that the wallet's creation has now reached."""
 
     confirmed: bool
     stage: str
 
 
 class WalletShown(Struct, frozen=True):
-    """The public data of a wallet. `descriptor` is None until the wallet is complete."""
+    """The public data of a wallet. `descriptor` is None until every owner has confirmed a copy of the backup."""
 
     name: str
     wallet_id: str
@@ -50,7 +50,7 @@ class WalletShown(Struct, frozen=True):
 
 
 class AddressWindow(Struct, frozen=True):
-    """A wallet's next unused address indexes. Coins are searched for below `looked_for` (receive, change)."""
+    """A wallet's next unused address indexes. `looked_for` has the receive and change indexes where scanning stops."""
 
     wallet: str
     next_receive: int
@@ -59,21 +59,21 @@ class AddressWindow(Struct, frozen=True):
 
 
 class Hold(Struct, frozen=True):
-    """A freeze by another node or an approver, and its remaining time."""
+    """A wallet freeze that another node or an approver requested, and the time until it expires."""
 
     who: str
     left_ms: int
 
 
 class Receipt(Struct, frozen=True):
-    """A node's reply to a freeze: a result code, and the time for which that node keeps the wallet frozen."""
+    """A peer's reply to a request to freeze a wallet: a result code, and how long the peer keeps the wallet frozen."""
 
     code: str
     left_ms: int
 
 
 class FrozenEverywhere(Struct, frozen=True):
-    """The progress of this node's freeze at its peers: their receipts by name, and those that have not replied."""
+    """The progress of asking all peers to freeze a wallet: the replies by node name, and the peers yet to reply."""
 
     wanted_ms: int
     taken: dict[str, Receipt]
@@ -81,8 +81,9 @@ class FrozenEverywhere(Struct, frozen=True):
 
 
 class NodeWallet(WalletShown, frozen=True):
-    """A node's wallet, with its rescue addresses, freezes and last drill. `frozen` is the reason, or "" if not
-    frozen.
+    """A node's wallet, with its emergency sweep addresses (`rescue`), freezes and last drill (test signature).
+
+    `frozen` is the reason why the wallet is frozen, or "" if it is not.
     """
 
     rescue: tuple[str, ...]
@@ -95,7 +96,7 @@ class NodeWallet(WalletShown, frozen=True):
 
 
 class FreezeState(Struct, frozen=True):
-    """The freezes of a wallet after `freeze` or `thaw`."""
+    """Who has frozen a wallet and for how long, as the reply to `freeze` or `thaw`."""
 
     wallet: str
     rescue: tuple[str, ...]
@@ -106,7 +107,7 @@ class FreezeState(Struct, frozen=True):
 
 
 class ChangeTexts(Struct, frozen=True):
-    """The new and the old profile of a policy change, each with the profile it extends, and the new one's digest."""
+    """The new and old profile texts of a policy change, the base profile that each extends, and the new digest."""
 
     text: str
     base: str
@@ -116,7 +117,7 @@ class ChangeTexts(Struct, frozen=True):
 
 
 class PolicyShown(Struct, frozen=True):
-    """An active policy. `wallet` is None for the default policy, which covers the wallets without their own."""
+    """An active policy. `wallet` is None for the default policy, which covers wallets with no policy of their own."""
 
     wallet: str | None
     version: int
@@ -138,7 +139,7 @@ class Quarantined(Struct, frozen=True):
 
 
 class PeerShown(Struct, frozen=True, omit_defaults=True):
-    """A peer node. The fields that default to None come from its heartbeat, and are omitted if none has arrived."""
+    """A peer node's status. Fields that default to None come from its heartbeat and are omitted until one arrives."""
 
     name: str
     heard_s: int | None
@@ -153,7 +154,7 @@ class PeerShown(Struct, frozen=True, omit_defaults=True):
 
 
 class Alarm(Struct, frozen=True):
-    """An alarm `about` a node, with advice on what to `do`."""
+    """An alarm, with its code, the name of the node concerned (`about`) and advice for the owner (`do`)."""
 
     code: str
     about: str
@@ -161,7 +162,7 @@ class Alarm(Struct, frozen=True):
 
 
 class Heads(Struct, frozen=True):
-    """The state of this node's record log (`settled` once it is known to be the latest), its peers and its alarms."""
+    """A node's rollback status, peers and alarms. `settled` is True once its record log is known to be the latest."""
 
     lineage: int
     settled: bool
@@ -182,9 +183,7 @@ class Complaint(Struct, frozen=True):
 
 
 class ChainShown(Struct, frozen=True):
-    """The chain tip that a node's own backend reports. A non-empty `fault` is the alarm that makes the node
-    distrust it.
-    """
+    """The chain tip from a node's backend. `fault` is the alarm code if the node distrusts the backend, else ""."""
 
     where: str
     height: int
@@ -213,7 +212,7 @@ class StoreShown(Struct, frozen=True):
 
 
 class EvidenceShown(Struct, frozen=True):
-    """A complaint that is backed by signed messages."""
+    """A report that a peer misbehaved, for which the peer's signed messages are stored as proof."""
 
     id: str
     about: str
@@ -223,11 +222,12 @@ class EvidenceShown(Struct, frozen=True):
 
 
 class NodeStatus(Struct, frozen=True):
-    """The status of a node. The process adds `links`, `state_store`, `machine_copies_heard` and
+    """The status of a node. The serving loop fills in `links`, `state_store`, `machine_copies_heard`,
     `chain_trouble`.
 
-    `clock_off_ms` is how far this clock is ahead of the others if that makes messages invalid, and otherwise 0.
-    `wrong_clocks` gives the same for other machines by name, and `clocks_say` describes both in a sentence.
+    `clock_off_ms` is how far this node's clock is ahead of its peers', or 0 if the offset is too small to make
+    messages invalid. `wrong_clocks` has such offsets of other machines by name, and `clocks_say` describes all
+    offsets in a sentence.
     """
 
     role: str
@@ -271,7 +271,7 @@ class WalletMade(Struct, frozen=True):
 
 
 class GatewayStatus(Struct, frozen=True):
-    """The status of the gateway: its address, the connected phones, and message and error counts."""
+    """The status of the gateway for phones: its address, the connected phones, and message and error counts."""
 
     where: str
     phones: tuple[str, ...]
@@ -282,7 +282,7 @@ class GatewayStatus(Struct, frozen=True):
 
 
 class CoordinatorStatus(Struct, frozen=True):
-    """The status of a coordinator. The process adds `traffic` and, if it has a gateway, `door`."""
+    """The status of a coordinator. The serving loop fills in `traffic` and `door` (the phone gateway's status)."""
 
     role: str
     name: str
@@ -299,7 +299,7 @@ class CoordinatorStatus(Struct, frozen=True):
 
 
 class GrantLeftHere(Struct, frozen=True):
-    """This node's part of a grant, and how much of that part is left."""
+    """The amount and number of payments that this node may sign under a grant (pre-approval), in total and left."""
 
     sum_sats: int
     payments: int
@@ -308,7 +308,7 @@ class GrantLeftHere(Struct, frozen=True):
 
 
 class GrantShown(Struct, frozen=True):
-    """A grant. `here` is None unless the node is running and has a policy."""
+    """A grant (pre-approval of payments to one payee). `here` is what this node can still sign under it, if known."""
 
     id: str
     wallet: str
@@ -362,7 +362,7 @@ class PolicyWords(Struct, frozen=True):
 
 
 class Challenge(Struct, frozen=True):
-    """A single-use value, in hex, that the owner's next proof must cover."""
+    """A single-use random value, in hex, that the owner must include in the next signed control request."""
 
     challenge: str
 
@@ -392,20 +392,25 @@ class ClockConfirmation(Struct, frozen=True):
 
 
 class QuarantineEnd(Struct, frozen=True):
-    """The peer whose quarantine ended (empty for the node itself), and the lineage of the node's record log."""
+    """The reply to ending a quarantine (the block on signing after a rollback). `peer` is "" if it was this
+    node's own.
+
+    `lineage` is the generation number of this node's record log, which rises when the log resumes after a
+    rollback.
+    """
 
     peer: str
     lineage: int
 
 
 class GrantList(Struct, frozen=True):
-    """The grants that have not been revoked, oldest first."""
+    """The grants (pre-approvals of payments) that have not been revoked, oldest first."""
 
     grants: list[GrantShown]
 
 
 class GrantEnd(Struct, frozen=True):
-    """A revoked grant."""
+    """Confirmation that a grant (pre-approval of payments) was revoked."""
 
     id: str
     ended: bool
@@ -418,19 +423,19 @@ class ActivePolicies(Struct, frozen=True):
 
 
 class PayeeFiles(Struct, frozen=True):
-    """Packed payee lists in base64, keyed by their digests in hex."""
+    """The payee lists that policies load from files, in base64, keyed by their digests in hex."""
 
     payees: dict[str, str]
 
 
 class EvidenceList(Struct, frozen=True):
-    """The complaints that are backed by signed messages."""
+    """The reports of misbehaving peers for which signed messages are stored as proof."""
 
     evidence: list[EvidenceShown]
 
 
 class EvidenceFile(EvidenceShown, frozen=True):
-    """A complaint, with the contents of a file that lets anyone verify it."""
+    """A report that a peer misbehaved, with the contents of a file that lets anyone verify the report."""
 
     file: str
 
@@ -442,7 +447,10 @@ class EncodedRoster(Struct, frozen=True):
 
 
 class BundleJobStatus(Struct, frozen=True):
-    """A bundle job: its id, the best `BundleReply` so far in hex (or empty), and whether that is final."""
+    """The status of an export or import for an air-gapped signer.
+
+    `errand` is the job's id, and `told` is the coordinators' best `BundleReply` so far, in hex, or "".
+    """
 
     errand: str
     told: str
@@ -450,13 +458,13 @@ class BundleJobStatus(Struct, frozen=True):
 
 
 class Unlocked(Struct, frozen=True):
-    """The lifetime of a terminal's new token."""
+    """The reply to `assent unlock`: how long the terminal's token remains valid."""
 
     life_ms: int
 
 
 class Locked(Struct, frozen=True):
-    """Confirmation that all terminals are locked."""
+    """Confirmation that every token issued by `assent unlock` has been revoked."""
 
     locked: bool
 

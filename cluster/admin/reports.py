@@ -1,4 +1,5 @@
-"""Replies that report on a node's policy: explained verdicts, remaining budgets, simulations and shadow drafts.
+"""Control socket replies about a node's policy: explained verdicts, remaining budgets, and tests of draft
+policies.
 
 As in `cluster.admin.replies`, field names and order are those of the JSON.
 """
@@ -33,7 +34,7 @@ class VerdictShown(Struct, frozen=True):
 
 
 class BudgetShown(Struct, frozen=True):
-    """One budget over a time window. `limit` applies to the whole wallet, and `part` is this node's part of it."""
+    """A spending limit over a time window. `limit` is for the whole wallet, and `part` is this node's portion."""
 
     profile: str
     tier: str | None
@@ -52,7 +53,7 @@ class BudgetShown(Struct, frozen=True):
 
 
 class GrantBudget(Struct, frozen=True):
-    """This node's part of a grant, and how much of that part is left."""
+    """The amount that this node may sign under a grant (pre-approval), and the amount and number of payments left."""
 
     id: str
     sum_sats: int
@@ -63,7 +64,7 @@ class GrantBudget(Struct, frozen=True):
 
 
 class WalletBudgets(Struct, frozen=True, kw_only=True):
-    """The budgets and grants of a wallet. `digest` is None if the wallet has no policy."""
+    """A wallet's remaining budgets and grants (pre-approvals). `digest` is the policy's hash, or None if no policy."""
 
     wallet: str
     digest: str | None
@@ -74,7 +75,7 @@ class WalletBudgets(Struct, frozen=True, kw_only=True):
 
 
 class SurpriseShown(Struct, frozen=True):
-    """A past request on which the draft's verdict (`would`) differs from the actual one (`said`)."""
+    """A past request on which a draft policy's verdict (`would`) differs from the actual verdict (`said`)."""
 
     id: str
     at_ms: int
@@ -87,7 +88,10 @@ class SurpriseShown(Struct, frozen=True):
 
 
 class Simulated(Struct, frozen=True, kw_only=True):
-    """The result of replaying past requests against a draft. `wallet` and `newest` are unset for a history file."""
+    """The result of replaying past requests against a draft policy.
+
+    `wallet` and `newest` are unset if the requests came from a history file instead of a node.
+    """
 
     wallet: str | UnsetType = UNSET
     newest: int | UnsetType | None = UNSET
@@ -98,7 +102,7 @@ class Simulated(Struct, frozen=True, kw_only=True):
 
 
 class Dissent(Struct, frozen=True):
-    """A request on which the shadow draft's verdict (`would`) differed from the active policy's (`said`)."""
+    """A live request on which a draft policy's verdict (`would`) differed from the active policy's verdict (`said`)."""
 
     id: str
     at_ms: int
@@ -109,7 +113,7 @@ class Dissent(Struct, frozen=True):
 
 
 class DraftShown(Struct, frozen=True):
-    """A draft in shadow mode, with the number of differing verdicts and the latest of them."""
+    """A draft policy that is evaluated beside the active one, with the count and the latest of their disagreements."""
 
     wallet: str | None
     since_ms: int
@@ -132,12 +136,12 @@ class BudgetReport(Struct, frozen=True):
 
 
 class ShadowReport(Struct, frozen=True):
-    """The drafts that run in shadow mode."""
+    """The draft policies that are evaluated beside the active ones without being enforced (shadow mode)."""
 
     drafts: list[DraftShown]
 
 
 class ShadowSet(Struct, frozen=True):
-    """The state of shadow mode after a change: True if a draft now runs."""
+    """The reply to `SetShadow`. `shadow` is True if a draft policy is now evaluated beside the active one."""
 
     shadow: bool

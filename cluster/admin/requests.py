@@ -1,7 +1,7 @@
-"""The requests of the control socket: one struct for each verb, paired with the type of its reply.
+"""The requests of the control socket: one struct for each command, paired with the type of its reply.
 
-The tag is the JSON's `do`. Tags and field names are shared with releases 1 to 3 and covered by the owner's proof, so
-they never change. Where `wallet` names a wallet, it may be empty if only one exists.
+A struct's tag is sent in the JSON field `do`. Tags and field names never change, because releases 1 to 3 use
+them and the owner's signature covers them. A `wallet` field may be empty if only one wallet exists.
 """
 
 from __future__ import annotations
@@ -35,15 +35,15 @@ class Request(Struct, Generic[R], frozen=True, tag_field="do"):
     """A request whose reply has the type `R`."""
 
     needs_proof: ClassVar[bool] = False
-    """True if the JSON must also carry a `challenge` and the owner's `proof` (see `cluster.admin.proofs`)."""
+    """True if the JSON must also carry a `challenge` and the owner's signature, `proof` (`cluster.admin.proofs`)."""
 
     def __repr__(self) -> str:
-        """Return the type's name only, because fields can hold a terminal's token."""
+        """Return only the type's name, because a field can hold a secret token from `assent unlock`."""
         return f"{type(self).__name__}(...)"
 
     @classmethod
     def verb(cls) -> str:
-        """Return the value of `do`."""
+        """Return the name of this request's command, which is sent in the JSON field `do`."""
         return str(cls.__struct_config__.tag)
 
     @classmethod
@@ -69,7 +69,7 @@ class Request(Struct, Generic[R], frozen=True, tag_field="do"):
 
 
 def by_verb(*request_types: type[Request[Any]]) -> dict[str, type[Request[Any]]]:
-    """Index request types by their verb."""
+    """Return the request types keyed by their command name (the JSON field `do`)."""
     return {request_type.verb(): request_type for request_type in request_types}
 
 
@@ -89,13 +89,13 @@ class GetBackup(Request[replies.BackupFile], frozen=True, tag="backup"):
 
 
 class GetEvidence(Request[replies.EvidenceFile], frozen=True, tag="evidence"):
-    """Get the evidence whose id starts with `id`. An empty `id` makes this a `ListEvidence`."""
+    """Export the proof of misbehaviour whose id starts with `id`. An empty `id` lists all proofs instead."""
 
     id: Text
 
 
 class ListEvidence(Request[replies.EvidenceList], frozen=True, tag="evidence"):
-    """List the complaints that are backed by signed messages."""
+    """List the reports of misbehaving peers for which signed messages are stored as proof."""
 
 
 # Coordinators.
@@ -117,7 +117,7 @@ class GetStatus(Request[replies.NodeStatus], frozen=True, tag="status"):
 
 
 class GetChallenge(Request[replies.Challenge], frozen=True, tag="challenge"):
-    """Get a single-use challenge for the owner's next proof."""
+    """Get a single-use random challenge for the owner to include in the next signed request."""
 
 
 class ListWallets(Request[replies.NodeWallets], frozen=True, tag="wallets"):
@@ -139,7 +139,7 @@ class GetAddress(Request[replies.AddressShown], frozen=True, tag="receive"):
 
 
 class UseAddresses(Request[replies.AddressWindow], frozen=True, tag="use-addresses"):
-    """Mark the addresses below two indexes as used."""
+    """Mark the receive addresses below `next_receive` and the change addresses below `next_change` as used."""
 
     needs_proof = True
     wallet: Text
@@ -154,7 +154,7 @@ class ListSigned(Request[replies.SignedSpends], frozen=True, tag="signed"):
 
 
 class FreezeWallet(Request[replies.FreezeState], frozen=True, tag="freeze"):
-    """Freeze a wallet here, and at the other nodes for `everywhere_ms` unless that is 0."""
+    """Freeze a wallet on this node. Unless `everywhere_ms` is 0, also ask its peers to freeze it for that long."""
 
     wallet: Text
     everywhere_ms: Millis
@@ -174,7 +174,7 @@ class ConfirmClock(Request[replies.ClockConfirmation], frozen=True, tag="confirm
 
 
 class EndQuarantine(Request[replies.QuarantineEnd], frozen=True, tag="end-quarantine"):
-    """End the quarantine of `peer`, or the node's own if `peer` is empty."""
+    """End the distrust (quarantine) of `peer` after a detected rollback, or of this node itself if `peer` is empty."""
 
     needs_proof = True
     peer: Text
@@ -198,7 +198,7 @@ class Find(Request[pending.FoundMatters], frozen=True, tag="find"):
 
 
 class Decide(Request[pending.DecisionResult], frozen=True, tag="answer"):
-    """Approve or reject. An approval needs the owner's proof or the `token` of an unlocked terminal."""
+    """Approve or reject the pending item `id`. Approving needs the owner's signature or an `assent unlock` token."""
 
     id: Id
     yes: Flag
@@ -207,11 +207,11 @@ class Decide(Request[pending.DecisionResult], frozen=True, tag="answer"):
 
 
 class ListGrants(Request[replies.GrantList], frozen=True, tag="grants"):
-    """List the grants that have not been revoked."""
+    """List the grants (pre-approvals of payments) that have not been revoked."""
 
 
 class GiveGrant(Request[replies.GrantShown], frozen=True, tag="give-grant"):
-    """Store a grant that the owner has signed."""
+    """Store a grant (pre-approval of payments to one payee) that the owner has signed."""
 
     needs_proof = True
     grant: Hex
@@ -219,7 +219,7 @@ class GiveGrant(Request[replies.GrantShown], frozen=True, tag="give-grant"):
 
 
 class EndGrant(Request[replies.GrantEnd], frozen=True, tag="end-grant"):
-    """Revoke a grant."""
+    """Revoke a grant (pre-approval of payments)."""
 
     id: Id
 
@@ -291,7 +291,7 @@ class Simulate(Request[reports.Simulated], frozen=True, tag="simulate"):
 
 
 class SetShadow(Request[reports.ShadowSet], frozen=True, tag="set-shadow"):
-    """Run a draft profile in shadow mode. An empty `text` ends shadow mode."""
+    """Evaluate a draft profile beside the active policy without enforcing it. An empty `text` removes the draft."""
 
     needs_proof = True
     text: Text
@@ -301,7 +301,7 @@ class SetShadow(Request[reports.ShadowSet], frozen=True, tag="set-shadow"):
 
 
 class GetShadowReport(Request[reports.ShadowReport], frozen=True, tag="shadow-report"):
-    """Get the requests on which a shadow draft and the active policy disagreed."""
+    """Get the requests on which the active policy and a draft evaluated beside it gave different verdicts."""
 
 
 # Nodes: bundles for air-gapped signers.
@@ -312,13 +312,13 @@ class GetRoster(Request[replies.EncodedRoster], frozen=True, tag="roster"):
 
 
 class StartBundleJob(Request[replies.BundleJobStatus], frozen=True, tag="bundle-ask"):
-    """Relay an encoded `BundleAsk` to the coordinators."""
+    """Start an export or import for an air-gapped signer by relaying an encoded `BundleAsk` to the coordinators."""
 
     ask: Hex
 
 
 class GetBundleJob(Request[replies.BundleJobStatus], frozen=True, tag="bundle-told"):
-    """Poll the bundle job whose id is `errand`."""
+    """Get the status of the export or import for an air-gapped signer whose job id is `errand`."""
 
     errand: Text
 
@@ -327,11 +327,11 @@ class GetBundleJob(Request[replies.BundleJobStatus], frozen=True, tag="bundle-to
 
 
 class GetSessionChallenge(Request[replies.Challenge], frozen=True, tag="session-challenge"):
-    """Get a single-use challenge for `Unlock`."""
+    """Get a single-use random challenge for the owner to sign in an `Unlock` request."""
 
 
 class Unlock(Request[replies.Unlocked], frozen=True, tag="unlock"):
-    """Accept the token with this digest for `life_ms`."""
+    """Unlock a terminal: for `life_ms`, accept the token whose hash is `digest` in place of the passphrase."""
 
     needs_proof = True
     digest: Hex
@@ -339,7 +339,7 @@ class Unlock(Request[replies.Unlocked], frozen=True, tag="unlock"):
 
 
 class Lock(Request[replies.Locked], frozen=True, tag="lock"):
-    """Invalidate the tokens of all terminals."""
+    """Revoke every token that `assent unlock` has issued."""
 
 
 class GetClientSecret(Request[replies.ClientSecret], frozen=True, tag="client-line"):

@@ -1,8 +1,9 @@
-"""Unlocked terminals, which may request payments as the device's client and approve some without the passphrase.
+"""Tracks the terminals that `assent unlock` lets request payments, and approve some, without the passphrase.
 
-The owner proves the passphrase once to register a fresh token. The terminal stores the token, and the node holds its
-digest in memory until it expires. Neither stores the passphrase or the seed. A token can request payments, which the
-policies judge as usual, and approve those whose policy tier says `unlocked: true`.
+The owner enters the passphrase once to register a fresh token. The terminal stores the token, and the node
+keeps the token's hash in memory until it expires. Neither stores the passphrase or the seed. A token can
+request payments as the device's client, which the policies judge as usual, and can approve payments whose
+policy tier says `unlocked: true`.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from curve import tagged_hash
 __all__ = ["LONGEST_MS", "SESSION_VERBS", "SIGNABLE_KINDS", "Sessions", "passphrase_required", "token_digest"]
 
 SIGNABLE_KINDS = frozenset({Kind.HELLO, Kind.REQUEST, Kind.COSIGNED, Kind.STATUS_QUERY})
-"""The messages that a token can get signed: payment requests and status queries, but no new wallet or intent."""
+"""The message kinds that the node signs for a token's holder. Wallet proposals and payment intents are excluded."""
 
 LONGEST_MS = 60 * 60 * 1000
 
@@ -34,7 +35,7 @@ MAX_MESSAGE_LIFE_MS = 24 * 60 * 60 * 1000
 thief of a token could get messages signed that still request payments long after the terminal was locked."""
 
 MAX_CLOCK_DRIFT_MS = 5_000
-"""A larger difference between the wall and monotonic clocks means a suspend or a clock change, and expires tokens."""
+"""If the wall and monotonic clocks drift further apart, tokens expire: the machine slept or its clock was set."""
 
 SESSION_VERBS = by_verb(GetSessionChallenge, Unlock, Lock, GetClientSecret, SignAsClient)
 
@@ -52,9 +53,11 @@ class _Lifetime:
 
 @dataclass(slots=True)
 class Sessions:
-    """The unlocked terminals of one device. They are held in memory only, so a restart locks them all.
+    """The tokens that `assent unlock` issued on one device. They are kept in memory only, so a restart revokes
+    them.
 
-    `owner` is the node's identity key. `client` and `transport_secret` are the keys of the device's client, if any.
+    `owner` is the node's identity key. `client` and `transport_secret` are the keys of the device's client, if
+    any.
     """
 
     owner: bytes
@@ -67,7 +70,7 @@ class Sessions:
         self._challenges = Challenges(self.owner)
 
     def handle(self, request: Json, now: Now, entropy: bytes) -> Struct:
-        """Answer a request whose verb is in `SESSION_VERBS`. Raise AuthenticationError if it needs the passphrase."""
+        """Answer a request to issue, revoke or use a token. Raise AuthenticationError if the passphrase is needed."""
         request_type = SESSION_VERBS[str(request["do"])]
         if request_type.needs_proof:
             self._challenges.check(request, now)
@@ -125,7 +128,7 @@ def _check_signable(message: bytes, now: Now, client: bytes) -> None:
 
 
 def passphrase_required() -> AuthenticationError:
-    """Return the error for an action that a token does not authorize."""
+    """Return the error for an action that needs the passphrase even after `assent unlock`."""
     return AuthenticationError(
         "this action needs the passphrase, even in an unlocked terminal", code="passphrase-required"
     )

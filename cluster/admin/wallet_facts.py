@@ -1,4 +1,4 @@
-"""Summarize a wallet in the form that every role shares."""
+"""Summarize a wallet's public data in one format for nodes, coordinators and clients."""
 
 from __future__ import annotations
 
@@ -8,9 +8,7 @@ from cluster.wallets.wallet import Wallet
 
 
 def wallet_facts(wallet: Wallet, stage: str) -> WalletShown:
-    """Return a wallet's public data. The descriptor, which reveals addresses, is withheld until the wallet is
-    complete.
-    """
+    """Return a wallet's public data. The descriptor is withheld until every owner has confirmed a backup copy."""
     charter = wallet.charter
     complete = stage == Stage.COMPLETE
     return WalletShown(

@@ -62,7 +62,7 @@ class KdfCost(Struct, frozen=True):
 
 
 DEFAULT_COST = KdfCost(256 * 1024, 3)
-"""256 MiB and three passes."""
+"""The default Argon2id cost: 256 MiB and three passes."""
 
 MINIMUM_COST = KdfCost(19 * 1024, 2)
 """The lowest cost accepted when sealing or unsealing. A cheaper file is too easy to brute-force."""
@@ -72,10 +72,7 @@ MAXIMUM_COST = KdfCost(1024 * 1024, 10)
 
 
 def passphrase_bytes(text: str) -> bytes:
-    """Encode a passphrase as NFC-normalized UTF-8, so that it is the same on every system.
-
-    Raise UsageError if empty.
-    """
+    """Encode a passphrase as NFC-normalized UTF-8, which is the same on every system. Raise UsageError if empty."""
     if not text:
         raise UsageError("the passphrase is empty")
     return unicodedata.normalize("NFC", text).encode()
@@ -191,7 +188,8 @@ def _read_header(blob: bytes, purpose: str) -> tuple[KdfCost, bytes, bytes]:
     if stored_purpose != _padded(purpose):
         name = stored_purpose.rstrip(b"\0").decode("ascii", "replace")
         raise StateError(
-            f"the sealed file contains '{name}', expected '{purpose}'", code="sealed-file-purpose"
+            f"wrong kind of sealed file: its purpose is '{name}', expected '{purpose}'",
+            code="sealed-file-purpose",
         )
     offset += _PURPOSE_BYTES
     cost = KdfCost(

@@ -86,9 +86,9 @@ class Seed(_Redacted):
         return Keys(self, network)
 
     def beside(self, role: str) -> Seed:
-        """Derive the seed of the `coordinator` or `client` on the same device.
+        """Derive a separate seed for the `coordinator` or `client` that runs on the same device as this node.
 
-        One seed phrase thus restores all roles, and a derived seed reveals nothing about this seed.
+        One seed phrase thus restores all roles, and a derived seed reveals nothing about the node's seed.
         """
         return Seed(self._derive(f"{role} seed", "", 0))
 
@@ -132,7 +132,7 @@ class IdentityKey(_Redacted):
 
 
 class TransportKey(_Redacted):
-    """The CURVE (X25519) key pair that authenticates connections. It does not authenticate messages."""
+    """The CurveZMQ (X25519) key pair that authenticates connections. Messages are signed with the identity key."""
 
     __slots__ = ("public", "secret")
 
@@ -150,7 +150,7 @@ class Secrets:
 
 
 class ConnectionKeys(Protocol):
-    """The keys that a device needs to talk to coordinators, either its own or borrowed from its running node."""
+    """The keys for talking to coordinators. They come from the seed, or are used through the device's running node."""
 
     def identity(self) -> Identity:
         """Return the key that signs the device's messages."""
@@ -169,7 +169,7 @@ class Keys:
         self._network = network
 
     def beside(self, role: str) -> Keys:
-        """Return the keys of the `coordinator` or `client` on the same device (see `Seed.beside`)."""
+        """Return the keys of the `coordinator` or `client` that runs on the same device as this node."""
         return Keys(self._seed.beside(role), self._network)
 
     def host_key(self, index: int) -> SecretScalar:
@@ -181,7 +181,7 @@ class Keys:
         return self._by_index("host key", index)
 
     def musig2_key(self, index: int) -> SecretScalar:
-        """Return the MuSig2 signing key for a wallet index. Raise ValueError like `host_key`."""
+        """Return the MuSig2 signing key for a wallet index. Raise ValueError if the derived key is invalid."""
         return self._by_index("musig2 signing key", index)
 
     def _by_index(self, purpose: str, index: int) -> SecretScalar:
@@ -198,7 +198,7 @@ class Keys:
         return base_key if index < LISTED_KEYS else base_key.add(lone_child(base_key.point(), index)[0])
 
     def secrets(self, index: int) -> Secrets:
-        """Return the host key and signing key for a wallet index. Raise ValueError like `host_key`."""
+        """Return the ChillDKG host key and the signing key for a wallet index. Raise ValueError if one is invalid."""
         return Secrets(self.host_key(index), self.musig2_key(index))
 
     def identity(self, index: int = 0) -> IdentityKey:
@@ -210,7 +210,7 @@ class Keys:
         return TransportKey(self._seed._derive("transport key", self._network, index))
 
     def anchor_key(self) -> bytes:
-        """Return the 32-byte MAC key of the anchor file (`cluster.storage.anchor`)."""
+        """Return the 32-byte MAC key of the anchor file, which detects a rollback of the node's database."""
         return self._seed._derive("anchor key", self._network, 0)
 
     def sealing_key(self, index: int = 0) -> bytes:
@@ -218,5 +218,5 @@ class Keys:
         return self._seed._derive("storage sealing key", self._network, index)
 
     def state_store_key(self, purpose: str, index: int = 0) -> bytes:
-        """Return a 32-byte key for the state store. `purpose` is `sealing`, `naming` or `login`."""
+        """Return a 32-byte key for the remote copy of the record log. `purpose` is `sealing`, `naming` or `login`."""
         return self._seed._derive(f"state store {purpose} key", self._network, index)

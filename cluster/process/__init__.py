@@ -1,1 +1,1 @@
-"""Runs a protocol machine as a process: data directory, event loop, connections, control socket and hardening."""
+"""Runs a node, coordinator or client as a process: data directory, event loop, connections and control socket."""

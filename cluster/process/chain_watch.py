@@ -1,7 +1,7 @@
-"""A node's own view of the blockchain. A thread syncs it, and the node's loop collects the updates.
+"""Follows the blockchain for a node in a background thread, whose updates the node's event loop collects.
 
-The thread has its own wallet databases and connections. From the node it reads only the list of wallets and the
-height up to which spends are counted.
+The thread has its own wallet databases and connections. From the node it reads only the list of wallets, and
+the block height up to which the node has counted on-chain spends against its budgets.
 """
 
 from __future__ import annotations
@@ -35,18 +35,18 @@ __all__ = ["ChainWatch", "Watched", "start_chain_watch"]
 _POLL_INTERVAL_S = 5.0
 
 _REORG_BLOCKS = 6
-"""The number of already counted blocks whose spends are reported again, in case of a reorganization."""
+"""How many already processed blocks have their spends reported again, in case of a reorganization."""
 
 Watched = Callable[[], Mapping[bytes, tuple[Wallet, int]]]
 """Returns the wallets by id, each with its creation time in Unix seconds (0 if unknown)."""
 
 
 class ChainWatch:
-    """Polls the chain backend in a thread until it is closed.
+    """Polls the chain backend in a thread until `close` is called.
 
-    `counted_to` returns the height up to which the node has counted spends, or None if it never had a chain
-    backend. Every update repeats all later spends, because the node may have missed or rejected the previous
-    update.
+    `counted_to` returns the block height up to which the node has counted spends against its budgets, or None
+    if the node never had a chain backend. Every update repeats all spends above that height, because the node
+    may have missed or rejected the previous update.
     """
 
     def __init__(
@@ -121,7 +121,7 @@ class ChainWatch:
         self._reported = state
 
     def _read(self, source: Source, wallet: Wallet, made_s: int) -> tuple[Tip, WalletOnChain] | None:
-        """Sync a wallet to the chain tip. Return None if the watch is closing or another command is rescanning."""
+        """Sync a wallet to the chain tip. Return None if this thread is stopping or another command is rescanning."""
         # Copy the public wallet, so that this thread and the node's loop do not share an address cache.
         wallet_db = WalletDb(self._datadir.coins_file(wallet.wallet_id), replace(wallet.public))
         try:
@@ -146,7 +146,7 @@ class ChainWatch:
             raise _Aborted
 
     def _spends(self, wallet_db: WalletDb, height: int) -> Iterator[Spent]:
-        """Yield the wallet's spends in the blocks that the node has not counted, and in a few blocks before them."""
+        """Yield the wallet's spends in blocks that the node has not processed yet, and in the last few that it has."""
         counted_to = self._counted_to()
         if counted_to is None:
             self._start_height = height
@@ -172,7 +172,7 @@ def start_chain_watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch:
 
 
 class _Aborted(Exception):
-    """Aborts a long sync because the watch is closing."""
+    """Raised to abort a long sync when the `ChainWatch` thread is asked to stop."""
 
 
 def _spent(wallet_db: WalletDb, txid: bytes) -> Spent:

@@ -1,4 +1,4 @@
-"""The work that follows each commit in a running process: the anchor, the state store mirror and a log line."""
+"""After each commit of records, updates the anchor file (rollback detection), the remote copy and the process log."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 
 
 def anchor_updater(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
-    """Return a callback that updates the anchor after a commit, except while a rollback has not been ruled out."""
+    """Return a callback that writes the log head to the anchor file (rollback detection) after a commit.
+
+    It writes nothing until the node has ruled out that its record log is an old copy.
+    """
 
     def move(head: Head) -> None:
         if anchor is not None and node.heads.settled:
@@ -25,17 +28,17 @@ def anchor_updater(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
 
 
 def _no_anchor(head: Head) -> None:
-    """Do nothing, for a process without an anchor."""
+    """Do nothing, for a process without an anchor file (rollback detection)."""
 
 
 class NoMirror:
-    """The stand-in for `Mirror` on a node without a state store."""
+    """A `Mirror` that does nothing, for a node that keeps no remote copy of its records (state store)."""
 
     def offer(self, records: Sequence[Record], height: int) -> None:
-        """Do nothing."""
+        """Ignore the records, as there is no remote copy to send them to."""
 
     def attend(self, chain: Store) -> None:
-        """Do nothing."""
+        """Do nothing, as there is no remote copy to check."""
 
     def fill(self, chain: Store) -> bool:
         """Return False, as there is no backlog."""
@@ -47,10 +50,10 @@ class NoMirror:
 
 
 class CommitPipeline:
-    """Wraps the store so that each commit is anchored, mirrored and logged.
+    """Commits records, then updates the anchor file (rollback detection), the remote copy and the process log.
 
-    The anchor is written before any message is sent. The log line has only the kinds of the records, never
-    their contents.
+    The anchor file is written before any message is sent. The process log gets only the kinds of the records,
+    never their contents.
     """
 
     def __init__(
@@ -67,14 +70,14 @@ class CommitPipeline:
         self._unlogged: list[str] = []
 
     def append(self, records: Sequence[Record]) -> None:
-        """Commit and anchor the records and queue them for the mirror. Logging is deferred to `tell`."""
+        """Commit records, update the anchor file, and queue the records for the remote copy. `tell` logs them later."""
         height = self._store.height
         self._anchored(self._store.append(records))
         self._mirror.offer(records, height)
         self._unlogged += [record.kind for record in records]
 
     def tell(self) -> None:
-        """Service the mirror and log the committed kinds. This runs after sending, so that peers are not delayed."""
+        """Check on the remote copy and log the new records' kinds. Runs after sending, to avoid delaying peers."""
         self._mirror.attend(self._store)
         if self._unlogged:
             kinds, self._unlogged = self._unlogged, []

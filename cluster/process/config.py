@@ -29,7 +29,7 @@ __all__ = ["COMPANION_ROLES", "ROLES", "Config", "parse_config", "read_config", 
 ROLES = ("node", "coordinator", "client", "person")
 
 COMPANION_ROLES = ("coordinator", "client")
-"""The other roles on the device that ran `assent start`. The node's seed phrase restores them too."""
+"""The roles beside the node on the device that ran `assent start`. The node's seed phrase restores them too."""
 
 CONFIG_VERSION = 1
 """The format version of config.yaml."""
@@ -53,9 +53,9 @@ class Config:
     """The settings in config.yaml.
 
     Attributes:
-        bind: the address a coordinator listens at, if it differs from its endpoint.
-        state_store: where a node mirrors its record log, or None.
-        anchor: the path of a node's anchor file, or "".
+        bind: the address a coordinator listens at, if it differs from its public endpoint.
+        state_store: where a node keeps an encrypted copy of its record log, or None.
+        anchor: the path of a node's anchor file (rollback detection), or "".
         chain: the chain backends. If empty, a node uses none, and other roles use peers from the DNS seeds.
         coordinators: new endpoints of coordinators that have moved, by name. The roster's keys still apply.
         open_requests: the limit on one client's open requests at a node or coordinator, or 0 for the default.

@@ -1,8 +1,8 @@
 """The control socket of a running process: one line of JSON in and one line out, over a Unix socket.
 
 Only the process's own user is served: the socket has mode 0600 in a directory with mode 0700, and the peer's
-user id is checked. The server never blocks, because the driver's loop polls it. A handler may reply later with
-a `Deferred`, so that a command can wait for a result without polling.
+user id is checked. The server never blocks, because the event loop polls it. A handler may return a `Deferred`
+and reply later, so that a command can wait for a result without polling.
 """
 
 from __future__ import annotations
@@ -53,9 +53,7 @@ Reply = Mapping[str, object] | Struct
 
 
 class Deferred:
-    """A reply that is not ready yet. The handler returns it, keeps a reference, and later calls `answer` or
-    `fail` once.
-    """
+    """A reply that is not ready yet. A handler returns this object, and later calls its `answer` or `fail` once."""
 
     __slots__ = ("_outcome", "abandoned")
 
@@ -79,7 +77,7 @@ class Deferred:
 
     def _settle(self, outcome: Reply | ClusterError) -> None:
         if self._outcome is not None:
-            raise ValueError("this deferred reply is already settled")
+            raise ValueError("this deferred reply already has a result or an error")
         self._outcome = outcome
 
 
@@ -88,7 +86,7 @@ Handler = Callable[[Request], Reply | Deferred]
 
 
 class _Client:
-    """One connection. Its request is read, its reply may be deferred, and then the reply is written."""
+    """The buffers and deadline of one connection to the control socket, which carries one request and one reply."""
 
     __slots__ = ("deadline", "deferred", "incoming", "outgoing", "socket")
 
@@ -171,9 +169,7 @@ class ControlServer:
             return None
 
     def _read_request(self, client: _Client) -> bytes | None:
-        """Return the request once it is complete. While a reply is deferred, further data or EOF closes the
-        connection.
-        """
+        """Return the request line once it is complete. Drop a client that sends more while its reply is deferred."""
         if client.outgoing is not None:
             return None
         if self._clock() > client.deadline:
@@ -182,7 +178,10 @@ class ControlServer:
             else:
                 self._send(
                     client,
-                    Waiting("the process has no result yet; run the command again", code="control-timeout"),
+                    Waiting(
+                        "timed out waiting for a result from the running process; run the command again",
+                        code="control-timeout",
+                    ),
                 )
             return None
         while not client.incoming.endswith(b"\n"):

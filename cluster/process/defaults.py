@@ -3,4 +3,4 @@
 __all__ = ["DEFAULT_GATEWAY"]
 
 DEFAULT_GATEWAY = "127.0.0.1:7712"
-"""The address at which a gateway listens unless `door:` or `--door` names another."""
+"""The address at which the phone gateway listens, unless the config key `door` or the option `--door` sets another."""

@@ -38,10 +38,10 @@ LOCK_HOLD_S = 1.0
 """How long a client command holds the data directory's lock while it waits. Most signatures take less."""
 
 LOCK_YIELD_S = 0.1
-"""How long a busy command leaves the lock free if another is waiting for it: two of the waiter's retries."""
+"""How long a command leaves the data directory's lock free for a waiting command, which retries twice in this time."""
 
 OTHER_COORDINATOR_WAIT_S = 3.0
-"""How long to wait for each further coordinator, so that a nearby one cannot hide a request just by being faster."""
+"""How long an approver waits to connect to each additional coordinator, which may have a request that the first hid."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class CoordinatorLink:
 
 
 class Connecting(Machine, Protocol):
-    """A protocol machine that talks to one of several coordinators at a time."""
+    """A client's or approver's state machine, which talks to one of several coordinators at a time."""
 
     trouble: str
 
@@ -67,7 +67,7 @@ class Connecting(Machine, Protocol):
 
 
 class _Connection:
-    """A protocol machine with one connection to each coordinator."""
+    """Runs a client's or approver's state machine with one connection to each coordinator."""
 
     def __init__(
         self,
@@ -94,7 +94,7 @@ class _Connection:
 
     @property
     def silence(self) -> str:
-        """An explanation of why no reply has come: this device's clock is wrong, or else the coordinator is silent."""
+        """A message that explains a missing reply: either this device's clock is wrong or the coordinator is silent."""
         skew = self._machine.clocks_apart(now())
         return str(skew) if skew.own_ms else f"{self.where} did not answer {self._machine.trouble}".rstrip()
 
@@ -117,7 +117,7 @@ class _Connection:
             self._release_lock()
 
     def send(self, step: Step) -> None:
-        """Commit a step and send its messages, now or as soon as the connection is up."""
+        """Commit a step's records, then send its messages now or as soon as the connection is up."""
         self._driver.do(lambda now, entropy: step)
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
@@ -155,11 +155,11 @@ class _Connection:
         return until()
 
     def _release_lock(self, after_s: float = 0) -> None:
-        """Release the data directory to other commands if it has been held for `after_s`. Only clients do this."""
+        """Release the data directory's lock if it was taken at least `after_s` ago. Only clients do so."""
 
 
 class _SharedLog:
-    """A client's record log, shared among concurrent commands that each hold the lock for about a second at most."""
+    """A client's record log that concurrent commands share. Each command locks it for about a second at most."""
 
     def __init__(self, party: Party) -> None:
         self._party = party
@@ -185,9 +185,9 @@ class _SharedLog:
 
 
 class ClientConnection(_Connection):
-    """The client machine and its connections.
+    """A client's state machine and its connections to the coordinators.
 
-    Requests and their outcomes are committed before anything more is sent.
+    Each signing request and each outcome is committed to disk before any further message is sent.
     """
 
     def __init__(
@@ -208,10 +208,11 @@ class ClientConnection(_Connection):
 
 
 class PersonConnection(_Connection):
-    """An approver's machine and its connections. Each reply is committed before it is sent."""
+    """An approver's state machine and its connections. Each approval or rejection is stored before it is sent."""
 
     def __init__(self, party: Party, keys: ConnectionKeys, gatherer: CoordinatorEntry | None = None) -> None:
-        """Start connecting to all coordinators, or only to the rescue coordinator `gatherer` if given.
+        """Start connecting to all coordinators, or only to `gatherer`, the temporary coordinator of an
+        emergency sweep.
 
         Raise StateError if a stored record is invalid.
         """
@@ -228,7 +229,7 @@ class PersonConnection(_Connection):
         super().__init__(self.person, party.store, keys, entries, party.config.socks)
 
     def rounds(self) -> Iterator[None]:
-        """Switch to each reachable coordinator in turn and yield, because one may hide requests that others show."""
+        """Switch to each reachable coordinator and yield once, since one of them may hide requests that others show."""
         first = self.person.coordinator
         yield
         for identity, endpoint in self._endpoints.items():

@@ -1,4 +1,4 @@
-"""Snapshots for clients and approvers. These run only during a command, so a due snapshot is taken at its end."""
+"""Takes record log snapshots, which shorten start-up, for clients and approvers at the end of a command."""
 
 from __future__ import annotations
 
@@ -20,14 +20,11 @@ from cluster.records.standing import Needs, snapshot_of
 from cluster.storage.store import Store
 
 REPLY_RETENTION_MS = 8 * 86_400_000
-"""How long an approver's replies stay in the start-up set. No request stays open for more than a week."""
+"""How long an approver's replies are still replayed at start-up. No request stays open for more than a week."""
 
 
 def _client_needs(entry: Body, _: bytes) -> bool:
-    """Return True if a client must replay this record.
-
-    Its requests are looked up on demand (`cluster.devices.asked`).
-    """
+    """Return True if a client must replay this record at start-up. Past requests are instead looked up on demand."""
     return not isinstance(
         entry,
         RequestRecord
@@ -48,11 +45,11 @@ def _person_needs(entry: Body, _: bytes) -> bool:
 
 
 NEEDED: dict[str, Needs] = {"client": _client_needs, "person": _person_needs}
-"""For each device role, the test for the records that every command must replay."""
+"""For each device role, the predicate that selects the records to replay when a command starts."""
 
 
 def snapshot_if_due(store: Store, needs: Needs) -> None:
-    """Take a snapshot if one is due, after verifying the older records. Raise StateError if one was altered."""
+    """Snapshot the record log if it has grown enough. Raise StateError if an older record proves to be altered."""
     snapshot = store.snapshot
     if store.height - snapshot.height >= max(EVERY, len(snapshot.standing)):
         store.rest.verify_next(store.height)

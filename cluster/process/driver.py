@@ -1,9 +1,10 @@
-"""The event loop for every protocol machine. It feeds in messages, time and owner commands, and executes the
-Steps.
+"""The event loop that feeds messages, timers and owner commands to a node's, coordinator's or client's state
+machine.
 
-A Step's records are committed before any of its messages is sent, and Steps from the same batch of input share
-one commit. The machines get their entropy from the system through this loop. A storage error ends the process,
-because the outcome of the write is unknown until the next start reloads the log.
+The machine returns a `Step` with records to store and messages to send. A Step's records are committed before
+any of its messages is sent, and Steps from the same batch of input share one commit. The loop also supplies the
+machine with system entropy. A storage error ends the process, because the outcome of the write is unknown until
+the next start reloads the log.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ HELD_POLL_MS = 100
 """The poll timeout while unsent messages are waiting to be retried."""
 
 IDLE_AFTER_MS = 20
-"""The quiet time before idle work starts. After a shorter pause, a signing session is probably in progress."""
+"""How long no input must arrive before background work starts. Shorter gaps are typical of a signing session."""
 
 HELD_MESSAGES = 64
 HELD_BYTES = 8 * 1024 * 1024
@@ -55,20 +56,20 @@ HELD_MS = 20_000
 
 
 class Machine(Protocol):
-    """A protocol machine without I/O, such as a node, a coordinator or a client."""
+    """A protocol state machine that does no I/O, such as a node, a coordinator or a client."""
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """Return the first step after the process starts."""
+        """Return the records to store and the messages to send when the process starts."""
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
-        """Handle a message that arrived on the connection of the identity key `sender`."""
+        """Handle a message that arrived on the connection to the peer whose identity key is `sender`."""
 
     def tick(self, now: Now, entropy: bytes) -> Step:
         """Handle an expired timer."""
 
 
 class Memory(Protocol):
-    """The durable store for a machine's records (`cluster.storage.store`)."""
+    """The durable store for a state machine's records (`cluster.storage.store`)."""
 
     def append(self, records: Sequence[Record]) -> object:
         """Commit the records atomically before returning."""
@@ -88,10 +89,10 @@ class NoTranscript:
     """The default transcript, which records nothing."""
 
     def heard(self, sender: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
-        """Do nothing."""
+        """Discard a received message without recording it."""
 
     def said(self, addressee: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
-        """Do nothing."""
+        """Discard an outgoing message without recording it."""
 
 
 Clock = Callable[[], Now]
@@ -108,7 +109,7 @@ def system_clock() -> Now:
 
 
 class _Held:
-    """A bounded queue of unsent messages for one addressee. It drops the oldest when full, and any that expire."""
+    """A bounded queue of unsent messages for one peer. It drops expired messages, and the oldest message when full."""
 
     __slots__ = ("_messages", "_size")
 
@@ -137,7 +138,7 @@ class _Held:
 
 
 def _ignore_question(_: ApprovalPrompt) -> None:
-    """Ignore a question. The owner can still list it with `assent pending`."""
+    """Ignore an approval prompt. The owner can still list it with `assent pending`."""
 
 
 def _ignore_notice(_: Notice) -> None:
@@ -153,7 +154,7 @@ def _no_work() -> bool:
 
 
 class Driver:
-    """Runs one protocol machine against its store and its connections."""
+    """The event loop that runs one state machine, commits its records and sends its messages."""
 
     def __init__(
         self,
@@ -172,11 +173,11 @@ class Driver:
         """Set up the loop. Nothing happens until `run` or `do` is called.
 
         Args:
-            machine: the protocol machine, with its stored records already replayed.
-            memory: the store for its records.
-            links: its connections, which the caller must close.
+            machine: the state machine, with its stored records already replayed.
+            memory: the store for the machine's records.
+            links: the machine's connections, which the caller must close.
             clock: returns the current time.
-            on_question: shows a question to the owner. It must not block.
+            on_question: shows an approval prompt to the owner. It must not block.
             on_notice: shows a notice to the owner. It must not block.
             on_turn: called at the start of each loop iteration. It must not block.
             on_carried: called after a step's records are committed and its messages sent, for logging.
@@ -205,7 +206,7 @@ class Driver:
         """The number of outgoing messages dropped as too large. Each one indicates a bug."""
 
     def do(self, act: Callable[[Now, bytes], Step]) -> Step:
-        """Run one step of the machine, such as an owner's command, then commit its records and send its messages."""
+        """Call `act` with the time and entropy, then commit the resulting step's records and send its messages."""
         step = act(self._clock(), os.urandom(ENTROPY_BYTES))
         self._carry_out([step])
         return step
@@ -252,7 +253,7 @@ class Driver:
         )
 
     def _carry_out(self, steps: Sequence[Step]) -> None:
-        """Commit all records, then send. Every safety guarantee of the machines depends on this order."""
+        """Commit the steps' records, then send their messages. Every safety guarantee depends on this order."""
         records = [record for step in steps for record in step.store]
         if records:
             self._memory.append(records)

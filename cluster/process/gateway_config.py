@@ -28,10 +28,13 @@ __all__ = [
 ]
 
 TEST_NETWORKS = ("regtest", "signet")
-"""The networks on which a machine with a key share may serve the page. Compromising it would expose two shares."""
+"""The networks on which a machine with a key share may also serve the phone's web page.
+
+An attacker on that machine could alter the page, and so get the phone's share as well.
+"""
 
 APP = ("https://localhost", "capacitor://localhost")
-"""The page's origin inside the Android app and the iOS app."""
+"""The web origins of the phone's page inside the Android app and the iOS app."""
 
 _KEYS = ("listen", "address", "certificate", "key", "page", "origins", "push_services", "payers")
 
@@ -48,14 +51,14 @@ _NEEDS_TLS = (
 
 @dataclass(frozen=True, slots=True)
 class GatewayConfig:
-    """The settings of the gateway for phones.
+    """The settings of the gateway through which phones reach a coordinator.
 
     Attributes:
         address: the public `host:port`, if it differs from `listen`.
-        page: the URL of the phone's web page, unless the gateway serves it (`serves_page`).
+        page: the URL of the phone's web page, unless the gateway serves that page (`serves_page`).
         origins: further web origins that may connect.
         push_services: push services to allow in addition to those of the common browsers.
-        payers: the nodes on which payments may be entered, or None for all.
+        payers: the names of the phone nodes that may start payments, or None for all.
     """
 
     listen: str = DEFAULT_GATEWAY
@@ -84,7 +87,7 @@ class GatewayConfig:
 
     @property
     def allowed(self) -> tuple[str, ...]:
-        """The web origins that may connect. If empty, any origin may, since only keys grant access."""
+        """The web origins that may connect. Empty means any origin, which is safe as phones authenticate by key."""
         named = (*([_origin(self.page_url)] if self.page_url else []), *self.origins)
         return (*named, *APP) if named else ()
 
@@ -114,7 +117,7 @@ def listening(text: str) -> tuple[str, int]:
 
 
 def loopback_address(host: str) -> str:
-    """Return the listen address for a host that browsers treat as this machine, or "" for any other host."""
+    """Return the loopback IP address for a host that browsers treat as this machine, or "" for any other host."""
     name = host.lower().rstrip(".")
     if f".{name}".endswith(".localhost"):
         return "127.0.0.1"
@@ -137,7 +140,7 @@ def check_gateway_address(text: str) -> str:
 
 
 def check_page(url: str) -> str:
-    """Validate and return a page URL. Raise UsageError unless it is a secure context, which keys and storage need."""
+    """Return the phone page's URL. Raise UsageError unless it is HTTPS or local, which browser crypto APIs require."""
     try:
         parts = urlsplit(url)
         parts.port  # noqa: B018 -- raises ValueError for an invalid port
@@ -213,7 +216,7 @@ def _text(value: str) -> str:
 
 
 def _page(fields: Fields) -> tuple[bool, str]:
-    """Parse `page:`, and return whether the gateway serves the page, and otherwise the page's URL."""
+    """Parse `page:`. Return (True, "") if the gateway serves the phone's page, else (False, the page's URL or "")."""
     node = fields.get("page")
     if isinstance(node, Scalar) and isinstance(node.value, bool):
         return node.value, ""

@@ -1,7 +1,8 @@
-"""Process hardening that keeps secrets in memory: no core dumps, no tracing, no swap, and a memory limit.
+"""Hardens the process so that secrets cannot leak from memory: no core dumps, tracing or swap. Also limits
+memory.
 
-Each measure depends on the system. One that is unavailable causes only a warning, so a node still runs on a
-laptop that may not lock memory.
+Each measure depends on the operating system. An unavailable measure causes only a warning, so a node still runs
+on a laptop that does not allow memory locking.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ VERIFIED_AT_ONCE = 64
 
 
 class Snapshotting(Protocol):
-    """A protocol machine that can take a snapshot, after which start-up skips its finished work."""
+    """A state machine that can store a snapshot, so that later start-ups skip the records of finished work."""
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
         """Return the step that stores a snapshot."""
@@ -33,7 +33,7 @@ def index_or_snapshot(archive: Archive, machine: Snapshotting, driver: Driver) -
 
 
 def verify_rest(store: Store, on_fault: Callable[[str], object]) -> bool:
-    """Verify a batch of the records skipped at start-up. Return False if none remain.
+    """Verify the hashes of a batch of the old records that start-up skipped. Return False if none remain.
 
     If a record was altered, call `on_fault` once with the error message and stop verifying.
     """

@@ -1,8 +1,9 @@
-"""Makes a failed late import fail one owner command, instead of the running process.
+"""Keeps a running process alive when a lazy import fails: only the owner's command that needed the module
+fails.
 
-Optional features are imported when a command first needs them. By then Assent may have been upgraded or removed on
-disk, or the process may be short of memory or descriptors. A module of another release must not be mixed with the
-loaded ones either, because it could import cleanly and then misbehave.
+Optional features are imported when a command first needs them. By then Assent may have been upgraded or removed
+on disk, or the process may be short of memory or descriptors. A module that changed on disk is refused too,
+because code of another release could import cleanly and then misbehave.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ class LateImports:
             sys.meta_path.remove(self)
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> None:
-        """Raise ImportError if the module is ours and has changed. Otherwise leave it to the usual finders."""
+        """Raise ImportError if an Assent module has changed on disk. Otherwise let the usual finders import it."""
         spec = PathFinder.find_spec(name, path) if name.partition(".")[0] in self._packages else None
         if spec is not None and spec.origin is not None and _stamp(Path(spec.origin)) not in self._stamps:
             raise ImportError(f"{spec.origin} has changed")

@@ -1,4 +1,4 @@
-"""Both sides of an unlocked terminal: the node that signs for the device's client, and the command that has a token."""
+"""Lets commands use the client's keys through the running node, with a token from `assent unlock` as credential."""
 
 from __future__ import annotations
 
@@ -24,8 +24,9 @@ TOKEN_BYTES = 32
 
 
 def terminals(party: Party, keys: Keys) -> Sessions:
-    """Return a node's terminal sessions. They can sign as a client if the roster has one derived from the
-    node's seed.
+    """Return a node's registry of `assent unlock` tokens.
+
+    It can sign as the device's client if the roster has a client whose keys derive from the node's seed.
     """
     client = keys.beside("client")
     if party.need_roster().client(client.identity().public) is None:
@@ -34,7 +35,7 @@ def terminals(party: Party, keys: Keys) -> Sessions:
 
 
 def lending(sessions: Sessions) -> dict[str, Callable[[Mapping[str, object]], Reply]]:
-    """Return the control-socket handler for each verb that unlocks, locks or uses a terminal's token."""
+    """Return the control socket's handlers, by command name, for issuing, revoking and using `assent unlock` tokens."""
 
     def handle(request: Mapping[str, object]) -> Reply:
         return sessions.handle(request, system_clock(), os.urandom(32))
@@ -43,7 +44,7 @@ def lending(sessions: Sessions) -> dict[str, Callable[[Mapping[str, object]], Re
 
 
 class LentKeys:
-    """The keys of a device's client, used through its running node while this terminal is unlocked."""
+    """A proxy for the client's keys that asks the device's running node to use them, with an `assent unlock` token."""
 
     def __init__(self, node: DataDir, token: bytes, public: bytes) -> None:
         self._node = node
@@ -67,7 +68,7 @@ class LentKeys:
 
 
 def token_file(node: DataDir) -> Path | None:
-    """Return the path of this terminal's token, or None if stdin is not a terminal.
+    """Return the path of this terminal's `assent unlock` token, or None if stdin is not a terminal.
 
     The file is in XDG_RUNTIME_DIR, which is normally in memory, or else in the node's data directory.
     """
@@ -84,18 +85,18 @@ def token_file(node: DataDir) -> Path | None:
 
 
 def store_token(path: Path, token: bytes) -> None:
-    """Store a token for this terminal's later commands."""
+    """Store an `assent unlock` token for this terminal's later commands."""
     write_private(path, token)
 
 
 def stored_token(node: DataDir) -> bytes:
-    """Return this terminal's token, or empty bytes if it has none."""
+    """Return this terminal's `assent unlock` token, or empty bytes if there is none."""
     path = token_file(node)
     return read_private(path) if path is not None and path.exists() else b""
 
 
 def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
-    """Return the client's keys if this terminal is unlocked, or None if the passphrase is needed."""
+    """Return a proxy for the client's keys if `assent unlock` is active in this terminal, or else None."""
     node = DataDir(client.root.parent, client.network)
     if client.root.name != "client" or not node.config_file.exists():
         return None

@@ -20,7 +20,7 @@ _MOST_AT_ONCE = 256
 
 
 class CopyWatch:
-    """A listener for the kernel's vmgenid event. Polling it costs one system call and never blocks."""
+    """Listens for the kernel's report that this VM was cloned or restored. A poll is one non-blocking system call."""
 
     def __init__(self) -> None:
         self._socket: socket.socket | None = None
@@ -40,7 +40,7 @@ class CopyWatch:
         return self._socket is not None
 
     def copied(self) -> bool:
-        """Return True if the kernel has reported a copy of this machine since the previous call."""
+        """Return True if the kernel has reported since the previous call that this VM was cloned or restored."""
         if self._socket is None:
             return False
         is_copied = False
@@ -62,5 +62,5 @@ class CopyWatch:
 
 
 def is_copy(message: bytes, sender: tuple[int, int]) -> bool:
-    """Return True if a uevent reports a copy of this machine and comes from the kernel (netlink port 0)."""
+    """Return True if a uevent reports that this VM was cloned or restored, and the kernel (netlink port 0) sent it."""
     return sender[0] == 0 and _EVENT in message.split(b"\0")

@@ -26,7 +26,7 @@ from curve import blind
 
 @dataclass(frozen=True, slots=True)
 class _Files:
-    """Stores each wallet's sealed nonce pool in its own file."""
+    """Stores each wallet's encrypted pool of pre-generated signing nonces in a file of its own."""
 
     directory: Path
 
@@ -42,7 +42,7 @@ class _Files:
 
 @contextmanager
 def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterator[RunContext]:
-    """Yield the air-gapped node and its storage, loaded from the record log. `rescuers` may submit only a rescue."""
+    """Yield the air-gapped node and its storage. `rescuers` are the keys that may request only an emergency sweep."""
     if party.config.chain:
         raise ConfigError(
             f"{party.datadir.config_file}: an air-gapped signer cannot have a chain backend; remove `chain:` first",

@@ -106,7 +106,7 @@ def _not_from_home(home: Path) -> str | None:
 
 
 def _not_installed_here(home: Path) -> str | None:
-    """Return an error message unless every installed `assent` distribution is this code and one exists, or None."""
+    """Return an error message if Assent is not installed, or an installed copy is outside `home`. Otherwise None."""
     ours = tuple(filter(_is_ours, _installed()))
     if not ours:
         return f"Assent in {home} runs without being installed: use the environment that `make env` creates"

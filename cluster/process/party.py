@@ -1,4 +1,4 @@
-"""An opened data directory: the party's configuration, public part, record log and roster, and access to its keys."""
+"""Opens a cluster member's data directory: its configuration, public keys, record log, roster and encrypted seed."""
 
 from __future__ import annotations
 
@@ -38,11 +38,11 @@ __all__ = [
 _SEED_PURPOSE = "seed"
 
 DEVICE_LOCK_TIMEOUT_S = 20.0
-"""How long a client's or approver's command waits for the lock. No command holds the lock while it waits for people."""
+"""How long a client's or approver's command waits for the data directory's lock, which is not kept during prompts."""
 
 
 def public_file(datadir: DataDir) -> Path:
-    """Return the path of the party's public part."""
+    """Return the path of the file with this member's name and public keys."""
     return datadir.path / "public.json"
 
 
@@ -74,7 +74,7 @@ def unseal_seed(datadir: DataDir, passphrase: bytes) -> Seed:
 
 @dataclass(slots=True)
 class Party:
-    """A party with its data directory locked. A client's or approver's command releases the lock while it waits."""
+    """A cluster member's open and locked data directory. Clients and approvers release the lock while they wait."""
 
     datadir: DataDir
     config: Config
@@ -94,7 +94,7 @@ class Party:
 
     @property
     def standing(self) -> Iterator[Record]:
-        """The records that start-up replays."""
+        """The records that must be replayed at start-up to rebuild the member's state."""
         self.enter()
         return (record for record, _ in self.store.standing())
 
@@ -128,11 +128,11 @@ class Party:
         return tuple(replace(entry, endpoint=moved.get(entry.name, entry.endpoint)) for entry in entries)
 
     def keys(self, seed: Seed) -> Keys:
-        """Return the seed's keys. Raise StateError if they do not match the party's public part."""
+        """Return the seed's keys. Raise StateError if they do not match the identity key in public.json."""
         keys = seed.keys(self.config.network)
         if keys.identity().public != self.part.identity:
             raise StateError(
-                f"{self.datadir.seed_file}: this seed does not match {self.part.name}'s public part",
+                f"{self.datadir.seed_file}: this seed does not match {self.part.name}'s public keys in public.json",
                 code="wrong-seed",
             )
         return keys
@@ -151,7 +151,7 @@ class Party:
         self.leave()
 
     def leave(self) -> None:
-        """Close the log and release the lock for other commands, remembering the verified head. Safe to call twice."""
+        """Close the record log and release the directory's lock until `enter` is called. Safe to call twice."""
         if self.left is None:
             if self.config.role in NEEDED:
                 snapshot_if_due(self.store, NEEDED[self.config.role])
@@ -184,11 +184,11 @@ class Party:
 
 @contextmanager
 def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
-    """Open a party's data directory and lock it for the duration of the block.
+    """Open a cluster member's data directory and lock it for the duration of the block.
 
     Raises:
-        ConfigError: its role is not in `roles`, or it is for mainnet and `allow_mainnet` is not set.
-        StateError: it is missing, in use, damaged or inconsistent.
+        ConfigError: the member's role is not in `roles`, or the network is mainnet and `allow_mainnet` is not set.
+        StateError: the directory is missing, in use, damaged or inconsistent.
     """
     datadir.open()
     config = read_config(datadir)
@@ -215,7 +215,7 @@ def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
 
 
 def read_own_part(datadir: DataDir, config: Config) -> PublicPart:
-    """Read a data directory's public part. Raise StateError if it is damaged or does not match `config`."""
+    """Read the member's name and public keys. Raise StateError if the file is damaged or does not match `config`."""
     path = public_file(datadir)
     try:
         part = read_public_part(read_file(path))
@@ -223,14 +223,14 @@ def read_own_part(datadir: DataDir, config: Config) -> PublicPart:
         raise StateError(f"{path}: {error}", code="invalid-public-part") from None
     if (part.role, part.name, part.network) != (config.role, config.name, config.network):
         raise StateError(
-            f"{path}: its role, name or network differs from {datadir.config_file}",
+            f"{path}: the role, name or network in this file differs from {datadir.config_file}",
             code="public-part-mismatch",
         )
     return part
 
 
 def own_identity_beside(database: Path) -> bytes:
-    """Return the identity key in the public part next to a database, or b"" if that file is missing or invalid."""
+    """Return the identity key from the public.json next to a database, or b"" if that file is missing or invalid."""
     path = database.with_name("public.json")
     try:
         return read_public_part(read_file(path)).identity if path.exists() else b""
@@ -239,7 +239,7 @@ def own_identity_beside(database: Path) -> bytes:
 
 
 def active_policies(party: Party) -> dict[bytes, PolicyRecord]:
-    """Return the newest stored policy by wallet id. The policy for all wallets is under 32 zero bytes."""
+    """Return the newest stored policy by wallet id. The default policy has an id of 32 zero bytes."""
     policies: dict[bytes, PolicyRecord] = {}
     for record in party.standing:
         if record.kind in {"policy", "policy-lists"}:

@@ -1,4 +1,4 @@
-"""Runs a temporary coordinator for one rescue, until the rescue is signed or times out."""
+"""Runs a temporary coordinator for one rescue (emergency sweep of all funds), until it is signed or times out."""
 
 from __future__ import annotations
 
@@ -23,18 +23,18 @@ from cluster.wallets.wallet import Wallet
 __all__ = ["RescueConnection"]
 
 RESCUE_LINGER_S = 4.0
-"""How long to keep running after the rescue is signed, so that every approver learns the outcome."""
+"""How long to keep running after the emergency sweep is signed, so that every approver learns the outcome."""
 
 
 class _NoMemory:
-    """A store that discards records. A rescue coordinator can request everything again."""
+    """A store that discards records. After a restart, a temporary coordinator simply requests the signatures again."""
 
     def append(self, records: Sequence[Record]) -> None:
         del records
 
 
 class RescueConnection:
-    """A listening coordinator for one rescue, to which nodes and approvers connect."""
+    """A temporary coordinator for one rescue (emergency sweep of all funds), to which nodes and approvers connect."""
 
     def __init__(self, roster_exact: bytes, roster: Roster, wallet: Wallet, keys: Keys, listen: str) -> None:
         """Start listening at `listen`. Raise ConfigError or PeerError on failure."""
@@ -68,13 +68,13 @@ class RescueConnection:
         return self._endpoint.address
 
     def ask(self, psbt: bytes, life_ms: int) -> Subject:
-        """Request signatures for the rescue PSBT. Raise BadRequest if the PSBT is invalid."""
+        """Request signatures for the emergency sweep's PSBT. Raise BadRequest if the PSBT is invalid."""
         subject, step = self.machine.ask(psbt, system_clock(), os.urandom(32), life_ms=life_ms)
         self._driver.do(lambda now, entropy: step)
         return subject
 
     def wait(self, look: Callable[[], None], timeout_s: float) -> bool:
-        """Run until the rescue ends or times out, and return True if it ended. `look` is called on every iteration."""
+        """Run until signing ends (True) or the timeout expires (False), calling `look` on every loop iteration."""
         started = time.monotonic()
 
         def over() -> bool:
@@ -90,7 +90,7 @@ class RescueConnection:
         return self.state != State.OPEN
 
     def tell(self, view: SigningView) -> None:
-        """Copy the outcome into the requester's view, which verifies the signatures as a client does."""
+        """Copy the signing state and signatures into `view`, which verifies the signatures as a client would."""
         job, view.state = self.machine.job, self.state
         if job is not None and job.parts:
             view.receive_parts(job.parts)
@@ -99,7 +99,7 @@ class RescueConnection:
 
     @property
     def state(self) -> str:
-        """The rescue's state: `open`, `cosigning`, `final`, `refused`, `expired` or `closed`."""
+        """The state of the sweep's signing request: `open`, `cosigning`, `final`, `refused`, `expired` or `closed`."""
         job = self.machine.job
         return State.OPEN if job is None else job.state
 

@@ -1,7 +1,7 @@
 """Lets a network-facing process give up read access to other secrets on the machine before it listens.
 
-It uses Linux's Landlock, which has only allow rules. Paths are therefore hidden by allowing the siblings of
-every directory that leads to them.
+It uses Linux's Landlock, which has only allow rules. To hide a path, every other entry of each of the path's
+ancestor directories is allowed.
 """
 
 from __future__ import annotations

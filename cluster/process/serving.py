@@ -48,7 +48,7 @@ GC_THRESHOLD = 20_000
 
 @dataclass(frozen=True, slots=True)
 class Ready:
-    """The report that a process has started. `where` has a coordinator's listen addresses or a node's coordinators."""
+    """The report that a process has started. `where` has the addresses it listens at or, for a node, connects to."""
 
     role: str
     name: str
@@ -58,7 +58,7 @@ class Ready:
 
 
 Serving = Callable[[Ready], None]
-"""Called once, when start-up is complete."""
+"""A callback that is called once, when start-up is complete."""
 
 
 def check_backend() -> None:
@@ -87,7 +87,7 @@ def answers(
     links: Callable[[], dict[str, object]],
     others: Mapping[str, Callable[[Mapping[str, object]], Reply]],
 ) -> Callable[[Mapping[str, object]], Reply]:
-    """Return the control socket's request handler. A command's step is committed and sent before its reply."""
+    """Return the control socket's request handler, which commits a command's records before it replies."""
     imports = LateImports(HOME, PACKAGES)
 
     def handle(request: Mapping[str, object]) -> Reply:
@@ -106,7 +106,7 @@ def answers(
 
 @contextmanager
 def checked_replay(party: Party) -> Iterator[None]:
-    """Turn a ValueError raised while a machine replays its records into a StateError that names the database."""
+    """Turn a ValueError raised while stored records are replayed into a StateError that names the database."""
     try:
         yield
     except ValueError as error:
@@ -122,7 +122,7 @@ def set_quota(request_store: HasQuota, party: Party) -> None:
 
 
 def transcript_at(path: Path | None, me: bytes, stack: ExitStack) -> Transcript:
-    """Open the transcript at `path`, or return one that records nothing if `path` is None."""
+    """Open the file at `path` that logs all messages, or return a transcript that records nothing if `path` is None."""
     if path is None:
         return NoTranscript()
     from cluster.storage.transcript_file import TranscriptFile
@@ -133,15 +133,13 @@ def transcript_at(path: Path | None, me: bytes, stack: ExitStack) -> Transcript:
 
 
 def _tune_gc() -> None:
-    """Exclude long-lived objects (modules, tables, replayed records) from garbage collection, and collect less
-    often.
-    """
+    """Exclude long-lived objects (modules, replayed records) from garbage collection, and collect less often."""
     gc.freeze()
     gc.set_threshold(GC_THRESHOLD)
 
 
 def address_lookahead(wallets: Mapping[bytes, Wallet]) -> Callable[[], bool]:
-    """Return an idle task that derives a few addresses ahead at a time, so that requests need not wait for them."""
+    """Return a background task that derives upcoming addresses in small batches, so that signing need not wait."""
 
     def look() -> bool:
         return any(

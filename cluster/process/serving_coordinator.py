@@ -47,16 +47,16 @@ __all__ = ["PhoneServices", "PhoneLinks", "serve_coordinator"]
 
 
 LOOK_MS = 1_000
-"""The interval between checks for members whose reply is awaited."""
+"""How often the coordinator checks which members still have to reply to a request, in order to notify them."""
 
 
 class PhoneLinks(Links, Protocol):
-    """The phones' connections. `cluster.gateway` implements them, and this package does not import it."""
+    """The coordinator's connections to phones. `cluster.gateway` implements this protocol and is not imported here."""
 
     where: str
 
     def show(self, messages_for: Callable[[bytes], Sequence[SignedMessage]]) -> None:
-        """Send each phone copies of the other members' messages."""
+        """Send each connected phone the signed messages that `messages_for` returns for its identity key."""
 
     def facts(self) -> dict[str, object]:
         """Return the gateway's status for `assent status`."""
@@ -64,7 +64,7 @@ class PhoneLinks(Links, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class PhoneServices:
-    """A coordinator's optional services: the phone gateway, and a notifier for members whose reply is awaited."""
+    """A coordinator's optional services: the phone gateway, and `ring`, which notifies members yet to reply."""
 
     phones: PhoneLinks | None
     ring: Callable[[Mapping[bytes, frozenset[bytes]]], None]
@@ -139,7 +139,7 @@ def serve_coordinator(
 
 
 def _notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], None]:
-    """Return a periodic task that notifies awaited members and sends phones the other members' messages."""
+    """Return a periodic task that notifies members yet to reply, and sends phones the other nodes' verdicts."""
     from cluster.coordinator.awaited import awaited, peer_verdicts
 
     due_ms = 0
@@ -171,12 +171,12 @@ def _coordinator(party: Party, keys: Keys, archive: Archive) -> Coordinator:
 
 
 def _stop(reason: str) -> None:
-    """Stop a coordinator whose record log was altered, just as it would refuse to start."""
+    """Stop the coordinator by raising StateError, because its record log was found to be altered."""
     raise StateError(reason)
 
 
 def _evidence_of_coordinator(party: Party, coordinator: Coordinator) -> EvidenceHandler:
-    """Return the handler that exports evidence from the coordinator's records and wallets."""
+    """Return the handler that exports proof of a peer's misbehaviour from the coordinator's records."""
 
     def held(wallet_id: bytes) -> WalletWithBackup | None:
         wallets = coordinator.keygen.wallets

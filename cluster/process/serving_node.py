@@ -56,11 +56,11 @@ if TYPE_CHECKING:  # imported late, so that a process loads neither another role
 __all__ = ["anchor_of", "node_of", "policy_judge", "serve_node"]
 
 NOBODY: Mapping[bytes, str] = {}
-"""The default for `rescuers`: no member of the roster is coordinating a rescue."""
+"""The default for `rescuers`: no member of the roster is coordinating an emergency sweep."""
 
 
 def policy_judge(roster: Roster, me: bytes, chain: RecordLog) -> PolicyJudge:
-    """Return the default judge, which applies the stored policy."""
+    """Return the default evaluator of signing requests, which applies the node's stored policy."""
     from cluster.judge.policy_judge import PolicyJudge
 
     return PolicyJudge(roster, me, profile_of_texts, chain)
@@ -82,8 +82,8 @@ def serve_node(
     """Run a node until it is stopped, and return the signal number, or 0.
 
     If `transcript` is given, every message sent or received is appended to that file. `rescuers` maps the
-    identity key of each member that coordinates a rescue to its endpoint. `judge_of` creates the node's judge,
-    and tests may replace it.
+    identity key of each member that coordinates an emergency sweep to that member's endpoint. `judge_of`
+    creates the object that evaluates requests against the policy, and tests may replace it.
     """
     from cluster.admin.node_handler import NodeHandler
     from cluster.process.lending import lending, terminals
@@ -151,7 +151,7 @@ def _polling_watches(
     node: Node,
     do: Callable[[Callable[[Now, bytes], Step]], object],
 ) -> Callable[[], None]:
-    """Return a task for every loop iteration that tells the node about a VM copy or a blockchain update."""
+    """Return a task for every loop iteration that notifies the node of a cloned VM or a blockchain update."""
 
     def look() -> None:
         if watch.copied():
@@ -169,7 +169,7 @@ def _trouble(chain: ChainWatch | None) -> dict[str, object]:
 
 
 def anchor_of(party: Party, keys: Keys) -> Anchor | None:
-    """Return the configured anchor, or None. Raise ConfigError if its path holds an unrelated file."""
+    """Return the anchor file (rollback detection), or None. Raise ConfigError if another file is at its path."""
     if not party.config.anchor:
         return None
     anchor = Anchor(Path(party.config.anchor), keys.anchor_key())
@@ -186,7 +186,7 @@ def node_of(
     archive: Archive,
     vault: Vault | None = None,
 ) -> Node:
-    """Create the node machine and replay its records."""
+    """Create the node's state machine and replay its stored records."""
     from cluster.node.node import Node
     from cluster.node.vault import Vault
 
@@ -207,7 +207,7 @@ def node_of(
 def _connected(
     party: Party, rescuers: Mapping[bytes, str], keys: Keys, stack: ExitStack
 ) -> dict[bytes, NodeEndpoint]:
-    """Connect to every coordinator and rescuer, and return the connections by identity key. `stack` closes them."""
+    """Connect to each coordinator, including temporary ones, and return the connections by key. `stack` closes them."""
     secret = keys.transport().secret
     transports = {peer.identity: peer.transport for peer in party.need_roster().reachable}
     addresses = {entry.identity: entry.endpoint for entry in party.coordinators} | dict(rescuers)
@@ -219,7 +219,7 @@ def _connected(
 
 
 def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
-    """Return the handler that exports evidence from the node's records and wallets."""
+    """Return the handler that exports proof of a peer's misbehaviour from the node's records."""
     from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
 
     def held(wallet_id: bytes) -> WalletWithBackup | None:
@@ -235,7 +235,7 @@ def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
 
 
 def _mirror(party: Party, keys: Keys, stack: ExitStack, report: Callable[[str], None]) -> Mirror | NoMirror:
-    """Start mirroring if a state store is configured. Other nodes never load that code."""
+    """Start copying the record log to the state store, if one is configured. Only then is that code imported."""
     if party.config.state_store is None:
         return NoMirror()
     from cluster.process.state_mirror import start_mirror
@@ -244,7 +244,7 @@ def _mirror(party: Party, keys: Keys, stack: ExitStack, report: Callable[[str], 
 
 
 def _watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch | None:
-    """Start watching the chain backend if one is configured. Other nodes never load that code."""
+    """Start polling the chain backend, if one is configured. Only then is that code imported."""
     if not party.config.chain:
         return None
     from cluster.process.chain_watch import start_chain_watch

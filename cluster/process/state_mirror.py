@@ -1,4 +1,4 @@
-"""Builds a node's state store and mirror from config.yaml and the node's keys."""
+"""Opens a node's state store (the encrypted remote copy of its records) and starts the thread that writes to it."""
 
 from __future__ import annotations
 
@@ -32,21 +32,21 @@ ANSWER_S = 10.0
 MAX_TOKEN_BYTES = 16 * 1024
 
 
-def sealer_of(place: StoreLocation, keys: Keys) -> Sealer:
-    """Return the sealer for a store. Without a configured store id, the id is derived from the seed."""
-    return Sealer.of(keys, place.store_id or default_store_id(keys))
+def sealer_of(location: StoreLocation, keys: Keys) -> Sealer:
+    """Return the object that encrypts data for a state store. The store id defaults to one derived from the seed."""
+    return Sealer.of(keys, location.store_id or default_store_id(keys))
 
 
-def where_of(place: StoreLocation) -> str:
+def where_of(location: StoreLocation) -> str:
     """Return the store's path or URL, for display."""
-    return str(place.path) if isinstance(place, DirectoryLocation) else place.url
+    return str(location.path) if isinstance(location, DirectoryLocation) else location.url
 
 
-def open_store(place: StoreLocation, keys: Keys) -> StateStore:
+def open_store(location: StoreLocation, keys: Keys) -> StateStore:
     """Open the configured store. Raise ConfigError if a package or file that it needs is missing."""
-    store_id = sealer_of(place, keys).store_id
-    if isinstance(place, DirectoryLocation):
-        return DirectoryStore(place.path, store_id)
+    store_id = sealer_of(location, keys).store_id
+    if isinstance(location, DirectoryLocation):
+        return DirectoryStore(location.path, store_id)
     try:
         from cluster.state_store.vss import VssStore, bearer_login, signature_login
     except ImportError:
@@ -56,42 +56,42 @@ def open_store(place: StoreLocation, keys: Keys) -> StateStore:
         ) from None
     from cluster.state_store.http_connection import HttpConnection
 
-    connection = HttpConnection(address_of(place.url), timeout_s=ANSWER_S, ca_file=place.ca_file)
-    if place.token_file is not None:
-        token = _token_of(place.token_file)
+    connection = HttpConnection(address_of(location.url), timeout_s=ANSWER_S, ca_file=location.ca_file)
+    if location.token_file is not None:
+        token = _token_of(location.token_file)
         token()
         return VssStore(connection, store_id, bearer_login(token))
     secret = SecretScalar.from_bytes_reduced(keys.state_store_key("login"))
     return VssStore(connection, store_id, signature_login(secret, lambda: int(time.time())))
 
 
-def marks_of(party: Party, place: StoreLocation, keys: Keys) -> MarkFile:
-    """Return the file that stores the position that this store last confirmed."""
-    return MarkFile(party.datadir.path, sealer_of(place, keys).owner_tag)
+def marks_of(party: Party, location: StoreLocation, keys: Keys) -> MarkFile:
+    """Return the local file that records the last log head which this state store confirmed."""
+    return MarkFile(party.datadir.path, sealer_of(location, keys).owner_tag)
 
 
-def writer_of(party: Party, place: StoreLocation, keys: Keys) -> Writer:
-    """Return the writer that builds this node's writes to the store."""
+def writer_of(party: Party, location: StoreLocation, keys: Keys) -> Writer:
+    """Return the object that builds this node's encrypted writes to the state store."""
     roster = party.need_roster()
-    return Writer(sealer_of(place, keys), roster.cluster_id, roster.epoch, os.urandom)
+    return Writer(sealer_of(location, keys), roster.cluster_id, roster.epoch, os.urandom)
 
 
 def start_mirror(
-    party: Party, place: StoreLocation, keys: Keys, stack: ExitStack, tell: Callable[[str], None]
+    party: Party, location: StoreLocation, keys: Keys, stack: ExitStack, tell: Callable[[str], None]
 ) -> Mirror:
-    """Start mirroring to the configured state store. `stack` stops the mirror.
+    """Start the thread that copies the record log to the state store. `stack` stops the thread.
 
     Raise StateError if the store is inconsistent with the local record log.
     """
-    if isinstance(place, VssLocation):
+    if isinstance(location, VssLocation):
         # Report a missing package or file now, rather than later from the thread.
-        open_store(place, keys).close()
+        open_store(location, keys).close()
     mirror = Mirror(
-        lambda: open_store(place, keys),
-        where_of(place),
-        writer_of(party, place, keys),
+        lambda: open_store(location, keys),
+        where_of(location),
+        writer_of(party, location, keys),
         party.store.head,
-        marks_of(party, place, keys),
+        marks_of(party, location, keys),
         tell=tell,
     )
     mirror.begin(party.store, START_BOUND_S)
@@ -100,7 +100,7 @@ def start_mirror(
 
 
 def _token_of(path: Path) -> Callable[[], str]:
-    """Return a function that rereads the token file on each call, since its issuer replaces it before it expires."""
+    """Return a function that rereads the token file on each call, since the token is renewed while the node runs."""
 
     def token() -> str:
         text = unwrapped(read_private(path, max_bytes=MAX_TOKEN_BYTES)).decode("ascii", "replace").strip()

@@ -1,7 +1,7 @@
-"""The roster file: a readable JSON form of the roster's canonical bytes.
+"""Reads and writes the roster as a human-readable JSON file.
 
-The fingerprint is computed from the canonical bytes (MessagePack), so it ignores the file's whitespace and
-covers everything else.
+The roster's fingerprint is computed from its canonical MessagePack encoding, so it ignores the file's
+whitespace and covers everything else.
 """
 
 from __future__ import annotations

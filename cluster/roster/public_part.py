@@ -1,8 +1,8 @@
-"""A party's public part: the name and public keys that it contributes to the roster, signed by its identity
-key.
+"""Reads and writes a "public part": the signed file with the name and public keys that a member adds to the
+roster.
 
-The signature only detects corruption in transit. It does not prove who the party is: owners compare the
-roster's fingerprint for that.
+The signature is by the member's own identity key, so it only detects corruption in transit. To learn that the
+member is genuine, owners compare the roster's fingerprint.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ FORMAT = "assent-public"
 """The value of the file's `format` field."""
 
 HOST_KEYS = LISTED_KEYS
-"""The number of host keys, and of signing keys, that a node lists. Each wallet uses one of each."""
+"""The number of ChillDKG host keys, and of signing keys, that a node publishes. Each wallet uses one of each."""
 
 _DOMAIN = b"assent/public-part/v1\x00"
 
@@ -57,7 +57,7 @@ E = TypeVar("E", bound=Entry)
 
 
 class PublicPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The public data of one party. Fields that do not apply to its role are empty."""
+    """The name, role and public keys that one member adds to the roster. Fields unused by its role are empty."""
 
     version: int
     network: Name
@@ -73,7 +73,7 @@ class PublicPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The JSON form of a public part, with keys in hex."""
+    """The JSON form of a member's name and public keys, with keys in hex."""
 
     format: str
     version: int
@@ -91,7 +91,7 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
 
 
 def write_public_part(part: PublicPart, identity: Identity) -> bytes:
-    """Serialize a public part as a JSON file, signed with the party's identity key."""
+    """Serialize a member's name and public keys as a JSON file, signed with the member's identity key."""
     file = _File(
         format=FORMAT,
         version=part.version,
@@ -111,7 +111,7 @@ def write_public_part(part: PublicPart, identity: Identity) -> bytes:
 
 
 def read_public_part(data: bytes) -> PublicPart:
-    """Parse and verify a public part file. Raise RosterError if it is corrupt, altered or of another version."""
+    """Parse a member's signed public key file. Raise RosterError if it is corrupt, altered or of another version."""
     try:
         file = msgspec.json.decode(data, type=_File)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -147,7 +147,7 @@ def read_public_part(data: bytes) -> PublicPart:
 
 
 def entry_of(part: PublicPart) -> NodeEntry | CoordinatorEntry | ClientEntry | PersonEntry:
-    """Return the roster entry for a public part. Raise ValueError if the part is invalid for its role."""
+    """Return the roster entry for a member's public keys. Raise ValueError if they are invalid for its role."""
     match part.role:
         case "node":
             if len(part.roles) != 1:
@@ -201,7 +201,7 @@ def roster_of(parts: tuple[PublicPart, ...], cluster_id: bytes, epoch: int = 1) 
 
 
 def own_entry(roster: Roster, part: PublicPart) -> NodeEntry | CoordinatorEntry | ClientEntry | PersonEntry:
-    """Return the roster's entry for a party. Raise RosterError unless it matches the public part exactly."""
+    """Return a member's roster entry. Raise RosterError unless the entry matches the member's public data exactly."""
     if roster.network != part.network:
         raise RosterError(
             f"the roster is for {roster.network}, but this data directory is for {part.network}"

@@ -1,7 +1,8 @@
 """The roster, and the twelve-word fingerprints by which people compare rosters and charters.
 
-Rosters and charters are canonical, positional MessagePack. An attacker who builds two versions needs only a
-fingerprint collision, so the fingerprint is 128 bits of a slow hash over the canonical bytes.
+Rosters and charters are canonical, positional MessagePack. An attacker who shows different versions to
+different people needs only a hash collision, not a preimage. The fingerprint is therefore 128 bits of a
+deliberately slow hash.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from cluster.messages.types import LISTED_KEYS
 from curve import Point, lone_child, tagged_hash
 
 ROSTER_VERSION = 1
-"""The format version of the roster and of public parts."""
+"""The format version of the roster and of members' public key files."""
 
 WORDS_MEMORY_BYTES = 256 * 1024 * 1024
 """The Argon2id memory cost of a fingerprint. The time cost is 3."""
@@ -29,7 +30,7 @@ MAX_ROLES = 8
 """The maximum number of roles of one approver."""
 
 MAX_WALLET_INDEX = 1_000
-"""The highest wallet index in a cluster."""
+"""The highest wallet index. A wallet's index selects which of each node's keys the wallet uses."""
 
 NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,30}")
 """The pattern for the name of a party or a wallet."""
@@ -96,7 +97,7 @@ class ClientEntry(Reachable, frozen=True):
 
 
 class PersonEntry(Reachable, frozen=True):
-    """An approver, who signs approvals and rejections on their own device, and the roles they hold."""
+    """An approver: a person who signs approvals and rejections on their own device. Policies refer to their `roles`."""
 
     roles: Annotated[tuple[Name, ...], Meta(max_length=MAX_ROLES)]
 
@@ -112,7 +113,7 @@ def _find_entry(entries: tuple[E, ...], identity: bytes) -> E | None:
 
 
 class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The members of one cluster in one epoch."""
+    """The members of one cluster and their public keys. `epoch` is the version number of this member list."""
 
     version: Count
     network: Name
@@ -219,7 +220,7 @@ def distinct(what: str, values: Iterable[object]) -> None:
 
 
 def digest(exact: bytes) -> bytes:
-    """Return the 32-byte hash that identifies a roster or charter in messages. People compare `match_words` instead."""
+    """Return the 32-byte hash that identifies an encoded roster or charter in messages between machines."""
     return tagged_hash("assent/roster", exact)
 
 

@@ -50,7 +50,7 @@ class Batch(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class StoreHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The head object: the cluster, the number of batches, the last batch's version, and the log head."""
+    """A state store's table of contents: the cluster, batch count, last batch's version, and log height and hash."""
 
     cluster_id: Bytes32
     epoch: Count
@@ -72,7 +72,7 @@ _START = Head()
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """The state of a store that the next write builds on: object versions, the last batch and the log head."""
+    """Where the next write to a state store continues: the current object versions, the last batch and the log head."""
 
     head_version: int = 0
     last_version: int = 0

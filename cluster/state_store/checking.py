@@ -1,4 +1,4 @@
-"""Verifies a whole state store: its hash chain, any foreign objects, and its consistency with the local log."""
+"""Verifies a whole state store: its hash chain and its agreement with the local log. Also counts others' objects."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ __all__ = ["Checked", "Inventory", "check_against_mark", "check_store", "take_in
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
-    """A store's listing: the keys and versions of this node's objects, and the number of foreign objects."""
+    """A state store's listing: the keys and versions of this node's objects, and the number of all other objects."""
 
     own: tuple[KeyVersion, ...]
     foreign: int
@@ -31,7 +31,7 @@ class Inventory:
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """The result of a check: the store's listing, its verified position, and the problem found, if any."""
+    """The result of verifying a state store: its listing, how far its copy of the log reaches, and any problem."""
 
     inventory: Inventory
     position: Position
@@ -60,9 +60,10 @@ def check_store(
 
 
 def check_against_mark(store: StateStore, sealer: Sealer, mark: Mark) -> Checked:
-    """Read and verify the whole store while the node is running and its log is locked.
+    """Read and verify the whole store while a running node has the local record log locked.
 
-    The store is compared with `mark`, its last confirmed position, which may lag slightly.
+    The store is compared with `mark` instead: the last log head that the store confirmed, which may lag
+    slightly.
     """
     return _checked(store, sealer, mark.head, lambda seen: _compare_with_mark(seen, mark), lambda batch: None)
 
@@ -84,7 +85,11 @@ def _checked(
         return Checked(inventory, Position(), fault.finding)
     except NoSuchKey:
         return Checked(
-            inventory, Position(), Finding(Code.DAMAGED, "its head object disappeared during the check")
+            inventory,
+            Position(),
+            Finding(
+                Code.DAMAGED, "the store's head object (its table of contents) disappeared during the check"
+            ),
         )
     return Checked(inventory, position, finding)
 
@@ -93,12 +98,15 @@ def _compare_with_mark(seen: Seen | Empty, mark: Mark) -> Finding | None:
     if not mark.known:
         return None
     if isinstance(seen, Empty):
-        return Finding(Code.EMPTY, f"it held {mark.head.height} records and is empty")
+        return Finding(Code.EMPTY, f"the store held {mark.head.height} records and is empty now")
     if (seen.head.height, seen.head_version) < (mark.head.height, mark.head_version):
-        return Finding(Code.STALE, f"it had {mark.head.height} records and now has {seen.head.height}")
+        return Finding(Code.STALE, f"the store had {mark.head.height} records and now has {seen.head.height}")
     through = seen.through if seen.head.height > mark.head.height else seen.head.hash
     if through != mark.head.hash:
-        return Finding(Code.FORKED, f"its first {mark.head.height} records differ from those it confirmed")
+        return Finding(
+            Code.FORKED,
+            f"the store's first {mark.head.height} records differ from those that it confirmed earlier",
+        )
     return None
 
 
@@ -112,5 +120,5 @@ class _BatchComparer:
         end = batch.begin.after(batch.records)
         known = end.height <= self._chain.head.height
         if known and self._chain.hash_at(end.height) != end.hash:
-            text = f"its records {batch.first} to {end.height} differ from the local record log"
+            text = f"the store's records {batch.first} to {end.height} differ from the local record log"
             raise StoreFault(Code.FORKED, text)

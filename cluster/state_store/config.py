@@ -27,17 +27,14 @@ __all__ = [
 ]
 
 STORE_ID = re.compile(r"[A-Za-z0-9._-]{1,120}")
-"""The pattern of a store id, which names a keyspace."""
+"""The pattern of a store id, which separates one node's objects from others' in a shared state store."""
 
 _KINDS = {"directory": ("path",), "vss": ("url", "token_file", "ca_file")}
 
 
 @dataclass(frozen=True, slots=True)
 class DirectoryLocation:
-    """A state store in a directory, on another disk or a network share.
-
-    An empty `store_id` is derived from the seed.
-    """
+    """A state store in a directory on another disk or a network share. An empty `store_id` is derived from the seed."""
 
     path: Path
     store_id: str = ""
@@ -91,7 +88,9 @@ def address_of(url: str) -> Address:
         raise ValueError("contains characters that are invalid in a URL")
     secure = parts.scheme == "https"
     if not secure and not is_loopback(parts.hostname):
-        raise ValueError("is not this machine; use https:// so that the server is authenticated")
+        raise ValueError(
+            "is not this machine, so plain http is not allowed; use https:// to authenticate the server"
+        )
     return Address(secure, parts.hostname, port or (443 if secure else 80), parts.path.rstrip("/") or "/vss")
 
 

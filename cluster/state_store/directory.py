@@ -68,7 +68,7 @@ _WHOLE_LAYOUT = frozenset((*_LAYOUT, "CREATE TABLE sqlite_sequence(name,seq)"))
 
 
 class DirectoryStore:
-    """One keyspace of a directory store. Only the thread that opened it may use it."""
+    """The objects of one store id in a directory's SQLite file. Only the thread that opened it may use it."""
 
     def __init__(self, directory: Path, store_id: str) -> None:
         """Open the store, creating an empty one if needed. Raise StoreUnavailable if the directory does not exist."""
@@ -181,22 +181,22 @@ class DirectoryStore:
             raise
 
     def _check_files(self) -> None:
-        """Reject dangerous files before SQLite opens them, since anyone with access to the directory can write
-        them.
+        """Reject dangerous files before SQLite opens them, since anyone with access to the directory can plant
+        one.
 
-        SQLite maps a write-ahead log into memory, so truncating it would crash the process. A multi-database
-        journal names another file at any path, which SQLite would delete.
+        SQLite maps a write-ahead log into memory, so an attacker who truncates that log would crash the
+        process. A multi-database journal names another file at any path, which SQLite would delete.
         """
         if os.pread(self._file, 2, _MODE_AT) not in {b"", _ROLLBACK_JOURNAL}:
             raise StoreDamaged(f"{self.path}: not a state store, or it was altered")
         journal = self.path.with_name(f"{FILE_NAME}-journal")
         if _end_of(journal, len(_SUPER_JOURNAL_MAGIC)) == _SUPER_JOURNAL_MAGIC:
             raise StoreDamaged(
-                f"{journal}: is not a state store's journal and names another file; move it away"
+                f"{journal}: this journal was not written by a state store and names another file; move it away"
             )
 
     def _check_layout(self) -> None:
-        """Raise StoreDamaged on any foreign trigger or view, which could run an attacker's endless query."""
+        """Raise StoreDamaged if the schema was altered, since an added trigger or view could run an endless query."""
         query = "SELECT sql FROM sqlite_master WHERE sql IS NOT NULL LIMIT 8"
         schema = [row[0] for row in self._connection.execute(query)]
         if len(schema) != len(_WHOLE_LAYOUT) or set(schema) != _WHOLE_LAYOUT:
@@ -271,9 +271,7 @@ class DirectoryStore:
 
     @contextmanager
     def _guarded(self) -> Iterator[None]:
-        """Check the files, then translate SQLite errors: corruption into StoreDamaged, the rest into
-        StoreUnavailable.
-        """
+        """Check the files, then raise StoreDamaged for SQLite corruption and StoreUnavailable for other errors."""
         try:
             self._check_files()
             if self._prepared:

@@ -1,4 +1,4 @@
-"""The bounded queue of records from the node's loop to the mirror thread. It never blocks the loop."""
+"""The bounded queue of records from the node's event loop to the thread that uploads them. It never blocks the loop."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class RecordLog(Protocol):
 
 
 class Feed:
-    """A queue of consecutive records, filled by the node's loop and drained by the mirror thread."""
+    """A queue of consecutive records, filled by the node's event loop and drained by the thread that uploads them."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -44,7 +44,7 @@ class Feed:
         self._finished = False
 
     def start_at(self, height: int) -> None:
-        """Start accepting records at `height`. The loop calls this once."""
+        """Start accepting records at log height `height`. The node's event loop calls this once."""
         self._next = height
 
     def offer(self, records: Sequence[Record], height: int) -> None:
@@ -53,7 +53,7 @@ class Feed:
             self._put(records)
 
     def fill(self, chain: RecordLog) -> bool:
-        """Queue one chunk of the backlog from disk. Return False if there is no backlog or no space."""
+        """Read the next records that are not queued yet from disk and queue them. Return False if none or no space."""
         if self._next is None or self._next >= chain.head.height or not self._has_space:
             return False
         chunk: list[Record] = []

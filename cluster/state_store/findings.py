@@ -13,7 +13,7 @@ __all__ = ["Code", "Empty", "Finding", "Seen", "StoreFault", "judge"]
 
 
 class Code(Enum):
-    """The stable, machine-readable codes of findings."""
+    """The stable, machine-readable codes of the problems that a state store can have."""
 
     STALE = "store-stale"
     AHEAD = "store-ahead"
@@ -27,11 +27,11 @@ class Code(Enum):
 _ADVICE = {
     Code.STALE: "the store was rolled back; run `assent store renew` to rewrite it from this disk",
     Code.AHEAD: "this disk is an older copy and must not sign; restore the newest with `assent recover --from-store`",
-    Code.MIXED: "its objects are inconsistent; run `assent store renew` to rewrite it from this disk",
-    Code.FORKED: "another copy of this node wrote to it; stop that copy permanently, and find out which is correct",
+    Code.MIXED: "the store's objects are inconsistent; run `assent store renew` to rewrite the store from this disk",
+    Code.FORKED: "another copy of this node wrote to the store; stop that copy for good, and find out which is correct",
     Code.SWAPPED: "the store is not this node's; check url, path and store_id",
-    Code.EMPTY: "its data is gone; if it is the right store, run `assent store renew` to rewrite it from this disk",
-    Code.DAMAGED: "its data is unusable; run `assent store renew` to rewrite it from this disk",
+    Code.EMPTY: "the data is gone; if this is the right store, run `assent store renew` to rewrite it from this disk",
+    Code.DAMAGED: "the stored data is unusable; run `assent store renew` to rewrite the store from this disk",
 }
 
 
@@ -44,7 +44,7 @@ class Finding:
 
     @property
     def fatal(self) -> bool:
-        """True if the node must stop signing. Other findings mean only that the store is bad."""
+        """True if the node must stop signing. Other problems mean only that the remote copy is unusable."""
         return self.code in {Code.AHEAD, Code.FORKED}
 
     def line(self, where: str) -> str:
@@ -62,15 +62,16 @@ class StoreFault(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Empty:
-    """The observation that a store's keyspace contains no objects."""
+    """The observation that a state store has no objects under this node's store id."""
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The observed state of a non-empty store: its cluster, its log head, and the version of its head object.
+    """The observed state of a non-empty state store: its cluster, its log head, and the version of its head
+    object.
 
-    `through` is the hash of the store's log at the node's own height. If the store's log is not longer than the
-    node's, it is the node's own hash.
+    If the stored log is longer than the node's local log, `through` is the stored log's hash at the local log's
+    height. Otherwise `through` is the local log's hash.
     """
 
     cluster_id: bytes
@@ -92,23 +93,29 @@ def judge(
         cluster_id: the cluster id in the roster.
     """
     if isinstance(seen, Empty):
-        return Finding(Code.EMPTY, f"it held {mark.head.height} records and is empty") if mark.known else None
+        return (
+            Finding(Code.EMPTY, f"the store held {mark.head.height} records and is empty now")
+            if mark.known
+            else None
+        )
     if seen.cluster_id != cluster_id:
-        return Finding(Code.SWAPPED, "it holds the records of another cluster")
+        return Finding(Code.SWAPPED, "the store holds the records of another cluster")
     if max(seen.head.height, mark.head.height) > start.height:
         return _longer_than_local(seen, start, mark)
     if hash_at(seen.head.height) != seen.head.hash:
-        return Finding(Code.FORKED, f"its first {seen.head.height} records differ from the local record log")
+        return Finding(
+            Code.FORKED, f"the store's first {seen.head.height} records differ from the local record log"
+        )
     if (seen.head.height, seen.head_version) < (mark.head.height, mark.head_version):
         confirmed, stored = mark.head.height, seen.head.height
-        return Finding(Code.STALE, f"it had {confirmed} records and now has {stored}")
+        return Finding(Code.STALE, f"the store had {confirmed} records and now has {stored}")
     return None
 
 
 def _longer_than_local(seen: Seen, start: Head, mark: Mark) -> Finding:
     if seen.head.height > start.height and seen.through != start.hash:
         return Finding(
-            Code.FORKED, f"its records diverge from the local record log before record {start.height}"
+            Code.FORKED, f"the store's records diverge from the local record log before record {start.height}"
         )
     height = max(seen.head.height, mark.head.height)
-    return Finding(Code.AHEAD, f"it confirmed {height} records, but this disk has {start.height}")
+    return Finding(Code.AHEAD, f"the store confirmed {height} records, but this disk has {start.height}")

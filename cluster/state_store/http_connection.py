@@ -27,7 +27,7 @@ HEADER_BYTES = 32 * 1024
 PIECE_BYTES = 64 * 1024
 
 SLOWEST_BYTES_S = 32 * 1024
-"""The slowest upload rate allowed for. The deadline grows with the request, as a home uplink may need minutes."""
+"""The slowest upload rate tolerated. A request's deadline grows with its size, as a home uplink may need minutes."""
 
 
 class HttpConnection:
@@ -67,7 +67,7 @@ class HttpConnection:
         return self._request("POST", path, body, headers, max_reply)
 
     def get(self, path: str, max_reply: int) -> tuple[int, bytes]:
-        """Send a GET request and return the status and body. Raise like `post`."""
+        """Send a GET request and return the status and body. Raise StoreUnavailable on any failure."""
         return self._request("GET", path, None, {}, max_reply)
 
     def _request(
@@ -156,7 +156,7 @@ def _read_body(reply: http.client.HTTPResponse, max_bytes: int) -> bytes:
 
 
 def _bounded_reply(deadline: float, max_bytes: int) -> type[http.client.HTTPResponse]:
-    """Return a response class that reads through `_Bounded`, whatever lengths and chunks the server declares."""
+    """Return a response class that enforces the deadline and size limit, whatever lengths the server declares."""
 
     class Reply(http.client.HTTPResponse):
         def __init__(self, sock: socket.socket, method: str | None = None) -> None:
@@ -198,11 +198,11 @@ class _Bounded(io.RawIOBase):
 
 def _reason(error: Exception) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
-        return f"its certificate is not trusted ({error.verify_message})"
+        return f"the server's certificate is not trusted ({error.verify_message})"
     if isinstance(error, TimeoutError):
-        return "it did not answer in time"
+        return "the server did not answer in time"
     if isinstance(error, http.client.HTTPException):
-        return "its reply is not valid HTTP"
+        return "the server's reply is not valid HTTP"
     if isinstance(error, ConnectionRefusedError):
         return "connection refused; is the server running?"
     return (getattr(error, "strerror", "") or str(error) or type(error).__name__).lower()

@@ -1,8 +1,8 @@
-"""The mark: a local record of the position that a state store last confirmed, used to detect a store's
+"""Encodes the "mark": a local note of the last log head that a state store confirmed, to detect the store's
 rollback.
 
-Like the witness file, it is written after each confirmation but not synced. After a power failure it may lag
-behind, but it is never ahead.
+The mark is written after each confirmation but not synced to disk. After a power failure it may lag behind the
+store, but it is never ahead.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Mark:
 
 
 def encode_mark(mark: Mark, owner_tag: bytes) -> bytes:
-    """Serialize a mark for the store with the 16-byte `owner_tag`."""
+    """Serialize a state store's last confirmed log head. The 16-byte `owner_tag` identifies the node and the store."""
     body = (
         owner_tag
         + mark.head_version.to_bytes(8, "big")
@@ -46,7 +46,7 @@ def encode_mark(mark: Mark, owner_tag: bytes) -> bytes:
 
 
 def decode_mark(data: bytes, owner_tag: bytes) -> Mark:
-    """Parse a mark. Return an empty mark if the data is corrupt or belongs to another store."""
+    """Parse a state store's last confirmed log head. Return `Mark()` if the data is corrupt or for another store."""
     body, check = data[:_BODY], data[_BODY:]
     if len(data) != MARK_BYTES or check != _checksum(body) or body[:16] != owner_tag:
         return Mark()

@@ -1,4 +1,4 @@
-"""Stores the mark (`cluster.state_store.mark`) in a file next to the database."""
+"""Stores the last log head that a state store confirmed (the "mark") in a file next to the database."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ MARK_NAME = "state-store.mark"
 
 
 class MarkFile:
-    """The mark file for one store, identified by the 16-byte owner tag on its objects."""
+    """The local file with the last log head that a state store confirmed. A 16-byte tag ties the file to that store."""
 
     def __init__(self, directory: Path, owner_tag: bytes) -> None:
         """Set the path inside the node's data directory. No file is accessed."""
@@ -22,7 +22,7 @@ class MarkFile:
         self._tag = owner_tag
 
     def read(self) -> Mark:
-        """Return the stored mark, or an empty mark if the file is missing, corrupt or for another store."""
+        """Return the last confirmed log head, or `Mark()` if the file is missing, corrupt or for another store."""
         try:
             with self.path.open("rb") as file:
                 return decode_mark(file.read(MARK_BYTES + 1), self._tag)
@@ -32,7 +32,7 @@ class MarkFile:
             raise StateError(f"{self.path}: {(error.strerror or '').lower()}") from None
 
     def write(self, mark: Mark) -> None:
-        """Store the mark. Raise OSError if the write fails."""
+        """Store the log head that the state store has just confirmed. Raise OSError if the write fails."""
         flags = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW
         descriptor = os.open(self.path, flags, 0o600)
         try:
@@ -41,5 +41,5 @@ class MarkFile:
             os.close(descriptor)
 
     def forget(self) -> None:
-        """Delete the mark, before the store is rewritten from scratch."""
+        """Delete the file, before the state store is rewritten from scratch."""
         self.path.unlink(missing_ok=True)

@@ -1,8 +1,8 @@
-"""The mirror: a thread that copies committed records to the state store, and the node's interface to it.
+"""Copies committed records to the state store in a background thread.
 
-The node's loop calls `offer`, `attend` and `fill`, which never wait for the store. The thread reads the store's
-head and waits until the loop has compared it with the local log. It then sends one write at a time, and retries
-each until its outcome is known.
+The node's event loop calls `offer`, `attend` and `fill`, which never wait for the store. The thread reads the
+store's log head and waits until the loop has compared that head with the local log. The thread then sends one
+write at a time, and retries each write until its outcome is known.
 """
 
 from __future__ import annotations
@@ -74,8 +74,8 @@ class Mirror:
             where: the store's location, for display.
             writer: encrypts the objects to write.
             start: the current local log head.
-            marks: stores the position that the store last confirmed.
-            tell: receives a message when the store becomes unreachable, recovers, or has a finding.
+            marks: the local file for the last log head that the store confirmed.
+            tell: receives a message when the store becomes unreachable, recovers, or proves inconsistent.
             patience: the retry delays.
         """
         self._opens = opens
@@ -101,7 +101,7 @@ class Mirror:
     def begin(self, chain: RecordLog, bound_s: float) -> None:
         """Start the thread and wait up to `bound_s` for its first read of the store.
 
-        Raise StateError on any finding.
+        Raise StateError if the store is damaged or inconsistent with the local record log.
         """
         self._thread.start()
         self._looked.wait(bound_s)
@@ -116,9 +116,11 @@ class Mirror:
         self._feed.offer(records, height)
 
     def attend(self, chain: RecordLog) -> None:
-        """Evaluate the thread's first read, report changes and refill the queue.
+        """Compare the store with the local log once it has been read, report status changes and refill the
+        queue.
 
-        Raise StateError if a finding means that this node must not sign.
+        Raise StateError if the store shows that the local log is outdated or forked, so that this node must not
+        sign.
         """
         if self._looked.is_set() and not self._judged.is_set():
             self._decide(chain)
@@ -129,7 +131,7 @@ class Mirror:
         self._feed.fill(chain)
 
     def fill(self, chain: RecordLog) -> bool:
-        """Queue one chunk of the backlog from disk. Return False if there is no backlog or no space."""
+        """Read the next records that are not queued yet from disk and queue them. Return False if none or no space."""
         return self._feed.fill(chain)
 
     def facts(self, height: int) -> dict[str, object] | None:
@@ -158,7 +160,7 @@ class Mirror:
         self._stopping.set()
 
     def _report_changes(self) -> None:
-        """Report a new failure, a recovery or a new finding, once each."""
+        """Report once when the store becomes unreachable, recovers, or proves inconsistent."""
         state = self._state
         problem = state.trouble if state.finding is None else state.finding.line(self._where)
         if bool(problem) != bool(self._reported) or (state.finding is not None and problem != self._reported):
@@ -248,21 +250,25 @@ class Mirror:
         if actual == expected:
             return
         if isinstance(seen, Empty):
-            finding = Finding(Code.EMPTY, f"it held {self._position.end.height} records and is empty")
+            finding = Finding(
+                Code.EMPTY, f"the store held {self._position.end.height} records and is empty now"
+            )
         elif actual == self._position:
-            finding = Finding(Code.MIXED, "it holds batches that its head object does not list")
+            finding = Finding(Code.MIXED, "the store holds batches that its head object does not list")
         elif actual.head_version > self._position.head_version or self._diverges(seen, actual.end, expected):
-            finding = Finding(Code.FORKED, f"another writer changed it at record {self._position.end.height}")
+            finding = Finding(
+                Code.FORKED, f"another writer changed the store at record {self._position.end.height}"
+            )
         else:
             confirmed, stored = self._position.end.height, actual.end.height
-            finding = Finding(Code.STALE, f"it had {confirmed} records and now has {stored}")
+            finding = Finding(Code.STALE, f"the store had {confirmed} records and now has {stored}")
         self._halt(finding)
 
     def _diverges(self, seen: Seen, end: Head, expected: Position) -> bool:
         """Return True if the store's log provably diverges from this node's, judging by the pending write.
 
-        Without proof, return False. A malicious store could replay this node's own earlier writes to make it
-        stop.
+        Divergence stops the node, so it needs proof. Otherwise a malicious store could stop the node just by
+        replaying the node's own earlier writes.
         """
         if end.height > expected.end.height:
             return seen.through != expected.end.hash
@@ -286,7 +292,7 @@ class Mirror:
         self._state = replace(self._state, trouble=text, trouble_ms=since_ms)
 
     def _report_finding(self, finding: Finding) -> None:
-        """Hand a finding to the loop: as the result of the first read, or afterwards through the status."""
+        """Pass a problem with the store to the event loop: as the result of the first read, or later in the status."""
         if self._looked.is_set():
             self._halt(finding)
         else:

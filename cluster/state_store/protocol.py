@@ -36,7 +36,7 @@ __all__ = [
 ]
 
 ANY_VERSION = -1
-"""As an expected version, makes a write unconditional. The written object then has version 1."""
+"""The expected version that makes a write unconditional. The written object then has version 1."""
 
 FIRST_VERSION = 1
 """The version of a newly created object."""
@@ -63,10 +63,7 @@ MAX_LISTED = 200_000
 """The maximum number of keys in a listing. A longer listing is rejected."""
 
 MAX_EMPTY_PAGES = 100
-"""The maximum number of pages without a new key.
-
-Such pages occur because a server filters its own keys after paging.
-"""
+"""The most pages without a new key in one listing. A server can send such pages if it filters keys after paging."""
 
 
 class StoreUnavailable(PeerError):
@@ -116,7 +113,7 @@ class Page:
 
 
 class StateStore(Protocol):
-    """One keyspace of a state store. Every call may raise StoreUnavailable, StoreLoginRefused or StoreDamaged."""
+    """One node's versioned key-value store. Calls may raise StoreUnavailable, StoreLoginRefused or StoreDamaged."""
 
     @property
     def where(self) -> str:
@@ -173,5 +170,5 @@ def list_all(store: StateStore, key_prefix: str = "") -> tuple[KeyVersion, ...]:
             return tuple(listed.values())
         empty += len(listed) == before
         if page.next_page_token == token or empty > MAX_EMPTY_PAGES or len(listed) > MAX_LISTED:
-            raise StoreUnavailable(f"{store.where}: its listing of keys does not end")
+            raise StoreUnavailable(f"{store.where}: the store's listing of keys does not end")
         token = page.next_page_token

@@ -25,7 +25,7 @@ S = TypeVar("S", bound=Struct)
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """A store's head object, and the position that the next write builds on."""
+    """A state store's head object (its table of contents), and the position at which the next write continues."""
 
     head: StoreHead
     position: Position
@@ -45,10 +45,10 @@ def look(store: StateStore, sealer: Sealer, start: Head) -> tuple[Seen | Empty, 
 
 
 def read_chain(store: StateStore, sealer: Sealer, take: Callable[[Batch], None]) -> Found:
-    """Pass every batch to `take` in order, verifying the hash chain. Raise NoSuchKey if there is no head
+    """Pass each batch of records to `take` in order, verifying the hash chain. Raise NoSuchKey without a head
     object.
 
-    The node may keep writing meanwhile. The result is the state named by the head object that was read first.
+    The node may keep writing meanwhile. The result describes the store as it was when this call began.
     """
     stored = _head_and_last(store, sealer)
     end = Head()
@@ -56,7 +56,7 @@ def read_chain(store: StateStore, sealer: Sealer, take: Callable[[Batch], None])
         last = stored.position.last
         batch = last if index == last.index else _batch(store, sealer, index)[0]
         if batch.begin != end:
-            raise StoreFault(Code.MIXED, f"its batch {index} does not follow the one before it")
+            raise StoreFault(Code.MIXED, f"the store's batch {index} does not follow the previous batch")
         take(batch)
         end = end.after(batch.records)
     return stored
@@ -73,8 +73,8 @@ def _without_head(store: StateStore, sealer: Sealer) -> Empty:
     if not keys:
         return Empty()
     if keys & own_names(sealer, len(keys)):
-        raise StoreFault(Code.DAMAGED, "its head object is missing")
-    raise StoreFault(Code.SWAPPED, "it holds another node's objects")
+        raise StoreFault(Code.DAMAGED, "the store's head object (its table of contents) is missing")
+    raise StoreFault(Code.SWAPPED, "the store holds another node's objects")
 
 
 def _head_and_last(store: StateStore, sealer: Sealer) -> Found:
@@ -83,7 +83,7 @@ def _head_and_last(store: StateStore, sealer: Sealer) -> Found:
         head = _decoded(sealer.open(HEAD_ROLE, head_object), StoreHead)
         if head.batches == 0:
             if (head.height, head.hash) != (0, GENESIS):
-                raise StoreFault(Code.DAMAGED, "its head object is invalid")
+                raise StoreFault(Code.DAMAGED, "the store's head object (its table of contents) is invalid")
             return Found(head, Position(head_object.version))
         try:
             last, version = _batch(store, sealer, head.batches - 1)
@@ -96,7 +96,7 @@ def _head_and_last(store: StateStore, sealer: Sealer) -> Found:
             return Found(head, Position(head_object.version, version, last, end))
         if _get(store, HEAD_ROLE, sealer).version == head_object.version:
             break
-    raise StoreFault(Code.MIXED, "its newest batch is not the one that its head object names")
+    raise StoreFault(Code.MIXED, "the store's newest batch is not the one that its head object names")
 
 
 def _hash_at(store: StateStore, sealer: Sealer, stored: Found, height: int) -> bytes:
@@ -117,10 +117,10 @@ def _batch(store: StateStore, sealer: Sealer, index: int) -> tuple[Batch, int]:
     try:
         batch_object = _get(store, batch_role(index), sealer)
     except NoSuchKey:
-        raise StoreFault(Code.DAMAGED, f"its batch {index} is missing") from None
+        raise StoreFault(Code.DAMAGED, f"the store's batch {index} is missing") from None
     batch = _decoded(sealer.open(batch_role(index), batch_object), Batch)
     if batch.index != index:
-        raise StoreFault(Code.MIXED, f"its batch {index} has the wrong index")
+        raise StoreFault(Code.MIXED, f"the store's batch {index} has the wrong index")
     return batch, batch_object.version
 
 
@@ -136,4 +136,4 @@ def _decoded(data: bytes, kind: type[S]) -> S:
     try:
         return decode(data, kind)
     except ValueError as error:
-        raise StoreFault(Code.DAMAGED, f"it holds a malformed object ({error})") from None
+        raise StoreFault(Code.DAMAGED, f"the store holds a malformed object ({error})") from None

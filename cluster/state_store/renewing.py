@@ -26,10 +26,10 @@ def renew(
     at_ms: int,
     told: Callable[[int], None],
 ) -> Mark:
-    """Rewrite the store with all records of `chain`, and return the new mark.
+    """Rewrite the store with all records of `chain`, and return the log head that the store has confirmed.
 
-    `told` receives the number of records written after each write. The head object is first reset to empty,
-    with its version still increasing, so an interrupted rewrite leaves a store that merely lags.
+    After each write, `told` is called with the number of records written so far. The store is first reset to an
+    empty log under a higher version, so an interrupted rewrite leaves a valid store that merely lags.
     """
     name = writer.sealer.name(HEAD_ROLE)
     reset = writer.reset(Position(inventory.version(name)), at_ms)

@@ -37,12 +37,12 @@ _LENGTH_BYTES = 8
 
 
 def batch_role(index: int) -> bytes:
-    """Return the role of batch `index`: the label from which `Sealer.name` derives its key."""
+    """Return the label of batch number `index`, from which `Sealer.name` derives the batch's key in the store."""
     return b"batch" + index.to_bytes(8, "big")
 
 
 def default_store_id(keys: Keys) -> str:
-    """Derive the default store id from the seed, so that the seed phrase alone can find the keyspace."""
+    """Derive the default store id from the seed, so that the seed phrase alone can find the node's objects."""
     return f"assent-{_keyed(keys.state_store_key('naming'), b'store id', b'').hex()[:32]}"
 
 
@@ -70,7 +70,7 @@ class Sealer:
         return self._name_of(b"owner")[:_TAG_BYTES]
 
     def name(self, role: bytes) -> str:
-        """Return the store key for a role (the head or a batch), which is a keyed hash of the role."""
+        """Return the opaque store key of the head object or a batch: a keyed hash of the object's label, `role`."""
         return self._name_of(role).hex()
 
     def seal(self, role: bytes, replaces: int, data: bytes, nonce: bytes) -> KeyValue:
@@ -83,22 +83,24 @@ class Sealer:
         return KeyValue(name.hex(), replaces, clear + sealed)
 
     def open(self, role: bytes, found: KeyValue) -> bytes:
-        """Decrypt the object that the store returned for `role`. Raise StoreFault with the reason if it is wrong."""
+        """Decrypt the object that the store returned for the label `role`. Raise StoreFault if it is invalid."""
         clear, sealed = found.value[:_CLEAR], found.value[_CLEAR:]
         if len(clear) < _CLEAR or not clear.startswith(_MAGIC):
-            raise StoreFault(Code.DAMAGED, "it holds an object that Assent did not write")
+            raise StoreFault(Code.DAMAGED, "the store holds an object that Assent did not write")
         if clear[len(_MAGIC)] != _FORMAT:
-            raise StoreFault(Code.DAMAGED, "it holds an object written by another version of this program")
+            raise StoreFault(
+                Code.DAMAGED, "the store holds an object written by another version of this program"
+            )
         offset = len(_MAGIC) + 1
         if clear[offset : offset + _TAG_BYTES] != self.owner_tag:
-            raise StoreFault(Code.SWAPPED, "it holds an object that belongs to another node or store")
+            raise StoreFault(Code.SWAPPED, "the store holds an object that belongs to another node or store")
         try:
             plain = unseal_with_key(self.sealing_key, sealed, context=self._context(clear))
         except StateError:
-            raise StoreFault(Code.DAMAGED, "it holds an object that was altered") from None
+            raise StoreFault(Code.DAMAGED, "the store holds an object that was altered") from None
         name_and_version = clear[offset + _TAG_BYTES :]
         if name_and_version != self._name_of(role) + found.version.to_bytes(8, "big"):
-            raise StoreFault(Code.MIXED, "it returned an object with the wrong name or version")
+            raise StoreFault(Code.MIXED, "the store returned an object with the wrong name or version")
         size = int.from_bytes(plain[:_LENGTH_BYTES], "big")
         return plain[_LENGTH_BYTES : _LENGTH_BYTES + size]
 

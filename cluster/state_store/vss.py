@@ -63,7 +63,7 @@ def signature_login(secret: SecretScalar, unix_s: Callable[[], int]) -> Login:
 
 
 class VssStore:
-    """One keyspace on a VSS server."""
+    """A client for the objects of one store id on a Versioned Storage Service (VSS) server."""
 
     def __init__(self, line: HttpConnection, store_id: str, login: Login) -> None:
         """Set up the client. The first request opens the connection."""

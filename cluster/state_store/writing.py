@@ -1,7 +1,4 @@
-"""Builds state store writes.
-
-Each updates the changed batches and the head object atomically, with expected versions.
-"""
+"""Builds state store writes. Each write atomically updates the changed batches of records and the head object."""
 
 from __future__ import annotations
 
@@ -23,7 +20,7 @@ Entropy = Callable[[int], bytes]
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One write, and the store's position after it. A retry sends exactly the same items."""
+    """One write to a state store, and the store's position after that write. A retry sends exactly the same items."""
 
     items: tuple[KeyValue, ...]
     position: Position

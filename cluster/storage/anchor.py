@@ -28,7 +28,7 @@ _READ_BYTES = 4096
 
 
 def check_new_anchor(path: Path) -> None:
-    """Raise StateError unless a new anchor can be created at `path`, in a directory that only its owner can write."""
+    """Raise StateError unless an anchor file (rollback detection) can be created at `path`, safe from other users."""
     if path.exists():
         raise StateError(f"{path}: already exists; each node needs its own anchor file", code="file-exists")
     try:
@@ -42,7 +42,8 @@ def check_new_anchor(path: Path) -> None:
         raise StateError(f"{path.parent}: not a directory", code="not-a-directory")
     if mode & 0o022:
         raise StateError(
-            f"{path.parent}: is writable by other users, who could restore an older anchor; run `chmod go-w` on it",
+            f"{path.parent}: is writable by other users, who could hide a rollback by restoring an older anchor file; "
+            "run `chmod go-w` on it",
             code="insecure-permissions",
         )
     if not os.access(path.parent, os.W_OK | os.X_OK):
@@ -52,7 +53,7 @@ def check_new_anchor(path: Path) -> None:
 
 
 class Anchor:
-    """The anchor file of one node."""
+    """A node's anchor file, which stores the latest log head outside the database in order to detect a rollback."""
 
     __slots__ = ("_key", "path")
 
@@ -62,7 +63,7 @@ class Anchor:
         self._key = key
 
     def read(self) -> Anchored:
-        """Return the anchored log head, or a fault if the file is missing, damaged or belongs to another node."""
+        """Return the log head in the anchor file, or a result with `fault` set if it is missing, damaged or foreign."""
         if not self.path.exists():
             return Anchored(fault=f"{self.path} is missing")
         try:
@@ -78,10 +79,7 @@ class Anchor:
         return Anchored(Head(int.from_bytes(height, "big"), head), int.from_bytes(lineage, "big"), "")
 
     def check_file(self) -> None:
-        """Raise ConfigError if the path holds an unrelated file, which `write` would destroy.
-
-        A damaged anchor passes.
-        """
+        """Raise ConfigError if the path holds an unrelated file, which `write` would destroy. Damage is allowed."""
         try:
             size = self.path.stat().st_size
             raw = read_file(self.path, max_bytes=_READ_BYTES) if size <= _READ_BYTES else b""
@@ -105,7 +103,7 @@ class Anchor:
             ) from None
 
     def create(self) -> None:
-        """Write the anchor of an empty record log. Raise StateError on failure."""
+        """Create the anchor file with the head of an empty record log. Raise StateError on failure."""
         write_public(
             self.path, self._encoded(Head(0, GENESIS), 0)
         )  # `replace=False` needs hard links, which FAT lacks

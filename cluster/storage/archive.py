@@ -1,4 +1,4 @@
-"""A protocol machine's view of the record log: the records to replay at start-up, and indexed look-ups of the rest."""
+"""Reads the record log for a state machine: the records to replay at start-up, and indexed look-ups of the rest."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ AT_ONCE = 256
 
 
 class Archive:
-    """The on-disk implementation of `cluster.records.past.RecordLog`."""
+    """Reads the record log on disk, using an index to find old records. Implements `cluster.records.past.RecordLog`."""
 
     def __init__(self, store: Store) -> None:
         """Open the index of `store` and rebuild any missing part. The store must outlive this object."""
@@ -81,9 +81,7 @@ class Archive:
 
     @property
     def is_due(self) -> bool:
-        """True if a snapshot is due: the index is complete, and the records since the last one would double
-        start-up time.
-        """
+        """True if a snapshot is due: all records are indexed, and those since the last one double start-up time."""
         snapshot, height = self._store.snapshot, self._store.height
         return (
             height - snapshot.height >= max(EVERY, len(snapshot.standing))

@@ -73,12 +73,12 @@ class DataDir:
         return cls(base / ".local" / "share" / "assent", network)
 
     def beside(self, role: str) -> DataDir:
-        """Return the data directory of this device's `coordinator` or `client`, which is inside the node's."""
+        """Return the data directory of this device's `coordinator` or `client`, a subdirectory of the node's."""
         return DataDir(self.root / role, self.network)
 
     @property
     def seed_file(self) -> Path:
-        """The file with the sealed seed."""
+        """The file with the passphrase-encrypted seed."""
         return self.path / "seed.sealed"
 
     @property
@@ -122,7 +122,7 @@ class DataDir:
 
     @property
     def lock_file(self) -> Path:
-        """The file that the process using this directory locks."""
+        """The lock file that keeps two processes from using this directory at once."""
         return self.path / "lock"
 
     def create(self) -> None:
@@ -157,10 +157,7 @@ class DataDir:
         return self.lock_file.stat().st_mtime_ns
 
     def lock(self, patience_s: float = 0) -> DataDirLock:
-        """Lock the directory for this process.
-
-        Raise StateError if another process still holds it after `patience_s`.
-        """
+        """Lock the directory. Raise StateError if another process still has the lock after `patience_s` seconds."""
         try:
             descriptor = os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         except OSError as error:

@@ -57,7 +57,7 @@ def create_private(path: Path) -> None:
 
 
 def write_public(path: Path, data: bytes, *, replace: bool = True) -> None:
-    """Atomically write a world-readable file, such as a roster or a signed PSBT. Raise like `write_private`."""
+    """Atomically write a world-readable file. Raise StateError on failure, or if it exists and `replace` is False."""
     _write(path, data, 0o644, replace=replace)
 
 

@@ -20,8 +20,7 @@ CREATE TABLE IF NOT EXISTS upto (one INTEGER PRIMARY KEY CHECK (one = 1), height
 
 
 class Index:
-    """A map from index keys (marks, see `cluster.records.past`) to record heights, complete up to some log
-    head.
+    """A map from look-up keys (a request, coin or payee) to the heights of the records that mention them.
 
     The record log is authoritative. An index that is damaged or belongs to another log is discarded.
     """

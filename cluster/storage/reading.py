@@ -39,7 +39,8 @@ class StoredRow:
 
 @dataclass(frozen=True, slots=True)
 class StoredChain:
-    """A record log as stored: its rows, the log head in the witness file, and whether the schema is unaltered.
+    """A record log as read for an audit: its rows, its separately stored head (`noted`), and whether its schema
+    is intact.
 
     `rows` is empty if the record table itself was altered.
     """

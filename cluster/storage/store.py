@@ -1,8 +1,9 @@
 """The record log on disk: append-only and hash-chained. A record takes effect only after it is committed.
 
 It uses SQLite with a write-ahead log and full syncs. `DataDir.lock` and an exclusive database lock each keep
-other processes out. A rollback to an older copy leaves a valid log, so it is detected elsewhere: by the witness
-file (`witness`) if it was an accident, and otherwise by peers, who received the log head in Hello.
+other processes out. An older copy of the log is still valid, so a rollback must be detected elsewhere. A file
+with the latest log head (`cluster.storage.witness`) detects an accident. Peers, who were sent the log head,
+detect an attack.
 """
 
 from __future__ import annotations
@@ -78,14 +79,14 @@ BEGIN SELECT RAISE(ABORT, 'records are only added at the end'); END""",
 class Store:
     """An open record log.
 
-    Any read or write error poisons the store, because it is then unknown whether the last records were
+    Any read or write error makes this object unusable, because it is then unknown whether the last records were
     committed. Every later call raises StorageFault, and the process must exit and reload the log.
     """
 
     __slots__ = ("_connection", "_fault", "_head", "_known", "_witness", "path", "rest", "snapshot")
 
     def __init__(self, path: Path, connection: sqlite3.Connection, witness: Witness, found: Verified) -> None:
-        """Call `create` or `open` instead. `self.rest` verifies, in idle time, the records that `open` skipped."""
+        """Wrap an open, verified database. Do not call this directly; use `create` or `open`."""
         self.snapshot = found.snapshot
         self.rest = found.rest
         self._known = found.known
@@ -125,11 +126,12 @@ class Store:
     def open(
         cls, path: Path, *, known: Head | None = None, migrations: Mapping[int, Migration] = MIGRATIONS
     ) -> Store:
-        """Open a log and verify the records that start-up replays: all of them, or those the newest snapshot needs.
+        """Open a log and verify the records that start-up replays: all of them, or those the newest snapshot
+        needs.
 
         Args:
-            known: the log head when this process last closed the log. Records up to it are verified again only
-                before a read, so that reopening a long log just to append stays fast.
+            known: the log head when this process last closed the log. Verifying the records up to that head again
+                is put off until the first read, so that reopening a long log just to append stays fast.
 
         Raises:
             StateError: the file is missing (never treated as an empty log), accessible to other users, in use,
@@ -245,15 +247,13 @@ class Store:
             return hash_at(self._connection, height)
 
     def standing(self) -> Iterator[tuple[Record, Head]]:
-        """Yield the records to replay at start-up: those the newest snapshot lists, the snapshot, and all later
-        ones.
-        """
+        """Yield the records to replay at start-up: those that the newest snapshot lists, then the snapshot onwards."""
         yield from (self.at(height) for height in self.snapshot.standing)
         yield from self.placed(self.snapshot.height)
 
     @contextmanager
     def _reading(self) -> Iterator[None]:
-        """Poison the store and raise StorageFault if a read in the block fails."""
+        """Mark the store as unusable and raise StorageFault if a read in the block fails."""
         try:
             yield
         except (sqlite3.Error, UnicodeError) as error:
@@ -277,7 +277,7 @@ class Store:
 
     def _check_usable(self) -> None:
         if self._fault:
-            raise StorageFault(f"{self.path}: no longer usable: {self._fault}")
+            raise StorageFault(f"{self.path}: the database is no longer usable because {self._fault}")
 
     def _check_readable(self) -> None:
         self._check_usable()
@@ -382,7 +382,7 @@ def _migrate(
 
 
 def _check_layout(path: Path, connection: sqlite3.Connection) -> None:
-    """Raise StateError on any foreign table, trigger or view, since it could change the meaning of a query."""
+    """Raise StateError if a table, trigger or view was added or changed, since that could change a query's meaning."""
     if not layout_is_ours(connection):
         raise StateError(
             f"{path}: the tables do not match schema {SCHEMA_VERSION}; the database was altered",

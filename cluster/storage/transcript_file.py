@@ -20,7 +20,7 @@ MAX_TRANSCRIPT_BYTES = 1024 * 1024 * 1024
 
 
 class TranscriptFile:
-    """An open transcript of the party whose 32-byte identity key is `me`."""
+    """An open file that logs every message sent or received by the member whose identity key is `me`."""
 
     def __init__(self, path: Path, me: bytes, *, max_bytes: int = MAX_TRANSCRIPT_BYTES) -> None:
         """Open or create the file. Raise StateError if it is not a transcript or other users can access it."""

@@ -19,10 +19,7 @@ Row = tuple[int, bytes, str, bytes, bytes, bytes]
 
 
 class Snapshot(Struct, frozen=True):
-    """The height of the newest snapshot and of the earlier records that start-up replays.
-
-    The default means no snapshot.
-    """
+    """The newest snapshot's height (0 if none), and the heights of the earlier records that start-up replays."""
 
     height: int = 0
     standing: tuple[int, ...] = ()
@@ -49,9 +46,11 @@ class Verified(Struct, frozen=True):
 
 
 def verified(path: Path, connection: sqlite3.Connection, seen: Head, known: Head) -> Verified:
-    """Verify the log from its newest snapshot, or from the head `known` if that is later and in the log.
+    """Verify the log's hash chain from the newest snapshot on, or from the already verified head `known` if
+    later.
 
-    Raise StateError if the log is damaged or altered, or does not contain the previously witnessed head `seen`.
+    Raise StateError if the log is damaged or altered, or lacks `seen`, the head that was saved at the last
+    commit.
     """
     newest, snapshot, before = _newest_snapshot(connection), Snapshot(), Head()
     if newest is None:

@@ -1,8 +1,8 @@
 """The witness file, which stores the log head next to the database in order to detect an accidental rollback.
 
 It is written after each commit but not synced, so after a power failure it may lag behind the log but is never
-ahead. It detects a restored older database and a deleted or damaged `-wal` file, but not a rollback of both
-files together.
+ahead. It detects a restored older database and a deleted or damaged `-wal` file. It cannot detect that the
+database and the witness file were rolled back together.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ _BODY = 8 + 32
 _CHECK = 8
 
 WITNESS_BYTES = _BODY + _CHECK
-"""The size of a complete witness file."""
+"""The size of a complete witness file: the log's height and hash, and a checksum."""
 
 
 class Witness:
-    """The open witness file of one database."""
+    """The open file next to a database that stores the latest log head, in order to detect an accidental rollback."""
 
     __slots__ = ("_descriptor", "path")
 
@@ -46,7 +46,7 @@ class Witness:
 
     @staticmethod
     def beside(database: Path) -> Path:
-        """Return the path of a database's witness file."""
+        """Return the path of the file that stores a database's latest log head."""
         return database.with_name(database.name + ".head")
 
     def read(self) -> Head:

@@ -65,7 +65,7 @@ class Waiting:
 
 
 class Admission:
-    """Enforces the limit for one listening socket, in its own thread. Connections are identified by descriptor."""
+    """Limits the unauthenticated connections of one listening socket, in a thread that tracks their descriptors."""
 
     def __init__(
         self, context: zmq.Context[zmq.Socket[bytes]], watched: zmq.Socket[bytes], name: str

@@ -18,12 +18,12 @@ class Allowance:
 
 
 DEFAULT_ALLOWANCE = Allowance(500, 1000, 16 * 1024 * 1024, 64 * 1024 * 1024)
-"""Far above a busy cluster's needs. A flood costs at most 500 signature checks per second and peer."""
+"""The default rate limit, far above a busy cluster's needs. A peer can cause at most 500 signature checks a second."""
 
 EXCESS_PER_SECOND, EXCESS_AT_ONCE = 25.0, 250.0
-"""The rate and burst of over-limit messages that are merely dropped.
+"""The rate and burst size up to which a peer's over-limit messages are just dropped.
 
-More counts as a flood, since even reading it slows other peers.
+A peer that exceeds these too counts as flooding, since even reading its messages slows other peers.
 """
 
 
@@ -63,7 +63,7 @@ class PeerBuckets:
     def admit(self, size: int, now: float) -> bool:
         """Return True and charge the buckets if a message of `size` bytes is within the limits.
 
-        Otherwise return False, and set `floods` if the peer has also used up its excess bucket.
+        Otherwise return False, and set `floods` if the peer has sent too many over-limit messages.
         """
         if self._messages.refill(now) < 1 or self._bytes.refill(now) < size:
             self.floods = self._excess.refill(now) < 1

@@ -28,7 +28,7 @@ STUCK_AFTER_S = 15.0
 """The idle time after which an unconnected socket is rebuilt. After some errors libzmq silently stops reconnecting."""
 
 ONION_STUCK_AFTER_S = 90.0
-"""STUCK_AFTER_S for onion services, which the proxy may need a minute to find the first time."""
+"""The idle time after which an unconnected socket to an onion service is rebuilt. Tor may need a minute to find one."""
 
 _EVENTS = (
     zmq.EVENT_CONNECT_DELAYED
@@ -53,7 +53,7 @@ class LinkState(Enum):
 
 
 class NodeEndpoint:
-    """A connection to one coordinator with a pinned key. It reconnects until it is closed."""
+    """A connection to one coordinator, whose transport key is pinned. It reconnects until it is closed."""
 
     def __init__(
         self,

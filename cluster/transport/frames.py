@@ -31,7 +31,7 @@ class Frame(Struct, frozen=True):
 
 
 def check_size(letter: bytes, signature: bytes) -> None:
-    """Raise Oversize if libzmq would drop this message, which would also lose the next one."""
+    """Raise Oversize for a size the transport cannot carry. libzmq would silently drop this message and the next."""
     if not fits(len(letter), len(signature)):
         raise Oversize(
             f"cannot send a message of {len(letter)} bytes (limit {MAX_LETTER_BYTES}) "

@@ -1,4 +1,4 @@
-"""The driver's view of the transport: all connections of one process, addressed by identity key."""
+"""Presents all connections of one process to the event loop as one object, with peers addressed by identity key."""
 
 from __future__ import annotations
 

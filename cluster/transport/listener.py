@@ -49,11 +49,10 @@ class Counters:
 
 
 class CoordinatorEndpoint:
-    """A listening socket that exchanges messages with known transport keys.
+    """A listening socket that exchanges messages with peers whose transport keys are allowed.
 
     A peer is identified by its transport key (the ZAP User-Id that libzmq attaches to every frame), never by
-    its routing id. The allow set is checked for every message, because revoking a key does not close its
-    connections.
+    its routing id. The key is checked for every message, because revoking a key does not close its connections.
     """
 
     def __init__(
@@ -204,10 +203,7 @@ class CoordinatorEndpoint:
         return Frame(peer, parts[1].bytes, parts[2].bytes)
 
     def _bar_flooder(self, peer: bytes, descriptor: int) -> None:
-        """Disconnect a flooding peer and bar it for a while.
-
-        Even reading and dropping its messages slows other peers.
-        """
+        """Disconnect a flooding peer and bar it for a while, since even reading its messages slows other peers."""
         if not self._allowed.is_put_off(peer):
             self.counters.put_off += 1
             self._disconnected.clear()

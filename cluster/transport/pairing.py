@@ -1,4 +1,4 @@
-"""The request-reply transport for pairing, encrypted to the server key in the invitation.
+"""The request-reply transport for pairing new devices, encrypted to the server key in the invitation.
 
 The participants' keys are not known yet, so there is no allow list: anyone with the invitation may connect. The
 messages are signed and contain no secrets.
@@ -103,10 +103,7 @@ class PairingConnection:
         self._extra_timeout_s = ONION_S if is_onion(endpoint) else 0.0
 
     def ask(self, message: bytes, patience_s: float) -> bytes:
-        """Send a request and return the reply.
-
-        Raise PeerError after `patience_s`, plus ONION_S for an onion service.
-        """
+        """Send a request and return the reply. Raise PeerError after `patience_s` (plus ONION_S over Tor)."""
         patience_s += self._extra_timeout_s
         end = time.monotonic() + patience_s
         while self._socket.poll(0):
@@ -115,7 +112,7 @@ class PairingConnection:
             self._socket.send(message)
             if self._socket.poll(max(0, int((end - time.monotonic()) * 1000))):
                 return self._socket.recv_multipart()[0]
-        raise PeerError("nobody answers", code="pairing-server-unreachable")
+        raise PeerError("the pairing server did not answer in time", code="pairing-server-unreachable")
 
     def close(self) -> None:
         """Close the connection."""

@@ -73,7 +73,7 @@ DEALER_OPTIONS: Options = {
     zmq.SocketOption.RECONNECT_IVL_MAX: 5_000,
     zmq.SocketOption.CONNECT_TIMEOUT: 3_000,
 }
-"""Options for nodes and clients: queue only on a completed connection. libzmq adds jitter to the reconnect interval."""
+"""Options for nodes and clients: queue messages only while connected, and reconnect with backoff and jitter."""
 
 TOR = "127.0.0.1:9050"
 """The default address of Tor's SOCKS5 proxy."""
@@ -106,8 +106,8 @@ def check_libzmq(version: tuple[int, ...] | None = None) -> None:
 def prepare(socket: zmq.Socket[bytes], options: Options, endpoint: str) -> None:
     """Set the socket options and read them back. Raise ConfigError if libzmq did not apply one.
 
-    IPv6 is enabled only for an IPv6 address, because libzmq tries only one of a host name's addresses, and that
-    should be the one most likely to work.
+    IPv6 is enabled only if the endpoint is an IPv6 address. libzmq tries just one of a host name's addresses,
+    and the IPv4 address is the most likely to work.
     """
     options = {**options, zmq.SocketOption.IPV6: int("[" in endpoint)}
     for option, value in options.items():

@@ -25,7 +25,7 @@ PATIENCE_S = 5.0
 
 
 class Checked(Protocol):
-    """The part of a listening endpoint that the check uses."""
+    """The methods of the coordinator's listening socket that the start-up self-check uses."""
 
     address: str
     public_key: bytes
@@ -44,7 +44,8 @@ class Checked(Protocol):
 
 
 def check_admission(endpoint: Checked) -> list[Frame]:
-    """Connect with an unknown key and with a known key, then revoke the known key.
+    """Test that the listening socket refuses an unknown key, admits a known key, and ignores that key once
+    revoked.
 
     Returns:
         the messages that real peers sent during the check, for the caller to deliver.

@@ -51,7 +51,7 @@ class AllowSet:
             self._labels.pop(key, None)
 
     def put_off(self, key: bytes, seconds: float) -> None:
-        """Refuse new connections from a key for `seconds`. The caller must deal with its open connections."""
+        """Refuse new connections from a key for `seconds`. The key's open connections are not closed."""
         with self._lock:
             self._barred_until[key] = self._clock() + seconds
 
@@ -70,7 +70,7 @@ class AllowSet:
 
 
 class ZapHandler:
-    """Answers the ZAP requests of one ZeroMQ context: 200 for an allowed key, 300 for a barred key, otherwise 400."""
+    """Authenticates ZeroMQ connections (ZAP): status 200 for an allowed key, 300 for a barred one, else 400."""
 
     def __init__(self, context: zmq.Context[zmq.Socket[bytes]], allowed: AllowSet) -> None:
         self._allowed = allowed

@@ -159,7 +159,7 @@ def test_an_answer_may_come_later(path: Path) -> None:
         for thread in threads:
             thread.join(5)
     assert sorted(map(str, replies)) == ["{'n': 0}", "{'n': 1}"]
-    with pytest.raises(ValueError, match="already settled"):
+    with pytest.raises(ValueError, match="already has a result"):
         put_off[0].answer({})
 
 
