@@ -23,7 +23,7 @@ _UNITS = ((86_400_000, "day"), (3_600_000, "hour"), (60_000, "minute"))
 
 
 class PeerClocks:
-    """The time that each peer last reported, and when the report arrived on the local monotonic clock."""
+    """The wall-clock time that each peer last reported, and when that report arrived (local monotonic clock)."""
 
     def __init__(self) -> None:
         self._reports: dict[bytes, tuple[int, int]] = {}
@@ -43,10 +43,10 @@ class PeerClocks:
 
 @dataclass(frozen=True, slots=True)
 class ClockSkew:
-    """A diagnosis of which clocks are wrong.
+    """A diagnosis of which machines' clocks are wrong.
 
-    `own_ms` is how far the local clock is ahead (negative: behind; 0: it is not wrong), according to the peers
-    named in `by`. Otherwise `others` has the offset of each wrong peer, by name.
+    If the local clock is wrong, `own_ms` is how far ahead it is (negative: behind) of the peers named in `by`.
+    Otherwise `own_ms` is 0, and `others` maps the name of each peer with a wrong clock to its offset.
     """
 
     own_ms: int = 0

@@ -9,7 +9,7 @@ from cluster.records.journal import ComplaintRecord
 from cluster.roster.roster import Roster
 
 MAX_STORED = 16
-"""The most complaints stored per sender in one run, so that a malicious sender cannot fill the disk."""
+"""The most invalid-message records stored per sender in one run, so that a malicious sender cannot fill the disk."""
 
 MAX_KINDS = 4096
 """The most (sender, code) pairs that are counted."""
@@ -18,7 +18,7 @@ HARMLESS = frozenset({
     "letter-repeated", "letter-expired",
     "request-unknown", "keygen-unknown", "drill-unknown", "change-unknown",
 })  # fmt: skip
-"""Errors that an honest sender can cause, through network delay or because one side has lost the subject."""
+"""Error codes that an honest sender can cause: its message was delayed, or the receiver does not know the id in it."""
 
 INCONCLUSIVE = HARMLESS | {"approval-life", "letter-wallet"}
 """Errors that do not prove misbehaviour, because they depend on the time or on the receiver's state."""
@@ -36,7 +36,7 @@ class Complaints:
         self.dropped: dict[tuple[bytes, str], int] = {}
 
     def add(self, about: bytes, code: str, turn: Turn, proof: tuple[SignedMessage, ...] = ()) -> None:
-        """Count an invalid message. The first complaint with each code about a roster member is stored with `proof`."""
+        """Count an invalid message from `about`. Store a roster member's first one per error code, with `proof`."""
         known = bool(self._roster.role_of(about))
         key = (about if known else NO_ID, code)
         counts = self.dropped if code in HARMLESS else self.counts
@@ -51,7 +51,7 @@ class Complaints:
 
 
 def proof_in(sender: bytes, message: bytes, signature: bytes, code: str) -> tuple[SignedMessage, ...]:
-    """Return a rejected message as evidence if it is a signed Order or Final that is invalid in itself."""
+    """Return a rejected Order or Final message as evidence against its signer, or () if it proves nothing."""
     if code in INCONCLUSIVE:
         return ()
     try:

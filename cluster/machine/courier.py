@@ -1,4 +1,4 @@
-"""Requests from a node or client to its coordinators: fetch a bundle, or submit an air-gapped signer's answer."""
+"""Requests to the coordinators to fetch a bundle (an air-gapped signer's input) or to submit that signer's answer."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ _BEST_FIRST = tuple(Outcome)
 
 
 class Courier:
-    """The state of the one bundle request in progress. It is kept in memory only."""
+    """Tracks the coordinators' replies to the current request for an air-gapped signer's bundle. Nothing is stored."""
 
     def __init__(self) -> None:
         self.errand = NO_ID
         self._replies: dict[bytes, BundleReply | None] = {}
 
     def ask(self, ask: BundleAsk, coordinators: Iterable[bytes], turn: Turn) -> None:
-        """Send `ask` to every coordinator.
+        """Send a request for an air-gapped signer's bundle to every coordinator.
 
-        An answer goes only to the coordinator that made its bundle, because the nonces are reserved for that
-        coordinator.
+        If `ask` instead submits the signer's answer, it goes only to the coordinator that made the bundle,
+        because the online nodes reserved their nonces for that coordinator.
         """
         self.errand = turn.random()
         maker = None if ask.answer is None else header_of(ask.answer.letter).addressee
@@ -38,7 +38,7 @@ class Courier:
 
     @property
     def told(self) -> BundleReply | None:
-        """The best reply so far, in the order of `Outcome`."""
+        """The most favourable coordinator reply so far (the earliest in the `Outcome` enum), or None."""
         replies = (reply for reply in self._replies.values() if reply is not None)
         return min(replies, key=lambda reply: _BEST_FIRST.index(reply.outcome), default=None)
 

@@ -1,4 +1,4 @@
-"""Skipping of the timers of unrelated handlers while signing messages are processed, to keep signing fast."""
+"""A scheduler that keeps signing fast by not polling unrelated handlers' timers after every signing message."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ class HandlerScheduler:
         self._idle_period = range(0)
 
     def disturb(self) -> None:
-        """Make the handlers run at the end of the current step."""
+        """End the idle period, so that the next `tick` runs the handlers even if no timer has expired."""
         self._idle_period = range(0)
 
     def tick(self, wake: Callable[[Turn], Iterable[int | None]], turn: Turn) -> int | None:
-        """Call `wake` unless the handlers are idle, and return their earliest deadline.
+        """Run the handlers by calling `wake`, unless nothing is due yet, and return their earliest deadline.
 
         `wake` returns the deadline of each handler on the monotonic clock.
         """

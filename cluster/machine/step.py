@@ -1,4 +1,4 @@
-"""The output of a state machine: records to store, messages to send, questions to ask and a wake-up time.
+"""The output of a state machine: records to store, messages to send, prompts to show and a wake-up time.
 
 A state machine does no I/O. Each entry point returns one `Step`, and the driver commits `store` before it
 transmits `send`. Both are returned together, so a state machine cannot send before it stores.
@@ -33,7 +33,7 @@ class Outgoing(Struct, frozen=True):
 
 
 class ApprovalPrompt(Struct, frozen=True):
-    """A question for the owner: the id of its subject (32 bytes), the text to show, and its expiry."""
+    """An approval prompt for the node's owner. `subject` is the 32-byte id of the thing to approve."""
 
     subject: bytes
     wallet: str
@@ -54,10 +54,10 @@ class Notice(Struct, frozen=True):
 
 
 class Step(Struct, frozen=True):
-    """The result of one event. The driver commits `store`, then transmits `send`, then shows `ask` and
-    `notify`.
+    """A state machine's output for one event.
 
-    `wake_at_ms` is on the monotonic clock, or None if no timer is pending.
+    The caller commits the records in `store`, transmits the messages in `send`, then shows `ask` and `notify`
+    to the owner. `wake_at_ms` is the next timer on the monotonic clock, or None.
     """
 
     store: tuple[Record, ...] = ()

@@ -1,4 +1,4 @@
-"""The context in which one event is handled, and from which its `Step` is built."""
+"""`Turn`, which collects the records and messages that a state machine produces while it handles one event."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def _changes_nothing(entry: Entry, wallet_id: bytes) -> None:
 
 
 class About(Protocol):
-    """Anything that identifies a request of a wallet, such as a message header, job, ticket or trace."""
+    """Any object with a wallet id and a request id, such as a message header or the state of a request."""
 
     @property
     def wallet_id(self) -> bytes:
@@ -37,19 +37,20 @@ class About(Protocol):
 
 
 class Topic(NamedTuple):
-    """A bare pair of ids, for use as an `About` where there is no message, job or ticket."""
+    """A wallet id and a request id, for use as an `About` where no object with both ids is at hand."""
 
     wallet_id: bytes = NO_ID
     request_id: bytes = NO_ID
 
 
 class Turn:
-    """Collects the records, messages and questions of one event, in order.
+    """Collects the records, messages and owner prompts that result from one event, in order.
 
-    `head` includes the records added so far, so a message can refer to the record that protects it. `lineage`
-    is the lineage of the record log (see `cluster.peers.heads`). `coordinators` are the recipients of a node's
-    messages other than replies. `apply` updates the machine's state with each record as it is added, exactly as
-    the replay at start-up does. `entropy` is 32 fresh random bytes, from which `random()` derives its values.
+    `head` is the record log's head including the records added so far, so a message can refer to them.
+    `lineage` is the log's generation number, which rises after each accepted rollback. `coordinators` are the
+    recipients of a node's messages other than replies. `apply` updates the machine's state with each record as
+    it is added, exactly as the replay at start-up does. `entropy` is 32 fresh random bytes, from which
+    `random()` derives its values.
     """
 
     def __init__(
@@ -78,7 +79,7 @@ class Turn:
         self._notify: list[Notice] = []
 
     def random(self) -> bytes:
-        """Return 32 new pseudorandom bytes, derived from this turn's entropy."""
+        """Return 32 new pseudorandom bytes, derived from the entropy supplied with this event."""
         self._draws += 1
         return tagged_hash("assent/turn/random", self._entropy, self._draws.to_bytes(4, "big"))
 
@@ -151,7 +152,7 @@ class Turn:
         return SignedMessage(written.letter, written.signature)
 
     def packed(self, produce: Callable[[], object]) -> tuple[SignedMessage, ...]:
-        """Call `produce` and return the messages that it queued, for a bundle, instead of sending them."""
+        """Call `produce`, then remove the messages that it queued and return them, for an air-gapped transfer."""
         before = len(self._send)
         produce()
         self._send, captured = self._send[:before], self._send[before:]
@@ -168,7 +169,7 @@ class Turn:
         return tuple(self._store)
 
     def ask(self, question: ApprovalPrompt) -> None:
-        """Queue a question for the owner."""
+        """Queue an approval prompt for the node's owner."""
         self._ask.append(question)
 
     def notify(self, notice: Notice) -> None:
@@ -176,5 +177,5 @@ class Turn:
         self._notify.append(notice)
 
     def step(self, wake_at_ms: int | None) -> Step:
-        """Return the finished Step. `wake_at_ms` is on the monotonic clock."""
+        """Return all queued output as a Step. `wake_at_ms` is the next timer on the monotonic clock."""
         return Step(tuple(self._store), tuple(self._send), tuple(self._ask), tuple(self._notify), wake_at_ms)

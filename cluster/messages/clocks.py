@@ -8,13 +8,13 @@ from cluster.messages.types import Bytes16, Bytes32, Count, Millis, SignedMessag
 
 
 class ClockAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's request for the other nodes' time. A reply must repeat this message's boot id and `attempt`."""
+    """A node's request for its peers' time. Replies must echo `attempt` and the asker's boot id (new at each start)."""
 
     attempt: Count
 
 
 class ClockReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's wall time, in reply to the ClockAsk with this sender (identity key), boot id and attempt."""
+    """A node's wall-clock time in reply to a ClockAsk. The other fields identify the ClockAsk being answered."""
 
     asker: Bytes32
     asker_boot_id: Bytes16

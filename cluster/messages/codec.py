@@ -181,7 +181,7 @@ def _kind_names(kinds: Iterable[Kind]) -> str:
 
 
 def stored_message(stored: SignedMessage) -> Message:
-    """Decode a message from the local record log. It was verified before it was stored, and is not again."""
+    """Decode a message from the local record log, skipping the signature check that it passed when received."""
     return _decode(stored.letter, stored.signature)
 
 
@@ -211,7 +211,7 @@ def _decode(message: bytes, signature: bytes) -> Message:
 
 
 class MessageSigner:
-    """Builds and signs the messages of one identity, numbering them in sequence within one boot id."""
+    """Builds and signs one identity's messages, numbering them in sequence within a process run (`boot_id`)."""
 
     def __init__(self, identity: Identity, cluster_id: bytes, boot_id: bytes) -> None:
         self._identity = identity
@@ -254,8 +254,8 @@ class MessageSigner:
 
 
 IDEMPOTENT = frozenset({Kind.REQUEST, Kind.KEYGEN_REQUEST, Kind.PERSON_SAYS, Kind.DRILL_REQUEST})
-"""Kinds that are exempt from the replay check. Their ids commit to their content, so the same message may
-safely arrive again, out of order, by another route or at another coordinator.
+"""Message kinds that are exempt from the replay check. Their ids are hashes of their content, so a duplicate is
+harmless, whatever its order and whichever coordinator receives it.
 """
 
 

@@ -1,5 +1,5 @@
-"""Messages of a drill, in which a client checks that every share still signs and that its copy of the wallet
-matches.
+"""Messages of a drill: a test signature that shows that every share still signs and that the client's copy of
+the wallet matches the nodes'.
 """
 
 from __future__ import annotations
@@ -11,14 +11,13 @@ from msgspec import Meta, Struct
 from cluster.messages.types import MAX_NODES, Bytes32, Bytes64, Bytes66, Code, Count, Millis, SignedMessage
 
 MAX_ROUNDS = 32
-"""The most rounds in one drill. A wallet with a tree of quorums needs a round per quorum until every node has
-signed.
+"""The most signing rounds in one drill. A wallet with one script leaf per quorum needs several rounds to test
+every node.
 """
 
 
 class DrillRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client's request to drill the wallet in the header. `copy` is the digest of the client's copy of the
-    wallet.
+    """A client's request for a drill (test signature). `copy` is the digest of the client's copy of the wallet.
 
     The drill id, in the header, commits to the wallet, the client and this body.
     """
@@ -29,7 +28,7 @@ class DrillRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class DrillPropose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client's DrillRequest, relayed by the coordinator to start one round."""
+    """A client's DrillRequest, relayed by the coordinator to start one round of test signing."""
 
     request: SignedMessage
     round: Count
@@ -44,14 +43,14 @@ class DrillNonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class DrillOrder(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The signers of one round, given as their signed DrillNonces in charter order."""
+    """The coordinator's request to sign one test round. `signers` has each signer's DrillNonces, in charter order."""
 
     round: Count
     signers: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
 class DrillPsigs(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's partial signature of one round's challenge. It is empty if the node no longer has the nonce."""
+    """A node's partial signature for one test round. `psigs` is empty if the node no longer has the nonce."""
 
     round: Count
     psigs: Annotated[tuple[Bytes32, ...], Meta(max_length=1)]
@@ -66,8 +65,8 @@ class DrillRound(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class DrillFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The result of a drill: its rounds, and the latest message (as chosen by the coordinator) of each node
-    that replied.
+    """The result of a drill (test signature): the signed rounds, and the latest message that the coordinator
+    reports from each node that replied.
     """
 
     rounds: Annotated[tuple[DrillRound, ...], Meta(max_length=MAX_ROUNDS)]

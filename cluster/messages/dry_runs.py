@@ -1,4 +1,4 @@
-"""Messages of a trial, a dry run in which a client asks how each node would decide on a payment."""
+"""Messages of a dry run, in which a client asks how each node would decide on a payment."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from cluster.messages.types import Bytes32, Code, SignedMessage
 
 
 class DryRunRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client's trial or a node's reply, relayed unchanged by a coordinator."""
+    """A client's dry-run request or a node's reply, relayed unchanged by a coordinator."""
 
     letter: SignedMessage
 
 
 class DryRunReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The decision that a node would make on the request now. `again` is True if the same payment would fit
-    twice.
+    """A node's decision in a dry run. `again` is True if the budgets would allow the same payment a second
+    time.
 
     Nothing else about budgets is revealed, and a client could learn this much by requesting the payment twice.
     """

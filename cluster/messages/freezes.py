@@ -21,8 +21,8 @@ class FreezeRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class FreezeReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's result for a freeze. `code` is `frozen` or the reason for refusal, and `left_ms` is the time
-    left of the issuer's freeze at this node.
+    """A node's reply to a freeze request. `code` is `frozen` or the reason for refusal, and `left_ms` is how
+    much longer the freeze by `issuer` lasts at this node.
     """
 
     freeze_id: Bytes32

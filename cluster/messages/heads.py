@@ -15,7 +15,7 @@ BEATS_AT_ONCE = 32
 """The most heartbeats relayed in one message."""
 
 MAX_STATEMENTS = 4
-"""The most statements that a peer returns to their author: the latest from each known run of that node."""
+"""The most signed log heads that a peer sends back to the node that signed them, one per run of that node."""
 
 TAG_BYTES = 8
 
@@ -33,10 +33,10 @@ class WalletBeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 class Heartbeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's periodic signed status, relayed to every other node.
 
-    `lineage` increases whenever the owner accepts a rollback of the record log. `deeds` counts the records
-    other than those about peers' log heads. `tip_height` and `tip_hash` give the node's view of the blockchain,
-    and are zero without a chain backend. `echoes` has an entry for each node in roster order: the tag of the
-    latest heartbeat received from it, or empty.
+    `lineage` increases whenever the owner accepts a rollback of the record log. `deeds` is the number of
+    records in that log, excluding those that store peers' log heads. `tip_height` and `tip_hash` give the
+    node's view of the blockchain, and are zero without a chain backend. `echoes` has, for each node in roster
+    order, a short hash of the latest heartbeat received from that node (or empty bytes).
     """
 
     lineage: Count
@@ -57,7 +57,7 @@ class Beats(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class HeadAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A starting node's request for the statements that its peers hold from it. Replies must repeat its boot id."""
+    """A starting node's request for the log heads that it signed earlier, to check itself for a rollback."""
 
     attempt: Count
 

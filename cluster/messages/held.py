@@ -1,7 +1,7 @@
 """Messages with which nodes restore the state of a coordinator that is new or has lost its database.
 
-A node lists what it holds, and the coordinator requests what it lacks. The coordinator accepts only data that
-it can verify.
+A node lists its wallets and open requests, and the coordinator asks for the ones it lacks. The coordinator
+accepts only data that it can verify.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from cluster.messages.signing import MAX_INPUTS, SignerPart
 from cluster.messages.types import MAX_NODES, Ack, Bytes32, Count, SignedMessage, TaskSignatures
 
 MAX_HELD_WALLETS = 64
-"""The most wallets in one list."""
+"""The most wallets in one HeldList message."""
 
 MAX_HELD_REQUESTS = 512
-"""The most requests in one list."""
+"""The most requests in one HeldList message."""
 
 
 MAX_HELD_PARTS = 32
-"""The most sessions of one request that a node sends, counted from the newest. A coordinator may have ordered many."""
+"""The most signing sessions of one request that a node resends to a coordinator. The newest are sent."""
 
 
 class HeldWalletId(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -33,15 +33,15 @@ class HeldWalletId(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class HeldList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's finished wallets, and the open requests that no reachable coordinator is known to have."""
+    """A node's list for restoring a coordinator: its wallets, and open requests that no coordinator seems to have."""
 
     wallets: Annotated[tuple[HeldWalletId, ...], Meta(max_length=MAX_HELD_WALLETS)]
     requests: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_HELD_REQUESTS)]
 
 
 class HeldAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A coordinator's request for wallets and requests that it lacks, by id. With no ids, it asks for a new
-    HeldList.
+    """A coordinator's request that a node resend these wallets and signing requests. With no ids, it asks for a
+    new HeldList.
     """
 
     wallets: Annotated[tuple[Bytes32, ...], Meta(max_length=8)]
@@ -49,7 +49,7 @@ class HeldAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class HeldWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A wallet's charter, recovery data and the acknowledgements of all members.
+    """A wallet that a node resends to a coordinator: charter, recovery data and all members' acknowledgements.
 
     Until all members have acknowledged, `acks` is empty and `request` holds the client's signed proposal.
     """
@@ -61,19 +61,19 @@ class HeldWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class HeldRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An open request, as signed by its client."""
+    """A client's signed, still open request, which a node resends to a coordinator that lacks it."""
 
     request: SignedMessage
 
 
 class HeldReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An approver's signed reply to a request."""
+    """An approver's signed approval or rejection, which a node resends to a coordinator that lacks it."""
 
     word: SignedMessage
 
 
 class HeldParts(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The session in the header, in which external signers sign last: all nonces and this node's partial signatures."""
+    """A session awaiting external signers, resent to a coordinator: all nonces and this node's partial signatures."""
 
     signers: Annotated[tuple[SignerPart, ...], Meta(max_length=MAX_NODES)]
 

@@ -9,7 +9,7 @@ from msgspec import Meta, Struct
 from cluster.messages.types import Bytes32, Code, Count, Millis, Note
 
 MAX_GREETED = 64
-"""The most wallets in one greeting."""
+"""The most wallets in one Hello message."""
 
 
 class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -22,7 +22,7 @@ class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The sender's protocol and scheme versions, roster digest, record log head, wall time and wallets."""
+    """The first message on a connection: the sender's versions, roster digest, record log head, time and wallets."""
 
     protocol: Count
     schemes: Annotated[tuple[Note, ...], Meta(max_length=8)]
@@ -34,4 +34,4 @@ class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 RESTART_EVERY_MS = 1_000
-"""The shortest interval between two recognised restarts of a peer, since each one causes all state to be resent."""
+"""A peer's restarts are acted on at most once in this interval, because each one causes all state to be resent."""

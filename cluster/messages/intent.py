@@ -1,4 +1,4 @@
-"""The intent: a client device's signed description of the payment that it is about to request."""
+"""The payment intent: a client device's signed description of the payment that it is about to request."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Payment(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Intent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client device's commitment to exactly these payments, at most this fee, and spending this outpoint.
+    """A device's signed payment intent: exactly these payments, at most this fee, and spending this outpoint.
 
     It is valid only inside a Request, whose id covers it, and its addressee is 32 zero bytes. The expiry in its
     header is the expiry of the intent.

@@ -28,7 +28,7 @@ class KeygenConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class KeygenStart(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The consents of all owners, in charter order. The session id in the header identifies this attempt."""
+    """The coordinator's signal to start key generation, with every owner's signed consent in charter order."""
 
     consents: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
@@ -58,7 +58,7 @@ class KeygenFault(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class RecoveryAck(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's acknowledgement that its owner has confirmed a backup, covering the first addresses that it computed."""
+    """A node's signed acknowledgement that its owner has verified a backup. It also signs the first addresses."""
 
     ack: Ack
 

@@ -1,4 +1,4 @@
-"""Messages for air-gapped signers: the bundle, its answer, and what online nodes contribute to a bundle."""
+"""Messages for air-gapped signers: the bundle carried to the signer, its answer, and online nodes' contributions."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from cluster.messages.signing import MAX_FINAL_BYTES, OrderEntry
 from cluster.messages.types import MAX_NODES, Bytes32, Bytes66, Count, Millis, SignedMessage
 
 ROUND_TRIP_MS = 7 * 24 * 3_600_000
-"""The longest lifetime of a bundle."""
+"""The longest time for which a bundle for an air-gapped signer stays valid."""
 
 MAX_QUORUMS = 64
-"""The most quorums that an air-gapped signer signs for in one round trip."""
+"""The most alternative sets of co-signers for which an air-gapped signer signs a request in one round trip."""
 
 MAX_POOL = 1024
-"""The most nonces generated in advance for one wallet."""
+"""The most nonces that an air-gapped signer generates in advance for one wallet."""
 
 MAX_LISTED = 16
 """The most policy changes, or open requests, listed in one message."""
@@ -26,7 +26,7 @@ MAX_BUNDLED = 512
 """The most messages in one field of a bundle or its answer."""
 
 _LATEST_MS = 2**43
-"""The year 2248. A bundle's time is bounded because it is stored in records, also as a count of minutes."""
+"""The latest valid date of a bundle (the year 2248), so that the date fits the record fields that store it."""
 
 Messages = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_BUNDLED)]
 Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
@@ -34,15 +34,15 @@ Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
 
 
 class Reserve(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A coordinator's request for a node's part of a bundle for the air-gapped `node`, about the header's
-    request, if any.
+    """A coordinator's request that an online node contribute to a bundle for the air-gapped signer `node`. The
+    header names the signing request, if there is one.
     """
 
     node: Bytes32
 
 
 class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """How long a node has known of a change to the air-gapped signer's policy, and its owner's reply, if any."""
+    """How long an online node has known of an air-gapped signer's policy change, and that node's consent or veto."""
 
     change_id: Bytes32
     known_ms: Millis
@@ -50,10 +50,11 @@ class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An online node's part of a bundle, under one signature so that the coordinator cannot omit any of it.
+    """An online node's contribution to an air-gapped signer's bundle, signed whole so that no part can be
+    omitted.
 
-    `entry` is its approval, with nonces that it keeps until the request expires. `statement` is the most
-    advanced log head that it has received from the air-gapped signer.
+    `entry` is the online node's approval, with nonces that it keeps until the request expires. `statement` is
+    the highest signed log head that it has received from the air-gapped signer.
     """
 
     node: Bytes32
@@ -65,8 +66,8 @@ class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Public nonces that an air-gapped signer generated in advance for the wallet in the header.
 
-    `place` is the lineage and height of the signer's record log. The pool with the highest `place` is the
-    newest.
+    `place` is the (generation, height) of the signer's record log when it made the pool. The pool with the
+    highest `place` is the newest.
     """
 
     place: tuple[Count, Millis]
@@ -74,8 +75,8 @@ class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The co-signers of an air-gapped signer: the `online` participants and, if several signers are air-gapped,
-    each one's first pool index in `drawn`.
+    """One set of co-signers for an air-gapped signer: the `online` participants and, if several signers are
+    air-gapped, the index of each one's first pre-generated nonce in `drawn`.
     """
 
     online: Participants
@@ -83,11 +84,10 @@ class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The input of one round trip to an air-gapped signer: the coordinator's messages and each online node's
-    Reserved.
+    """The data carried to an air-gapped signer: the coordinator's messages and each online node's contribution.
 
-    `pools` are the pools of the other air-gapped signers in `quorums`, and `pool` is the digest of the
-    recipient's own. If `drill` is set, the recipient must prove that its shares sign.
+    `pools` are the pre-generated nonces of the other air-gapped signers in `quorums`, and `pool` is the digest
+    of the recipient's own. If `drill` is set, the recipient must make a test signature with each share.
     """
 
     made_at_ms: Annotated[int, Meta(ge=0, le=_LATEST_MS)]
@@ -108,7 +108,7 @@ class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An air-gapped signer's partial signature of a drill's challenge, for one wallet."""
+    """An air-gapped signer's partial test signature for one wallet, which proves that its share still works."""
 
     wallet_id: Bytes32
     pubnonce: Bytes66
@@ -125,10 +125,10 @@ class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A device's submission of an `answer`, or its request for a bundle for the first of `nodes`, to sign with
-    the rest.
+    """A device's request to a coordinator: accept an air-gapped signer's `answer`, or build a bundle for one.
 
-    If `nodes` is empty, the coordinator picks the air-gapped signer. `request` is a hex prefix of a request id.
+    The bundle is for `nodes[0]`, and the other `nodes` are its co-signers. If `nodes` is empty, the coordinator
+    picks the air-gapped signer. `request` is a hex prefix of a request id.
     """
 
     nodes: Identities = ()
@@ -155,8 +155,8 @@ class Outcome(StrEnum):
 
 
 class BundleReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator's reply to a BundleAsk, with the `nodes` that it concerns or waits for and the `open`
-    requests.
+    """The coordinator's reply to a BundleAsk. `nodes` are the nodes that the outcome is about, such as those
+    still awaited, and `open` lists the ids of open requests.
     """
 
     outcome: Outcome

@@ -9,17 +9,16 @@ from msgspec import Meta, Struct
 from cluster.messages.types import Ack, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_LISTED_WALLETS = 64
-"""The most wallets in one list."""
+"""The most wallets in one OpenList message."""
 
 MAX_ACKS = 128
 """The most acknowledgements of a wallet, one per member."""
 
 
 class ApproverReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An approver's approval or rejection of the request in the header, and thus of its spend. The latest reply
-    counts.
+    """An approver's approval or rejection of the request in the header. Only the latest reply per spend counts.
 
-    `said_at_ms` is the approver's wall time, and increases with each of their replies about a spend.
+    `said_at_ms` is the approver's wall-clock time, and increases with each of their replies about a spend.
     """
 
     spend_id: Bytes32
@@ -51,10 +50,9 @@ class OpenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class OpenList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The ids of the wallets, and of the requests that are open or ended recently. Details are fetched
-    separately.
+    """The coordinator's list of wallet ids and of open or recently ended requests, without their details.
 
-    A client receives only the wallets.
+    An approver receives both lists, and a client only the wallets.
     """
 
     wallets: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_LISTED_WALLETS)]
@@ -62,10 +60,10 @@ class OpenList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class WalletShown(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A wallet's public data: its charter, recovery data and members' acknowledgements (all of them, for an
-    approver).
+    """A wallet's public data, as sent by the coordinator: charter, recovery data and backup acknowledgements.
 
-    The first unused receive and change indexes are the coordinator's unverified claim.
+    An approver receives every member's acknowledgement. The first unused receive and change indexes are the
+    coordinator's unverified claim.
     """
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]

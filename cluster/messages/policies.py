@@ -19,18 +19,17 @@ MAX_CHANGE_BYTES = 500 * 1024
 """The size limit of all texts of one change together, since they travel in one message."""
 
 MAX_ANNOUNCED = 8
-"""The most changes per node whose latest announcement a coordinator keeps, to show to approvers."""
+"""The most announced policy changes per node that a coordinator keeps to show to approvers."""
 
 ProfileText = Annotated[str, Meta(max_length=MAX_TEXT_BYTES)]
 
 
 class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's announcement of a looser profile, with the old and new texts so that the receiver can compare
-    them.
+    """A node's announcement of a looser profile, with the old and new texts for the receiver to compare.
 
     The change id commits to the node, the wallet, both digests, the version, `since_ms` and the nonce.
-    `counts_from_ms` is the start of the cooldown on the node's policy clock. `in_doubt` means that this clock
-    is untrusted, so the cooldown is paused.
+    `counts_from_ms` is when the waiting period (cooldown) began, on the clock that the node uses for its
+    policy. `in_doubt` means that this clock is untrusted, so the cooldown is paused.
     """
 
     version: Count
@@ -55,7 +54,7 @@ class PolicyConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class PolicyEnded(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The end of one of the sender's changes: it became active, or was cancelled (see `by`), replaced or overtaken."""
+    """A node's notice that its pending policy change has ended. `code` says how, and `by` who ended it."""
 
     change_id: Bytes32
     code: Code

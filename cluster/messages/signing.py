@@ -1,4 +1,4 @@
-"""Messages of signing: the request, verdicts, nonces, the order, partial signatures and the result."""
+"""Messages of signing: the request, verdicts, nonces, the order to sign, partial signatures and the result."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ MAX_PSBT_BYTES = 512 * 1024
 """The size limit of a request's PSBT, in bytes."""
 
 MAX_CODES = 32
-"""The most codes in a verdict."""
+"""The most reason codes in a verdict."""
 
 MAX_FINAL_BYTES = MAX_PSBT_BYTES + 250 * 1024
 """The size limit of a finalised transaction, almost twice that of a standard one."""
@@ -68,11 +68,12 @@ Digests = Annotated[tuple[Bytes32, ...], Meta(max_length=4)]
 
 
 class Verdict(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's decision on one request. `codes` are policy tags. The detailed reasons never leave the node.
+    """A node's decision on one request. `codes` are short reason tags, and the full reasons never leave the
+    node.
 
-    `lineage`, `chain_height` and `chain_head` give the head of the node's record log. `need_nodes`, `roles`,
-    `never_only` and `policies` are its conditions on the quorum (`policy.Conditions`). An approval is valid
-    until `expires_at_ms`, at most 15 minutes ahead.
+    `lineage`, `chain_height` and `chain_head` are the generation, length and hash of the node's record log.
+    `need_nodes`, `roles`, `never_only` and `policies` restrict who the node will sign with
+    (`policy.Conditions`). An approval is valid until `expires_at_ms`, at most 15 minutes ahead.
     """
 
     decision: Decision
@@ -96,7 +97,7 @@ class NonceRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class Nonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A public nonce for each signing task that needs one, valid for one session and until `expires_at_ms`.
+    """A node's public nonces, one per input that needs one, valid for one session and until `expires_at_ms`.
 
     An air-gapped signer sets the header's session id to the session that it has already signed with these
     nonces.
@@ -125,8 +126,7 @@ class Order(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class PartialSignatures(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A partial signature per signing task for the session in the header, and the digest of the approving
-    policy.
+    """A node's partial signatures for one session, one per input, and the digest of the policy that approved.
 
     Each is 32 bytes, or a complete 64-byte signature for a single key in a script leaf.
     """
@@ -147,7 +147,7 @@ class Gone(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Busy(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A request to retry after `retry_after_ms`."""
+    """A reply that the sender cannot handle the message now, and that it should be resent after `retry_after_ms`."""
 
     retry_after_ms: Millis
 
@@ -159,11 +159,10 @@ class Withdraw(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class Final(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The signatures of each signing task, the signers and the finalised transaction, which the receiver
-    verifies.
+    """The result of signing: each input's signatures, the signers and the finalised transaction.
 
-    A task has one signature. For a leaf with several keys it has one per key, empty for each key that did not
-    sign.
+    The receiver verifies all of it. An input has one signature or, for a leaf with several keys, one per key
+    (empty for a key that did not sign).
     """
 
     signatures: Annotated[tuple[TaskSignatures, ...], Meta(min_length=1, max_length=MAX_INPUTS)]
@@ -186,8 +185,8 @@ class PartlySigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class Cosigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The external signers' additions to a partly signed request: their `parts` or, if the last of them
-    aggregated all parts, the complete `signatures` of each input.
+    """The external signers' response to a partly signed request: their partial signatures in `parts` or, if the
+    last signer already aggregated everything, each input's complete `signatures`.
     """
 
     parts: Annotated[tuple[SignerPart, ...], Meta(max_length=16)] = ()

@@ -15,9 +15,10 @@ KINDS_OF_STATEMENTS = (Kind.HEARTBEAT, Kind.VERDICT)
 
 
 class Statement(Struct, frozen=True):
-    """A node's signed claim that its record log, in `lineage`, had `height` records and the hash `head`.
+    """A node's signed claim that its record log had `height` records and the hash `head`.
 
-    `deeds` is None if the message does not include it.
+    `lineage` is the log's generation, which rises after each accepted rollback. `deeds` is the record count
+    without records of peers' log heads, or None if the message does not include it.
     """
 
     node: bytes
@@ -31,12 +32,12 @@ class Statement(Struct, frozen=True):
 
     @property
     def place(self) -> tuple[int, int]:
-        """The sort key of one node's statements: lineage, then height."""
+        """The (log generation, height) pair, which orders one node's statements from oldest to newest."""
         return self.lineage, self.height
 
 
 def statement_of(message: Message) -> Statement | None:
-    """Return the statement in a verified message, or None if it is not a heartbeat or verdict."""
+    """Return the sender's log head from a verified heartbeat or verdict, or None for any other message."""
     body, header = message.body, message.header
     if not isinstance(body, Heartbeat | Verdict):
         return None
@@ -62,7 +63,7 @@ def read_beat(signed: SignedMessage, node: bytes, cluster_id: bytes) -> Heartbea
 
 
 def read_statement(signed: SignedMessage, cluster_id: bytes) -> Statement:
-    """Verify and decode a statement. Raises BadMessage if it is invalid or belongs to another cluster."""
+    """Verify a heartbeat or verdict and return its log head. Raises BadMessage if invalid or for another cluster."""
     message = open_inner(signed, *KINDS_OF_STATEMENTS)
     if message.header.cluster_id != cluster_id:
         raise BadMessage("letter-cluster", "the message belongs to another cluster")

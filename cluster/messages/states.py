@@ -10,7 +10,7 @@ from enum import StrEnum
 
 
 class StatusState(StrEnum):
-    """The states in a `Status` that a device acts on. The first two are local, used until a `Status` arrives."""
+    """The request states that a client or approver acts on. The first two apply until a `Status` message arrives."""
 
     UNSENT = "unsent"
     ASKED_BEFORE = "asked-before"
@@ -58,7 +58,7 @@ class ChangeState(StrEnum):
 
 
 class StoreState(StrEnum):
-    """The state of a node's state store."""
+    """The state of a node's connection to its state store, the external copy of its record log."""
 
     LOOKING = "looking"
     FOLLOWING = "following"

@@ -26,8 +26,9 @@ class StatusQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 class NodeStatus(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The coordinator's view of one node: its reachability and its latest signed verdict, if any.
 
-    `heard` is the node's receipt for the asking approver's reply or, for a client that asks for wallets, the
-    node's HeldList. `beat` is the node's latest heartbeat, in reply to a query about the cluster.
+    `heard` depends on who asks. An approver gets the node's receipt for their reply, and a client that asks for
+    wallets gets the node's HeldList. `beat` is the node's latest heartbeat, in reply to a query about the
+    cluster.
     """
 
     node: Bytes32

@@ -1,4 +1,4 @@
-"""Messages with which a client recovers the swap terms that nodes have stored."""
+"""Messages with which a client fetches from the nodes the data needed to refund its Lightning swaps."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ MAX_NODES = 128
 """The most members of a wallet (a security bound of BIP 445)."""
 
 LISTED_KEYS = 16
-"""The number of host keys and signing keys that a node publishes. Keys for further wallets derive from the last."""
+"""The number of per-wallet key sets that a node publishes. Keys for further wallets derive from the last set."""
 
 MAX_NOTE_CHARS = 500
 """The length limit of a note, in characters."""
@@ -41,7 +41,7 @@ Psig = Annotated[bytes, Meta(min_length=32, max_length=64)]
 TaskSignatures = Annotated[
     tuple[Annotated[bytes, Meta(max_length=64)], ...], Meta(min_length=1, max_length=16)
 ]
-"""The signatures of one signing task, in the order of its keys; empty for a key that did not sign."""
+"""The signatures for one input, in the order of its keys. A key that did not sign has empty bytes."""
 
 Ack = Annotated[bytes, Meta(min_length=64, max_length=128)]
 """A member's acknowledgement of a finished wallet: scheme-specific data followed by a BIP 340 signature."""

@@ -1,5 +1,5 @@
-"""A node's use of its own chain backend: plausibility checks, alarms, and accounting for spends made without
-it.
+"""A node's use of its own chain backend: plausibility checks, alarms, and charging to its budgets any spends
+that other nodes signed without asking it.
 
 Without a chain backend this module does nothing, and policy rules that need blockchain data refuse.
 """
@@ -33,7 +33,7 @@ SPLIT, WENT_BACK, STANDS_STILL, UNREQUESTED_SPEND = (
 
 _WRITTEN_EVERY_MS = 3_600_000
 _MAX_BLOCK_GAP_MS = 4 * 3_600_000
-"""A gap this long between blocks is expected once in many thousand years."""
+"""The gap between blocks after which the backend counts as stalled. By chance it occurs once in millennia."""
 
 _BACK_BLOCKS, _BACK_MS = 6, 2 * 3_600_000
 """How far a reorg or a miner's timestamp may plausibly move the tip back."""
@@ -52,10 +52,10 @@ _TEXTS = {
 
 
 class ChainHandler:
-    """The node's view of the blockchain.
+    """Checks the reports of the node's chain backend, and charges unrequested spends to the budgets.
 
-    `counted_to` is the height up to which spends made without this node are counted, or None if no backend was
-    ever trusted.
+    `counted_to` is the block height up to which such spends are charged, or None if no backend was ever
+    trusted.
     """
 
     def __init__(self, judge: Judge, wallets: Mapping[bytes, Wallet], tickets: Tickets, network: str) -> None:
@@ -85,7 +85,7 @@ class ChainHandler:
         self._waits_until_ms = now.monotonic_ms + _STARTUP_WAIT_MS
 
     def defers(self, message: Message, turn: Turn) -> bool:
-        """Reply Busy and return True if the backend's first report, which a verdict may need, is still due."""
+        """Reply Busy and return True if the node has just started and still awaits its chain backend's first report."""
         if self._waits_until_ms is None or turn.now.monotonic_ms >= self._waits_until_ms:
             return False
         turn.reply(message, Kind.BUSY, Busy(1_000))
@@ -102,13 +102,13 @@ class ChainHandler:
         return (*([self.fault] if self.fault else []), *([UNREQUESTED_SPEND] if lately else []))
 
     def receive(self, news: ChainReport, turn: Turn) -> None:
-        """Process a report from the backend. If it is plausible, use it for judging and count unrequested spends."""
+        """Process a chain backend report. If plausible, pass it to the policy and charge unrequested spends."""
         self._waits_until_ms = None
         self.news, self._is_counted = news, False
         self._evaluate(turn)
 
     def tick(self, turn: Turn) -> bool:
-        """Recheck the last report as time passes, and return True if its fault changed."""
+        """Recheck the backend's last report against the current time. Return True if `fault` changed."""
         before = self.fault
         if self.news is not None:
             self._evaluate(turn)
@@ -145,7 +145,7 @@ class ChainHandler:
         return STANDS_STILL if self._has_blocks and now_ms - news.tip_ms > _MAX_BLOCK_GAP_MS else ""
 
     def _count_all(self, news: ChainReport, turn: Turn) -> None:
-        """Count every unrequested spend in the report, so that the backend need not report it again."""
+        """Charge to the budgets each reported spend that this node was never asked to sign."""
         for wallet_id, known in news.wallets.items():
             for spent in known.spends:
                 if spent.txid not in self._unrequested and not self._was_requested(wallet_id, spent):

@@ -1,9 +1,8 @@
 """Protection against reuse of an external signer's nonces: each nonce is bound to one request for ever.
 
-An external signer signs last, from a file, with one secret nonce per public nonce. Two requests with the same
-nonces would yield two files, and signing both would leak its key. One request may have several sessions,
-because nodes restart and two coordinators may order at once, but the client releases only the first
-(`SigningView.receive_parts`).
+An external signer signs last, from a PSBT file. Two requests with the same nonces would yield two files, and
+signing both would leak the signer's key. One request may still have several sessions, because nodes restart and
+two coordinators may start one each, but the client exports only the first (`SigningView.receive_parts`).
 """
 
 from __future__ import annotations
@@ -13,9 +12,7 @@ from cluster.requests.subject import Subject
 
 
 class Commitments:
-    """The request that each external nonce is bound to. It is rebuilt from records at every start, not from an
-    index.
-    """
+    """Maps each public nonce of an external signer to the request that used it. Rebuilt from records at start-up."""
 
     def __init__(self) -> None:
         self._requests: dict[bytes, bytes] = {}

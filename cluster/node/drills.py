@@ -1,10 +1,10 @@
-"""A node's handler for drills: it checks the client's copy of the wallet and signs a challenge as it would a
-payment.
+"""A node's handler for drills (test signatures): it checks the client's copy of the wallet, then signs a
+challenge.
 
-Nonces come from the vault, stay in memory, are used once and expire after a minute. A partial signature is
-stored before it is sent, and a repeated session gets the same bytes. A drill spends nothing, so no budget
-applies, but the policy limits drills per day. Each coordinator gets its own nonces, so that it cannot use up
-another's.
+As for a payment, nonces come from the vault, stay in memory, are used once and expire after a minute. A partial
+signature is stored before it is sent, and a repeated session gets the same bytes. A drill spends nothing, so no
+budget applies, but the policy limits drills per day. Each coordinator gets its own nonces, so that it cannot
+use up another's.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ def _nonce_key(drill: bytes, coordinator: bytes, number: int) -> bytes:
 
 
 class DrillHandler:
-    """Handles a node's part in drills."""
+    """Handles a node's part in drills, the test signatures that prove that its share still works."""
 
     def __init__(
         self,
@@ -106,7 +106,7 @@ class DrillHandler:
             self._passed.add(entry.drill_id)
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle a drill message from a coordinator. Raises BadMessage if it is invalid."""
+        """Handle a coordinator's message about a drill (test signature). Raises BadMessage if it is invalid."""
         match message.body:
             case DrillPropose() as body:
                 self._propose(message, body, turn)
@@ -174,7 +174,7 @@ class DrillHandler:
         return len(counted) < (DEFAULT_DRILLS if profile is None else profile.drills_a_day)
 
     def _recent_drills(self, wallet_id: bytes, turn: Turn) -> dict[bytes, list[int]]:
-        """Return the signing times of each drill in the last day of the policy clock, and forget older drills."""
+        """Return the signing times of each drill of the last 24 hours, and forget older drills."""
         since_ms = self._judge.budget_time(turn.now) - DAY_MS
         counted = {drill: at for drill, at in self._counted.get(wallet_id, {}).items() if at[0] > since_ms}
         self._counted[wallet_id] = counted

@@ -1,7 +1,7 @@
-"""Trials, in which a node parses and judges a payment like a request but stores nothing.
+"""Dry runs, in which a node evaluates a payment against its policy like a real request but stores nothing.
 
-A node whose policy has tripwires answers no trials. If it were silent only for tripwires, trials would reveal
-them.
+A node whose policy has tripwires (rules that freeze the wallet or alert the owner) answers no dry runs at all.
+Otherwise a client could use dry runs to find the tripwires without triggering them.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 TRIAL_BUSY = "trial-busy"
-"""The code for a client that has reached its hourly limit of trials or requests."""
+"""The code for a client that has reached its hourly limit of dry runs or requests."""
 
 
 class DryRunHandler:
-    """Answers clients' trials."""
+    """Answers clients' dry runs with the decision that the policy would make."""
 
     def __init__(
         self,
@@ -41,12 +41,12 @@ class DryRunHandler:
         self._tries = QueryLimit(tickets)
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Reply to a relayed trial with the decision that a real request would get."""
+        """Reply to a relayed dry run with the decision that a real request would get."""
         assert isinstance(message.body, DryRunRelay)
         inner = open_inner(message.body.letter, Kind.TRIAL)
         header = inner.header
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
-            raise BadMessage("request-stranger", "the trial is not from an enrolled client")
+            raise BadMessage("request-stranger", "the dry run is not from an enrolled client")
         wallet = self._wallets.get(header.wallet_id)
         if wallet is None or not wallet.may_sign or header.expires_at_ms < turn.now.wall_ms:
             return

@@ -1,7 +1,8 @@
-"""A node's handler for freezes: local ones, those received from others, and those that it sends to all nodes.
+"""A node's handler for wallet freezes: local ones, those received from others, and those that it sends to all
+nodes.
 
-A received freeze starts on receipt, on the policy clock, and lasts as requested up to the profile's limit. Each
-issuer may freeze a wallet once in 30 days. The message is valid for an hour, so a coordinator cannot delay it
+A received freeze starts on receipt and lasts as long as requested, up to the profile's limit. Each node or
+approver may freeze a wallet once in 30 days. The message is valid for an hour, so a coordinator cannot delay it
 longer, and each freeze id counts once, so a replay does not extend it. No message or command ends a received
 freeze early.
 """
@@ -48,7 +49,7 @@ class Issued:
 
 
 class FreezeHandler:
-    """Handles a node's freezes."""
+    """Freezes and thaws wallets at this node, and exchanges freeze requests with the other nodes."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
         self._roster = roster
@@ -58,7 +59,7 @@ class FreezeHandler:
         self.issued: dict[bytes, Issued] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state. The judge tracks the freezes received from others."""
+        """Apply one record to the state. Only freezes issued by this node are tracked here, and the rest in `Judge`."""
         if isinstance(entry, FreezeIssued):
             issued = Issued(wallet_id, entry.freeze_id, entry.wanted_ms, entry.policy_ms)
             self.issued[wallet_id] = issued
@@ -101,7 +102,7 @@ class FreezeHandler:
     # Relayed messages.
 
     def receive(self, message: Message, turn: Turn) -> bool:
-        """Handle another party's freeze, or a receipt for this node's. Return True if a new freeze took effect."""
+        """Handle a relayed freeze request or a receipt for one that this node sent. Return True on a new freeze."""
         inner = open_relayed(message.body, _RELAYED_KINDS, "about a freeze")
         check_cluster(inner, self._roster)
         if isinstance(inner.body, FreezeReceipt):
@@ -126,7 +127,7 @@ class FreezeHandler:
         return is_new
 
     def _accept(self, inner: Message, freeze: FreezeRequest, turn: Turn) -> tuple[str, Hold | None, bool]:
-        """Store the freeze if allowed. Return the receipt code, the issuer's freeze here, and True if it is new."""
+        """Store a received freeze if allowed. Return (receipt code, the sender's freeze if any, True if it is new)."""
         header, policy_ms = inner.header, self._judge.budget_time(turn.now)
         if header.wallet_id not in self._wallets:
             return "freeze-wallet", None, False
@@ -203,12 +204,12 @@ class FreezeHandler:
     # Clock changes, which must not shorten a freeze.
 
     def clock_set(self, gained_ms: int, turn: Turn) -> None:
-        """Move every freeze later after the owner has advanced the policy clock by `gained_ms`."""
+        """Shift all freezes later by `gained_ms`, so that the owner's clock confirmation does not shorten them."""
         for wallet_id, hold in self._lasting(gained_ms, turn):
             self._move(wallet_id, hold, gained_ms, turn, sure=hold.sure)
 
     def clock_vouched(self, gained_ms: int, turn: Turn) -> None:
-        """Move the freezes received under an unconfirmed clock later, after peers have advanced it by `gained_ms`."""
+        """Shift freezes received under an unconfirmed clock by `gained_ms`, the clock advance that peers confirmed."""
         for wallet_id, hold in self._lasting(gained_ms, turn):
             if not hold.sure:
                 self._move(wallet_id, hold, gained_ms, turn, sure=True)

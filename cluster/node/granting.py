@@ -1,4 +1,4 @@
-"""The owner's commands to add or revoke a grant."""
+"""The owner's commands to add or revoke a grant (a pre-approval of payments)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cluster.records.journal import GrantRecord, GrantRevoked
 def apply_grant_command(
     command: GrantGiven | GrantEnded, grants: Grants, keygen: KeygenHandler, turn: Turn
 ) -> None:
-    """Store a new grant or a revocation, or raise ValueError. The caller must then judge open requests again."""
+    """Store or revoke a grant (pre-approval), or raise ValueError. The caller must then re-evaluate open requests."""
     now_ms = turn.now.wall_ms
     entry: GrantRecord | GrantRevoked
     if isinstance(command, GrantGiven):

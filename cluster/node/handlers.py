@@ -1,4 +1,4 @@
-"""A node's handlers, and the application of records to them, both live and during replay at start-up."""
+"""Construction of a node's message handlers, and the routing of each stored record to them, live and at start-up."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class _Handler(Protocol):
 
 
 class Handlers:
-    """The state of a node. `Node` adds the entry points for events."""
+    """The base class of `Node`: it owns the message handlers and their state. `Node` adds the entry points."""
 
     def __init__(
         self,
@@ -64,7 +64,8 @@ class Handlers:
     ) -> None:
         """Build the handlers and replay the records. Raises ValueError if a record is invalid.
 
-        `rescuers` are roster members that the owner allows to coordinate a rescue and nothing else.
+        `rescuers` are roster members that may act as coordinator only for a rescue (a sweep to the rescue
+        address).
         """
         self.roster = roster
         self.me = identity.public

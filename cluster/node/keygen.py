@@ -1,8 +1,9 @@
 """A node's part in key generation: the owner's consent, the ChillDKG steps, backup confirmation and completion.
 
-Once message 2 is stored, the node is undecided. It resends the stored bytes, never reruns a step, and finishes
-only from the certificate or the recovery data. It also resends any fault that it found, because a failed step
-cannot be rerun and the coordinator may ask twice over a slow connection.
+Once the node has stored its second ChillDKG message, the key may exist without the node knowing. From then on
+it resends the stored bytes, never reruns a step, and finishes only from the certificate or the recovery data.
+It also resends any fault that it found, because a failed step cannot be rerun and the coordinator may ask
+twice.
 """
 
 from __future__ import annotations
@@ -111,7 +112,7 @@ class KeygenHandler:
         self._repeat(plan, message.header.sender, turn)
 
     def _repeat(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
-        """Send the message that belongs to the plan's current stage, if there is one."""
+        """Send the coordinator this node's message for the wallet proposal's current stage, if there is one."""
         if plan.stage in {Stage.AGREED, Stage.RUNNING}:
             self._send(
                 Kind.KEYGEN_CONSENT,
@@ -159,10 +160,11 @@ class KeygenHandler:
         return self._vault.keygen_start(plan.charter, session_id, entropy, known_keys(self.wallets))
 
     def deal_ahead(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
-        """Send an air-gapped signer's first message along with its consent, which saves a round trip.
+        """Send an air-gapped signer's first ChillDKG message along with its consent, which saves a round trip.
 
-        The randomness is stored sealed, so the same message can be rebuilt for the second step. A coordinator
-        gains no more from this than from replaying the message, and message 2 is still produced only once.
+        The randomness is stored encrypted, so the same message can be rebuilt for the second step. This is safe
+        because a coordinator could already replay the first message, and the second is still produced only
+        once.
         """
         if not plan.dealt:
             sealed = self._vault.seal(plan.charter.wallet_id, turn.random(), turn.random())
@@ -274,7 +276,7 @@ class KeygenHandler:
     # Owner commands.
 
     def answer(self, subject: bytes, yes: bool, turn: Turn) -> str:
-        """Store the owner's reply to a proposed wallet and return the new stage. Raises ValueError if none is due."""
+        """Store the owner's reply to a wallet proposal and return its new stage. Raises ValueError if too late."""
         plan = self.plans[subject]
         if plan.stage is not Stage.PROPOSED:
             raise ValueError(
@@ -304,7 +306,7 @@ class KeygenHandler:
         return plan.stage
 
     def question(self, plan: WalletProposal) -> ApprovalPrompt:
-        """Return the question for the owner at the plan's current stage."""
+        """Return the owner's prompt for a wallet proposal: approve it or, once the key exists, back it up."""
         charter = plan.charter
         names = participant_names(charter, self._roster)
         members = ", ".join(names[i] for i in charter.cosigners)
@@ -326,8 +328,8 @@ class KeygenHandler:
 
     @property
     def begun(self) -> tuple[WalletProposal, ...]:
-        """The plans whose key exists or may exist. Beyond `MAX_GREETED`, incomplete and then newer plans are
-        preferred.
+        """The wallet proposals whose key exists or may exist. At most `MAX_GREETED` are returned, preferring
+        incomplete ones, then newer ones.
         """
         stages = {Stage.UNDECIDED, Stage.MADE, Stage.COPIED, Stage.COMPLETE}
         plans = [plan for plan in self.plans.values() if plan.stage in stages]
@@ -343,7 +345,7 @@ class KeygenHandler:
         return tuple(node.role for node in nodes if node is not None)
 
     def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
-        """Return the proposals and backup confirmations that wait for the owner."""
+        """Return a prompt for each wallet proposal that awaits the owner's approval or backup."""
         return tuple(
             self.question(plan)
             for plan in self.plans.values()
@@ -358,7 +360,7 @@ class KeygenHandler:
         return index
 
     def _fail(self, message: Message, plan: WalletProposal, trouble: KeygenError, turn: Turn) -> None:
-        """End the session without a key, and report the fault. The report is repeated whenever it is asked for."""
+        """End key generation without a key and report the fault. Later messages of the session get the same report."""
         self._vault.keygen_drop(plan.charter)
         failed = KeygenFailed(turn.now.wall_ms, plan.digest, plan.session_id, trouble.code)
         turn.store(failed, plan.charter.wallet_id)

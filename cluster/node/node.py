@@ -53,7 +53,7 @@ class Node(Handlers):
     """The state machine of one node, restored from its record log."""
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """Run the first step: store a boot record, send Hello, and repeat the owner's open questions."""
+        """Run the first step: store a boot record, send Hello, and show the owner's open prompts again."""
         turn = self._turn(now, entropy)
         turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
         self.heads.start(turn)
@@ -63,7 +63,7 @@ class Node(Handlers):
         return self._end(turn)
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
-        """Handle a message from the identity key `sender`. An invalid message becomes a complaint, not an exception."""
+        """Handle a message from the identity key `sender`. An invalid one is counted against it and does not raise."""
         turn = self._turn(now, entropy)
         try:
             self.handle(sender, message, signature, turn)
@@ -119,14 +119,14 @@ class Node(Handlers):
         return self._end(turn)
 
     def copied(self, now: Now, entropy: bytes) -> Step:
-        """Wipe all nonces and alert the owner, because this virtual machine was cloned or restored from a snapshot."""
+        """Wipe all nonces and alert the owner. Call this when the VM was cloned or restored from a snapshot."""
         turn = self._turn(now, entropy)
         self.signing.copied(turn)
         self.drills.forget_nonces()
         return self._end(turn)
 
     def on_vault_locked(self, now: Now, entropy: bytes) -> Step:
-        """Wipe all nonces and judge open requests again, because the owner has locked the share."""
+        """Wipe all nonces and re-evaluate open requests. Call this when the owner has locked the share."""
         turn = self._turn(now, entropy)
         self.signing.forget_nonces()
         self.drills.forget_nonces()
@@ -158,23 +158,23 @@ class Node(Handlers):
         return turn.step(now.monotonic_ms)
 
     def damaged(self, description: str, now: Now, entropy: bytes) -> Step:
-        """Stop signing until the owner intervenes, because the stored records were found to be altered."""
+        """Stop signing until the owner intervenes. Call this when a stored record is found to be altered."""
         turn = self._turn(now, entropy)
         self.heads.damaged(description, turn)
         return self._end(turn)
 
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
-        """Request a bundle, or submit an air-gapped signer's answer. The result arrives in `courier`."""
+        """Ask the coordinators for an air-gapped signer's bundle, or submit its answer. `courier` gets the replies."""
         return self.visited(lambda turn: self.courier.ask(ask, turn.coordinators, turn), now, entropy)
 
     def visited(self, act: Callable[[Turn], None], now: Now, entropy: bytes) -> Step:
-        """Run `act` as one step, for air-gapped signing (`cluster.offline`). No network message reaches this."""
+        """Run `act` as one state machine step. Only air-gapped signing calls this, never a network message."""
         turn = self._turn(now, entropy)
         act(turn)
         return self._end(turn)
 
     def questions(self, now: Now) -> tuple[ApprovalPrompt, ...]:
-        """Return every question that waits for the owner."""
+        """Return the open prompts for the owner, about wallet proposals, payments and policy changes."""
         return (
             *self.keygen.questions(now.wall_ms),
             *self.signing.verdicts.questions(now.wall_ms),
@@ -186,13 +186,13 @@ class Node(Handlers):
         return self.keygen.plans.get(subject)
 
     def ticket(self, subject: bytes) -> Ticket | None:
-        """Return the request with this id, or None if it is unknown or only its trace remains."""
+        """Return the request with this id, or None if it is unknown or has ended and been reduced to a summary."""
         return self.signing.tickets.whole.get(subject)
 
     # Internals.
 
     def _store_setting(self, command: SetShadow | AddressesUsed, turn: Turn) -> None:
-        """Set or remove the shadow policy, or mark addresses as used. Neither changes a verdict."""
+        """Set or remove the draft (shadow) policy, or mark addresses as used. Neither changes a verdict."""
         if isinstance(command, AddressesUsed):
             self._holding.send_used(command, turn)
             return
@@ -230,7 +230,7 @@ class Node(Handlers):
         self._judge.see_clock(now)
 
     def _end(self, turn: Turn) -> Step:
-        """Finish an event that may affect any handler."""
+        """Return the Step for an event that may affect any handler, after running all handlers' timers."""
         self._rest.disturb()
         return self._step(turn)
 

@@ -1,4 +1,5 @@
-"""A node's handling of signing orders: verify every signer, judge the request again, sign, store, then reply.
+"""A node's handling of a coordinator's order to sign: verify each signer, re-check the policy, sign, store,
+reply.
 
 The policy is evaluated immediately before every signature. A repeated session gets the stored partial
 signatures.
@@ -39,11 +40,11 @@ from policy.judging import tags
 from policy.quorum import Seat
 
 SIGNER_DOUBTED = "signer-doubted"
-"""The code for an order that includes a cloned or rolled-back node. Another quorum may sign instead."""
+"""The refusal code for a signing session that includes a cloned or rolled-back node. Another quorum may sign."""
 
 
 class Orders:
-    """Handles a node's signing orders and the results of its requests."""
+    """Handles coordinators' orders to sign a request, and the final transactions that they report."""
 
     def __init__(
         self,
@@ -64,7 +65,7 @@ class Orders:
         self._beats = beats
 
     def order(self, message: Message, order: Order, turn: Turn) -> None:
-        """Sign the ordered session at most once, or reply with the reason for not signing."""
+        """Sign the session that the coordinator specifies, at most once, or reply with the reason for not signing."""
         ticket = self._tickets.of(message)
         subject = ticket.subject
         order_digest = digest(encode(order))
@@ -115,7 +116,7 @@ class Orders:
         )
 
     def _unmet_condition(self, ticket: Ticket, approvals: tuple[Approval, ...]) -> str | None:
-        """Return the tag of the first condition that this quorum fails, or None if it meets all of them."""
+        """Return the code of the first policy condition on co-signers that these signers fail, or None."""
         mine = next(approval for approval in approvals if approval.identity == self._me)
         if mine.verdict.policy_digest != ticket.judgement.policy_digest:
             return tags.QUORUM_POLICY  # another signer may require the policy named in the approval
@@ -283,7 +284,7 @@ class Orders:
         turn.send_about(trace, Kind.HELD_FINAL, coordinator, trace.final)
 
     def after_end(self, trace: TicketTrace, message: Message, turn: Turn) -> None:
-        """Handle a message about an ended request. An order that was already signed gets the stored signatures."""
+        """Handle a message about an ended request. A repeated order to sign gets the stored partial signatures."""
         if message.header.wallet_id != trace.wallet_id:
             raise BadMessage("letter-wallet", "the request belongs to another wallet")
         if isinstance(message.body, Final):
@@ -332,9 +333,9 @@ def _holder(
     coordinator: bytes,
     wall_ms: int,
 ) -> bytes:
-    """Return the key of the nonce batch that the order may use.
+    """Return the key in `Ticket.batches` of the nonces that this signing session may use.
 
-    Nonces reserved for a bundle may be used only in the exact session that the air-gapped signer has signed.
+    Nonces reserved for an air-gapped signer's bundle may be used only in the exact session that it has signed.
     """
     signed = {approval.signed for approval in approvals} - {NO_ID}
     if signed and signed == {subject.session_id(signers)}:

@@ -1,8 +1,8 @@
 """Changes to a node's own policy. A stricter profile applies at once, and one that loosens anything must wait.
 
-A looser profile is stored as a pending change and announced to every node. It becomes active only when everyone
-that the active profile requires has consented, its cooldown has passed on the policy clock, and the profile
-that it replaces is still active. The coordinator can relay or suppress a change, but cannot forge one.
+A looser profile is stored as a pending change and announced to every node. It becomes active only when the
+consents that the current profile requires have arrived, the waiting period (cooldown) has passed, and the
+current profile has not changed meanwhile. The coordinator can relay or suppress a change, but cannot forge one.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ GREET_EVERY_MS = 30_000
 """The shortest interval between re-announcements to a coordinator that claims to have restarted."""
 
 ANNOUNCED_MS = 15 * 60_000
-"""The lifetime of an announcement."""
+"""How long the announcement of a policy change stays valid."""
 
 MAX_A_DAY = 8
 """The most changes that a node may propose in 24 hours, since its peers store each of them."""
@@ -54,10 +54,11 @@ DAY_MS = 24 * 3_600_000
 
 @dataclass(slots=True)
 class Pending:
-    """A pending change: its terms, its texts, the start of its cooldown, and who has consented.
+    """A pending policy change: its id fields, its texts, the start of its waiting period, and who has
+    consented.
 
-    `sure` is True if `since_ms` does not rest on the owner's clock confirmation alone. Only then does a clock
-    advance confirmed by peers count towards the cooldown.
+    `sure` is True if peers, and not only the owner, had confirmed the clock that gave `since_ms`. Only then
+    does a later clock advance confirmed by peers count towards the waiting period.
     """
 
     terms: Terms
@@ -83,7 +84,7 @@ class ChangeProgress:
 
 
 class Changes:
-    """The pending changes of one node, at most one for each wallet id."""
+    """Manages the pending changes to this node's own policy, at most one for each wallet id."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge) -> None:
         self._roster = roster
@@ -138,7 +139,7 @@ class Changes:
             self.ended.pop(next(iter(self.ended)))
 
     def needs(self, entry: ChangeListsProposed) -> bool:
-        """Return True if start-up must replay this large record: it is pending, or counts towards the daily limit."""
+        """Return True if start-up must replay this record: its change is pending or counts towards the daily limit."""
         is_pending = any(pending.terms.nonce == entry.nonce for pending in self.pending.values())
         return is_pending or entry.since_ms in self._proposed_ms
 
@@ -149,7 +150,7 @@ class Changes:
         return next((pending for pending in self.pending.values() if pending.terms.id == change_id), None)
 
     def standing(self, pending: Pending, now_ms: int) -> ChangeProgress:
-        """Return the progress of a change at `now_ms` on the policy clock."""
+        """Return the consents and waiting time that a policy change still needs at `now_ms` (policy clock)."""
         old = self._judge.profiles.profile_for(pending.terms.wallet_id)
         assert old is not None  # a change always loosens an active profile
         rule = rule_of(old)
@@ -167,9 +168,9 @@ class Changes:
     # Owner commands.
 
     def propose(self, texts: Texts, wallet_id: bytes, turn: Turn) -> bool:
-        """Activate a profile and return True or, if it is looser, make it pending and return False.
+        """Activate a profile and return True. If it loosens the policy, store it as pending and return False.
 
-        Raises ValueError, with the state unchanged, if it is not accepted.
+        Raises ValueError, with the state unchanged, if the profile is not accepted.
         """
         if len(texts.text.encode()) > MAX_TEXT_BYTES or len(texts.base.encode()) > MAX_TEXT_BYTES:
             raise ValueError(f"the profile is larger than {MAX_TEXT_BYTES // 1024} KiB")
@@ -231,16 +232,15 @@ class Changes:
         self._end(pending, ChangeState.CANCELLED, self._me, turn)
 
     def clock_set(self, gained_ms: int, turn: Turn) -> None:
-        """Move every cooldown later after the owner has advanced the policy clock by `gained_ms`."""
+        """Shift all cooldowns later by `gained_ms`, so that the owner's clock confirmation does not shorten them."""
         for pending in self.pending.values():
             self._delay(pending, gained_ms, turn, sure=pending.sure)
 
     def clock_vouched(self, gained_ms: int, turn: Turn) -> None:
-        """Move the cooldowns begun under an unconfirmed clock later, after peers have advanced it by
-        `gained_ms`.
+        """Shift cooldowns begun under an unconfirmed clock by `gained_ms`, the clock advance that peers
+        confirmed.
 
-        Otherwise a machine whose clock stopped while it was off would count its earlier downtime towards the
-        cooldown.
+        Otherwise downtime from before the change was proposed would count towards its cooldown.
         """
         for pending in self.pending.values():
             if not pending.sure:
@@ -358,7 +358,7 @@ class Changes:
         self._judge.profiles.listed_since(wallet_id)  # fill the cache now, not during the next payment
 
     def _end_overtaken(self, turn: Turn) -> None:
-        """End each change whose base profile is no longer active, since it was reviewed against that profile."""
+        """End each pending change that was proposed against a profile that is no longer the active one."""
         profiles = self._judge.profiles
         for wallet_id, pending in list(self.pending.items()):
             current = (profiles.digest_for(wallet_id), profiles.next_version(wallet_id))

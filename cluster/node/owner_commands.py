@@ -47,7 +47,7 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class BackupShown:
-    """The owner's proof of a wallet backup, as the `Wallet.acknowledgement` computed from it."""
+    """The owner's proof of having a wallet backup. `acknowledgement` is computed from the backup's content."""
 
     wallet_id: bytes
     acknowledgement: bytes
@@ -55,7 +55,7 @@ class BackupShown:
 
 @dataclass(frozen=True, slots=True)
 class PolicyProposed:
-    """A new profile for one wallet or, with `NO_WALLET`, for all wallets without their own.
+    """A command to set the profile of one wallet or, with `NO_WALLET`, of all wallets that have no own profile.
 
     `base` is the text of the profile that it extends, and `payees` are its payee files. A stricter profile
     applies at once, and a looser one becomes a pending change.
@@ -92,7 +92,7 @@ class Thaw:
 
 @dataclass(frozen=True, slots=True)
 class GrantGiven:
-    """A new grant: its exact bytes, signed with the node's identity key."""
+    """A command to add a grant (pre-approval of payments): its encoding, signed with the node's identity key."""
 
     grant: bytes
     signature: bytes
@@ -100,14 +100,14 @@ class GrantGiven:
 
 @dataclass(frozen=True, slots=True)
 class GrantEnded:
-    """A command to revoke a grant immediately."""
+    """A command to revoke a grant (pre-approval of payments) immediately."""
 
     grant_id: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class AddressesUsed:
-    """The owner's declaration that a wallet's addresses below these indexes are used. 0 leaves a branch unchanged."""
+    """A command to mark a wallet's addresses below these indexes as used. An index of 0 changes nothing."""
 
     wallet_id: bytes
     next_receive: int
@@ -116,8 +116,8 @@ class AddressesUsed:
 
 @dataclass(frozen=True, slots=True)
 class QuarantineEnded:
-    """The owner's acceptance of a possible rollback of this node or, with `peer`, a command to trust that peer
-    again.
+    """A command to resume signing despite a possible rollback of this node's records or, if `peer` is set, to
+    trust that peer again.
     """
 
     peer: bytes = NO_WALLET

@@ -1,7 +1,7 @@
-"""Policy changes announced by other nodes, and this node's owner's replies to them.
+"""Policy changes announced by other nodes, and the local owner's consent to or cancellation of them.
 
-A node trusts only the announcing node's signature. It parses both texts itself and computes the diff that its
-owner sees.
+A node trusts only the announcing node's signature. It parses the old and new profiles itself and computes the
+diff that its owner sees.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ DAY_MS = 24 * 3_600_000
 
 @dataclass(slots=True)
 class PeerChange:
-    """A change announced by another node, with the time of its first receipt and its local state.
+    """A policy change announced by another node, with when this node first received it and the owner's reply.
 
     `until_ms` is the wall time at which its latest announcement expires. A change that is no longer announced
     may have ended without notice.
@@ -53,7 +53,7 @@ class PeerChange:
     ended: str = ""
     replaced: bool = False
     reopened_at_ms: int = 0
-    """When the change last stopped appearing replaced. Until then, the owner could not cancel it."""
+    """When a new announcement last revived this change after it seemed replaced and could not be cancelled."""
 
     @property
     def state(self) -> str:
@@ -103,7 +103,7 @@ class PeerChanges:
                 pass
 
     def _add(self, heard: PeerChange) -> None:
-        """Add a change, dropping its node's oldest beyond `MAX_PEER_CHANGES`."""
+        """Add a peer's policy change, keeping only the newest `MAX_PEER_CHANGES` from that peer."""
         terms = heard.terms
         theirs = [change for change in self.heard.values() if change.terms.node == terms.node]
         for change in theirs[: max(0, len(theirs) + 1 - MAX_PEER_CHANGES)]:
@@ -127,7 +127,7 @@ class PeerChanges:
     # Relayed messages.
 
     def receive_change(self, message: Message, turn: Turn) -> None:
-        """Handle a peer's announcement: notify the owner, and ask for consent if the peer's policy allows it."""
+        """Handle a peer's policy change: notify the owner, and prompt for consent if this node has a say in it."""
         body = self._body_from_peer(message)
         assert isinstance(body, PolicyChange)
         if message.header.expires_at_ms < turn.now.wall_ms:
@@ -226,7 +226,7 @@ class PeerChanges:
         return ["consent"] * yes + ["cancel"] * may_send(rule, self._roster, self._me, False)
 
     def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
-        """Return a question for each change that is still announced and waits for this node's owner."""
+        """Return a prompt for each peer's policy change that is still announced and awaits the owner's consent."""
         return tuple(
             self._question(change)
             for change in self.heard.values()
@@ -234,7 +234,7 @@ class PeerChanges:
         )
 
     def reading(self, heard: PeerChange) -> Reading:
-        """Return this node's own comparison of the two profiles. Raises ValueError if they do not load."""
+        """Return the locally computed diff of a peer's old and new profile. Raises ValueError if one fails to load."""
         reading = self._readings.get(heard.terms.id)
         if reading is None:
             try:

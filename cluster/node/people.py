@@ -19,7 +19,7 @@ from cluster.roster.roster import Roster
 
 
 class People:
-    """Handles approvers' replies at one node."""
+    """Handles the approvals and rejections that approvers (people in the roster) send to this node."""
 
     def __init__(self, roster: Roster, judge: Judge, tickets: Tickets, verdicts: Verdicts) -> None:
         self._roster = roster

@@ -1,4 +1,4 @@
-"""The latest reply of each approver to each spend, and how long it is valid.
+"""Each approver's latest approval or rejection of each spend, and how long it is valid.
 
 Replies are ordered by their signed timestamp, so a relay cannot reinstate an older one. A rejection covers the
 spend until the same approver approves. An approval covers only the PSBT that was shown, and expires with its
@@ -21,9 +21,9 @@ MAX_REPLIES = 64
 class StoredApproverReply:
     """An approver's latest reply about a spend. `count` is the number of their replies, including this one.
 
-    `freezes` is how often the wallet had been frozen at the time, and `psbt_id` identifies the PSBT shown.
-    `rejection` is an earlier rejection of another PSBT of the spend, which this approval overrides for its own
-    PSBT only.
+    `freezes` is how often the wallet had been frozen before the reply, and `psbt_id` identifies the PSBT shown.
+    `rejection` is the approver's earlier rejection of another PSBT of the same transaction. It still applies to
+    every PSBT except the one approved here.
     """
 
     word: PersonReply
@@ -37,7 +37,7 @@ class StoredApproverReply:
 
     @property
     def active_rejection(self) -> StoredApproverReply | None:
-        """The rejection that applies to the spend's other PSBTs, if any."""
+        """The approver's rejection, if any, that still applies to other PSBTs of the same transaction."""
         return self.rejection if self.word.yes else self
 
 
@@ -61,11 +61,11 @@ class PeopleReplies:
         }
 
     def forget(self, spend_id: bytes) -> None:
-        """Drop the replies about a spend that has no request and no rejection left."""
+        """Drop the replies about a spend. Call this only once no request for it or rejection of it remains."""
         self._stated.pop(spend_id, None)
 
     def is_newer(self, message: Message) -> bool:
-        """Return True if the reply is newer than the stored one and within the limit. A rejection wins a tie."""
+        """Return True if the reply supersedes the stored one and is within `MAX_REPLIES`. A rejection wins a tie."""
         body = message.body
         assert isinstance(body, ApproverReply)
         old = self.stated(body.spend_id, message.header.sender)
@@ -102,10 +102,10 @@ class PeopleReplies:
     def of(
         self, spend_id: bytes, psbt_id: bytes, wall_ms: int, *, begun: bool, freezes: int
     ) -> tuple[PersonReply, ...]:
-        """Return the replies that currently apply to one PSBT of a spend.
+        """Return the approvers' replies that currently apply to one PSBT of a spend.
 
-        An approval must have been given after the wallet's first `freezes` freezes. If the request is `begun`,
-        it may already be signed, so its approvals do not expire.
+        `freezes` is how often the wallet has been frozen, and an approval from before the last of those is
+        void. `begun` means that this node has sent a partial signature, after which approvals do not expire.
         """
         newest = self._stated.get(spend_id, {}).values()
         counting = (stated if stated.psbt_id == psbt_id else stated.active_rejection for stated in newest)

@@ -38,7 +38,7 @@ class PolicyHandler:
         return self._judge.profiles
 
     def state_of(self, plan: WalletProposal) -> WalletState:
-        """Return a wallet's entry for Hello: its key generation stage and its active policy."""
+        """Return a wallet's entry for the Hello message: its key generation stage and its active policy."""
         wallet_id = plan.charter.wallet_id
         digest, version = self._judge.digest_for(wallet_id), self.profiles.version_for(wallet_id)
         return WalletState(wallet_id, plan.stage, digest, version)
@@ -49,7 +49,7 @@ class PolicyHandler:
         self.heard.apply(entry, wallet_id)
 
     def propose(self, texts: Texts, wallet_id: bytes, turn: Turn) -> bool:
-        """Activate the owner's profile (True) or make it pending (False). Raises ValueError if it is rejected."""
+        """Activate a profile and return True, or False if it is looser and must wait. Raises ValueError if invalid."""
         if wallet_id != NO_WALLET and wallet_id not in self._wallets:
             raise ValueError("this node has no such wallet")
         missing = impossible_consents(rule_of(self.profiles.read(texts)), self._roster)
@@ -93,7 +93,7 @@ class PolicyHandler:
             self.heard.receive_ended(inner, turn)
 
     def greeted(self, message: Message, turn: Turn) -> None:
-        """Handle a coordinator's Hello."""
+        """Handle a coordinator's Hello message, announcing pending policy changes again if it has restarted."""
         self.own.greeted(message.header.sender, message.header.boot_id, turn)
 
     def tick(self, turn: Turn) -> bool:
@@ -105,5 +105,5 @@ class PolicyHandler:
         return self.own.due(turn)
 
     def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
-        """Return a question for each change that waits for this node's owner."""
+        """Return a prompt for each peer's policy change that awaits the consent of this node's owner."""
         return self.heard.questions(wall_ms)

@@ -1,8 +1,8 @@
 """A node's part in restoring the state of a coordinator that is new or has lost its database.
 
-The node sends a list of what it holds when a coordinator starts, and whenever no reachable coordinator has one
-of its open requests. The coordinator then asks for what it lacks. It need not trust the node, because it can
-verify every item.
+The node lists its wallets and open requests when a coordinator starts, and whenever no reachable coordinator
+has one of those requests. The coordinator then asks for what it lacks, and verifies every item instead of
+trusting the node.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 OFFER_EVERY_MS = 10_000
-"""How often requests that no coordinator has are offered, each time to the next coordinator."""
+"""How often the node offers open requests that no coordinator has. Each offer goes to the next coordinator."""
 
 RESEND_EVERY_MS = 4_000
-"""The shortest interval for resending an item to a coordinator. An honest one waits twice as long to ask again."""
+"""The shortest interval for resending a wallet or request. An honest coordinator waits twice as long to ask again."""
 
 SILENT_AFTER_MS = 30_000
 """A coordinator that is silent for this long is assumed to have lost its state."""
@@ -66,10 +66,10 @@ class HoldingHandler:
         self._round = 0
 
     def heard(self, message: Message, turn: Turn) -> None:
-        """Track what a coordinator has, from any of its messages.
+        """Update, from a coordinator's message, which requests that coordinator is known to have.
 
-        Its Hello is answered with the list if it has restarted or there is a new wallet, which another
-        coordinator may have created.
+        A Hello is answered with this node's list of wallets and requests if the coordinator has restarted, or
+        if this node has gained a wallet since the last list.
         """
         header = message.header
         coordinator = header.sender
@@ -85,9 +85,9 @@ class HoldingHandler:
             self._send_list(coordinator, turn)
 
     def send_used(self, command: AddressesUsed, turn: Turn) -> None:
-        """Store the owner's used address indexes, which coordinators receive after their next Hello.
+        """Store the address indexes that the owner declared used. Coordinators get them after their next Hello.
 
-        A coordinator accepts indexes once as many nodes report them as it takes to sign. Raises ValueError for
+        A coordinator accepts the indexes once a signing threshold of nodes reports them. Raises ValueError for
         an unknown wallet or an invalid index.
         """
         wallet = self._wallets.get(command.wallet_id)
@@ -134,8 +134,8 @@ class HoldingHandler:
     # Internals.
 
     def _has_restarted(self, coordinator: bytes, boot_id: bytes, now_ms: int) -> bool:
-        """Return True if the boot id is new. This is rate-limited, since each restart causes everything to be
-        resent.
+        """Return True if the coordinator's boot id shows a restart. This is rate-limited, since each restart
+        causes all state to be resent.
         """
         known, since_ms = self._boots.get(coordinator, (b"", 0))
         if known == boot_id or (known and now_ms - since_ms < RESTART_EVERY_MS):
@@ -144,7 +144,7 @@ class HoldingHandler:
         return True
 
     def _may_send(self, item_id: bytes, coordinator: bytes, turn: Turn) -> bool:
-        """Apply the resend limit to an item. A 200-byte query can otherwise trigger a reply of half a megabyte."""
+        """Return True unless the item was just sent. Otherwise 200-byte queries could each draw a 500 kB reply."""
         now_ms = turn.now.monotonic_ms
         sent_ms = self._sent_at_ms.get((coordinator, item_id))
         if sent_ms is not None and now_ms - sent_ms < RESEND_EVERY_MS:
@@ -183,7 +183,7 @@ class HoldingHandler:
             turn.send(Kind.HELD_LIST, coordinator, held)
 
     def _send_wallet(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
-        """Send a wallet with its proof: all acknowledgements, or else the client's proposal and this node's own."""
+        """Send a wallet with all acknowledgements or, until those exist, its proposal and this node's `RecoveryAck`."""
         if not (plan.acks or plan.request or plan.ack):
             return
         wallet = self._wallets[plan.charter.wallet_id]
@@ -194,7 +194,7 @@ class HoldingHandler:
             turn.send(Kind.RECOVERY_ACK, coordinator, ack, wallet_id=wallet.wallet_id, request_id=plan.digest)
 
     def _proposed(self, coordinator: bytes, request_id: bytes, request: SignedMessage, turn: Turn) -> None:
-        """Note that a coordinator has a request. The first time, send it the approvers' replies and signed sessions."""
+        """Note that a coordinator has a request, and once send it the stored approver replies and sessions for it."""
         holders = self._holders.setdefault(request_id, set())
         ticket = self._tickets.whole.get(request_id)
         if ticket is not None and ticket.request != request:

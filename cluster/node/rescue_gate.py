@@ -1,7 +1,8 @@
-"""Restrictions on a rescue coordinator, which may only have a spend of all funds to the rescue address signed.
+"""Limits on a rescue coordinator, which may coordinate only a rescue: a sweep of all funds to the rescue
+address.
 
 A rescue must work when none of the roster's coordinators is left. A node's owner may therefore name another
-roster member to coordinate, and the node accepts its messages for rescues only.
+roster member to coordinate, and the node accepts that member's messages for rescues only.
 """
 
 from __future__ import annotations
@@ -26,13 +27,13 @@ _NODE_RELAY_KINDS = frozenset({Kind.CLOCK_RELAY, Kind.BEATS, Kind.HEAD_RELAY})
 
 
 def may_rescue(judge: Judge, wallet_id: bytes, spend: Spend) -> bool:
-    """Return True if the active policy classes the spend as a rescue. The judge still decides whether to approve it."""
+    """Return True if the spend is a sweep to the policy's rescue address. That alone does not approve it."""
     profile = judge.profiles.profile_for(wallet_id)
     return profile is not None and is_rescue(profile, spend)
 
 
 def check_asker(roster: Roster, inner: Message) -> None:
-    """Raise BadMessage unless the request is for this cluster, from a client or from a node (for a rescue)."""
+    """Raise BadMessage unless the request is for this cluster and its sender is a client or node in the roster."""
     if roster.role_of(inner.header.sender) not in {"client", "node"}:
         raise BadMessage("request-stranger", "the request is not from an enrolled client")
     if inner.header.cluster_id != roster.cluster_id:
@@ -40,8 +41,8 @@ def check_asker(roster: Roster, inner: Message) -> None:
 
 
 def may_ask(roster: Roster, judge: Judge, subject: Subject) -> bool:
-    """Return True if the sender may make this request. A node may request only a rescue, in case all clients
-    are lost.
+    """Return True if the sender may make this request. A client may request any spend, and a node only a sweep
+    to the rescue address (in case all clients are lost).
     """
     return roster.client(subject.client) is not None or may_rescue(
         judge, subject.wallet.wallet_id, subject.spend
@@ -49,7 +50,7 @@ def may_ask(roster: Roster, judge: Judge, subject: Subject) -> bool:
 
 
 class RescueGate:
-    """Filters the messages of a rescue coordinator."""
+    """Filters the messages of a stand-in coordinator that may only coordinate a sweep to the rescue address."""
 
     def __init__(
         self, roster: Roster, judge: Judge, wallets: Mapping[bytes, Wallet], tickets: Tickets
@@ -60,7 +61,7 @@ class RescueGate:
         self._tickets = tickets
 
     def check(self, message: Message) -> None:
-        """Raise BadMessage unless the message concerns a rescue, or no request at all."""
+        """Raise BadMessage unless the message is about a sweep to the rescue address or is unrelated to any spend."""
         if message.header.kind in _NODE_RELAY_KINDS:
             return
         match message.body:

@@ -37,7 +37,7 @@ MACHINE_COPIED = "machine-copied"
 """The alarm code for when the operating system reports that this virtual machine was cloned."""
 
 ASK_AGAIN_MS = 2_000
-"""The retry delay given by a restored node that does not yet know its lineage."""
+"""The retry delay that a node restored from its seed phrase gives until it has numbered its new log generation."""
 
 
 class SigningHandler:
@@ -96,8 +96,8 @@ class SigningHandler:
                 raise BadMessage("letter-kind", f"a node does not accept {message.header.kind.name} messages")
 
     def has_early_final(self, message: Message) -> bool:
-        """Return True if the coordinator has already sent this request's Final. It then proposes the request
-        only once.
+        """Return True if the coordinator sent this request's final transaction before the request itself. Such
+        a request is not sent twice, so it must not be deferred.
         """
         end = self._early_finals.get(message.header.sender)
         return end is not None and end.header.request_id == message.header.request_id
@@ -133,7 +133,7 @@ class SigningHandler:
                 self.verdicts.again(ticket, turn, held.codes[0])
 
     def resume(self, turn: Turn) -> None:
-        """Restore the open requests that need approval or a delay after a start. Others wait to be proposed again."""
+        """Re-evaluate, after a start, the open requests that await an approval or a delay. Others are left as is."""
         for ticket in self.tickets.live():
             if ticket.state is State.OPEN and ticket.expires_at_ms >= turn.now.wall_ms:
                 replies = self.tickets.words(ticket, turn.now.wall_ms)
@@ -142,7 +142,7 @@ class SigningHandler:
                     ticket.judgement = judgement
 
     def copied(self, turn: Turn) -> None:
-        """Wipe all nonces and alert the owner, because this virtual machine was cloned or restored."""
+        """Wipe all nonces and alert the owner. Call this when the VM was cloned or restored from a snapshot."""
         self.forget_nonces()
         text = "this machine was cloned or restored from a snapshot; its nonces were discarded and will be replaced"
         turn.notify(Notice(NO_ID, "", text, MACHINE_COPIED))

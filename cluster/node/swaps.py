@@ -1,4 +1,4 @@
-"""Storage of swap terms at a node. Any client can fetch them, so a refund survives the loss of a client."""
+"""A node's storage of the data needed to refund Lightning swaps, so that a refund survives the loss of a client."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def store_swaps(judge: Judge, subject: Subject, turn: Turn, *, is_signed: bool) 
 
 
 class SwapHandler:
-    """Answers clients' queries for swap terms, up to the hourly limit on a client's failed requests."""
+    """Answers clients' queries for swap refund data, with an hourly rate limit per client."""
 
     def __init__(self, roster: Roster, judge: Judge, request_store: HasQuota) -> None:
         self._roster, self._judge, self._tries = roster, judge, QueryLimit(request_store)

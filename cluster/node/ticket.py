@@ -1,9 +1,9 @@
 """A request's state at a node: a `Ticket` while it is in progress, and a `TicketTrace` once it has ended.
 
 A request starts as `open`, when its verdict can still change with the owner's reply, the budget or the clock.
-It becomes `refused` (the client must make a new request), `closed` (expired unsigned) or `may-be-signed`. In
-that state a partial signature is stored, so the request never expires, cannot be cancelled and stays charged to
-the budget. It is `final` once a verified transaction has been seen.
+It becomes `refused` (the client must make a new request), `closed` (expired unsigned) or `may-be-signed`. The
+last means that this node has released a partial signature, so the request never expires, cannot be cancelled
+and stays charged to the budget. It is `final` once a verified transaction has been seen.
 """
 
 from __future__ import annotations
@@ -49,11 +49,11 @@ class State(StrEnum):
 
 @dataclass(slots=True)
 class Ticket:
-    """A request in progress at this node.
+    """A signing request in progress at this node.
 
-    Most fields are restored from records. `judgement` is recomputed after a start: `judged` is the last one
-    stored, and `facts_kept` the blockchain data stored with it. The nonces given to each coordinator
-    (`batches`) and its number of orders (`orders`) are in memory only.
+    Most fields are restored from records. `judgement`, the current policy result, is recomputed after a start.
+    `judged` is the last stored result, and `facts_kept` the blockchain data stored with it. The unused nonces
+    (`batches`) and the count of signed sessions (`orders`), both per coordinator, are in memory only.
     """
 
     letter: Message
@@ -81,7 +81,9 @@ class Ticket:
         return self.read()
 
     def read(self) -> Subject:
-        """Parse the PSBT on first use and return the result. Most replayed requests have ended and never need it."""
+        """Return the parsed request, parsing its PSBT on first use. Most requests replayed at start-up never
+        need it.
+        """
         if self._subject is None:
             self._subject = parse_request(self.wallet, self.letter)
         return self._subject
@@ -93,7 +95,7 @@ class Ticket:
 
     @property
     def psbt_id(self) -> bytes:
-        """The value of `Subject.psbt_id`, computed without parsing the PSBT as a spend."""
+        """The hash of the PSBT that an approval covers (`Subject.psbt_id`), computed without a full parse."""
         if not self._psbt_id:
             assert isinstance(self.letter.body, Request)
             self._psbt_id = psbt_id(self.wallet, self.letter.body.leaf, self.letter.body.psbt)
@@ -148,8 +150,8 @@ class Ticket:
 
 @dataclass(slots=True)
 class TicketTrace(Trace):
-    """The summary of an ended request: its last judgement, and what is needed to answer a repeated proposal or
-    order.
+    """The summary of an ended request: its last policy result, and the data needed to reply if a coordinator
+    sends the request, or an order to sign it, again.
     """
 
     decision: Decision = Decision.REFUSE
@@ -182,5 +184,5 @@ def trace_of(ticket: Ticket) -> TicketTrace:
 
 
 def _repeatable(signed: dict[bytes, SignedRecord]) -> dict[bytes, SignedRecord]:
-    """Return the signature records without the fields that a repeated order does not need."""
+    """Return copies of the signature records with only the fields needed to resend the partial signatures."""
     return {key: replace(record, pubnonces=(), outpoints=(), payments=()) for key, record in signed.items()}

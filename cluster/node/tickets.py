@@ -1,6 +1,7 @@
-"""A node's requests and the replies of its owner and approvers to them, all driven by records.
+"""A node's signing requests and its owner's and approvers' replies to them. All of this state comes from
+records.
 
-An ended request is reduced to a trace (`cluster.node.ticket`).
+An ended request is reduced to a short summary (`cluster.node.ticket.TicketTrace`).
 """
 
 from __future__ import annotations
@@ -64,8 +65,8 @@ class StoredOwnerReply:
     """The owner's latest reply about a spend. A rejection never expires, and an approval covers one PSBT until
     its request expires.
 
-    `freezes` counts the wallet's earlier freezes. `rejection` is an earlier rejection of another PSBT of the
-    spend, which this approval overrides for its own PSBT only.
+    `freezes` is how often the wallet had been frozen before the reply. `rejection` is an earlier rejection of
+    another PSBT of the same transaction. It still applies to every PSBT except the one approved here.
     """
 
     word: OwnerReply
@@ -76,7 +77,7 @@ class StoredOwnerReply:
 
     @property
     def active_rejection(self) -> StoredOwnerReply | None:
-        """The rejection that applies to the spend's other PSBTs, if any."""
+        """The owner's rejection, if any, that still applies to other PSBTs of the same transaction."""
         return self.rejection if self.word.yes else self
 
 
@@ -126,7 +127,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         return ticket
 
     def take(self, subject: Subject, message: Message, turn: Turn) -> Ticket:
-        """Store a new request that has just been parsed, and return its ticket."""
+        """Store a new request that has just been parsed, and return the `Ticket` that tracks its state."""
         self._just_parsed = subject
         turn.store(RequestRecord(turn.now.wall_ms, message.signed), subject.wallet.wallet_id)
         return self.whole[subject.request_id]
@@ -134,14 +135,13 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     # Replies.
 
     def words(self, ticket: Ticket, wall_ms: int) -> Replies:
-        """Return the owner's and approvers' replies that currently apply to a request, and the start of its
-        delay.
+        """Return the owner's and approvers' replies that currently apply to a request, and when its delay
+        began.
 
-        An approval expires with the request that was shown, or a client could use it for a forgotten payment a
-        year later. A request that may already be signed keeps its approvals past that expiry. A freeze cancels
-        earlier approvals, or a theft that it stopped could simply be requested again. An approval covers only
-        the PSBT that was shown: without its proof, for example, the same lockup would escape every rule about
-        swaps.
+        An approval expires with the request that was shown, or a client could reuse it a year later. It does
+        not expire once this node has signed. A freeze cancels earlier approvals, or a theft that the freeze
+        stopped could simply be requested again. An approval covers only the PSBT that was shown, or a client
+        could strip a swap's proof from the PSBT to evade the rules about swaps.
         """
         spend_id, freezes, psbt_id = ticket.subject.spend_id, self._freeze_count(ticket), ticket.psbt_id
         begun = ticket.state is State.MAY_BE_SIGNED
@@ -156,7 +156,9 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         return Replies(reply.word if reply is not None and is_valid else None, people, since_ms)
 
     def _freeze_count(self, ticket: Ticket) -> int:
-        """Return the number of freezes that an approval must postdate: all of them, or 0 for a rescue."""
+        """Return how many of the wallet's freezes void earlier approvals: all, or 0 for a sweep to the rescue
+        address.
+        """
         wallet_id = ticket.subject.wallet.wallet_id
         profile = self._judge.profiles.profile_for(wallet_id)
         leaves_open = profile is not None and is_rescue(profile, ticket.subject.spend)
@@ -183,10 +185,11 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     # Archiving.
 
     def choose(self, wall_ms: int) -> None:
-        """Select the ended requests that the next snapshot archives, those that nothing can still depend on.
+        """Select the ended requests that the next snapshot may archive because nothing depends on them any
+        more.
 
-        A reply applies to every request for its spend, and a rejection never expires. So all requests for a
-        spend are archived together.
+        A reply applies to every request for the same transaction, and a rejection never expires. So all
+        requests for one transaction are archived together.
         """
         retained = {item.judged.spend_id for item in self.whole.values() if item.judged is not None}
         retained |= {spend_id for i, spend_id in self._replied_spends.items() if i in self.whole}
@@ -201,7 +204,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.chosen = frozenset(i for i, item in self.ended.items() if self._spend_of(item) not in retained)
 
     def _spend_of(self, trace: TicketTrace) -> bytes:
-        """Return a trace's spend id. A request that was never judged has one only through a reply to it."""
+        """Return an ended request's spend id, taken from a reply to the request or else from its policy result."""
         return self._replied_spends.get(trace.request_id, trace.spend_id)
 
     def needs(self, entry: Body) -> bool:
@@ -228,7 +231,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         return self.keeps(request_id)
 
     def put_away(self, snapshot: SnapshotRecord) -> None:
-        """Drop the selected requests from memory, with their replies and notices."""
+        """Drop from memory the requests that `choose` selected for archiving, with their replies and notices."""
         spends = {self._spend_of(self.ended[request_id]) for request_id in self.chosen}
         self._replied_spends = {
             i: spend_id for i, spend_id in self._replied_spends.items() if i not in self.chosen
@@ -305,7 +308,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.whole[entry.request_id].sessions[entry.session_id] = entry.signers
 
     def _judged(self, ticket: Ticket, entry: JudgedRecord) -> None:
-        """Apply a judgement. A refusal is final unless it is the owner's own rejection, which they can reverse."""
+        """Apply a stored policy result. A refusal ends the request, but the owner can undo their own rejection."""
         ticket.judged = entry
         self._waits.judged(entry.spend_id, ticket)
         if Decision(entry.decision) is not Decision.REFUSE or ticket.state is not State.OPEN:
@@ -337,7 +340,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.forgive(ticket.letter.header.sender, ticket.request_id)
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:
-        """Count a request as failed and end its delay. Another request with the same PSBT keeps the delay running."""
+        """Count a request as failed and end its policy delay, unless another open request has the same PSBT."""
         size = len(ticket.request.letter)
         self.count_failure(ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size)
         self.keep_until(ticket.request_id, until_ms)
@@ -348,14 +351,15 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         return item.letter.header.sender
 
     def end(self, item: Ticket) -> None:
-        """Replace the ticket with its trace."""
+        """Replace an ended request's full state with a short summary."""
         if self.whole.pop(item.request_id, None) is not None:
             self.ended[item.request_id] = trace_of(item)
             if item.judged is not None:
                 self._waits.stop(item.judged.spend_id, item.request_id)
 
     def settle(self, newest_ms: int) -> None:
-        """Reduce ended requests to traces after the replay. `newest_ms` is the time of the last record.
+        """Reduce ended requests to summaries after the start-up replay. `newest_ms` is the time of the last
+        record.
 
         A request that an earlier release accepted but this one cannot parse also ends. Anything signed for it
         stays charged to the budget.
@@ -374,7 +378,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
 
 def reply_gone(message: Message, code: str, turn: Turn, about: bytes = NO_ID) -> None:
-    """Reply with Gone. `about` names the signer that this node refuses to sign with, if that is the reason."""
+    """Reply that this node cannot sign, for the reason `code`. `about` names an unacceptable co-signer, if any."""
     header = message.header
     body = Gone(code, about)
     turn.send_about(header, Kind.GONE, header.sender, body)
@@ -389,5 +393,5 @@ def send_for_ticket(
     *,
     session_id: bytes = NO_ID,
 ) -> None:
-    """Send a coordinator a message about the ticket's request."""
+    """Send a coordinator a message whose header carries the wallet and request ids of `ticket`."""
     turn.send_about(ticket, kind, coordinator, body, session_id=session_id)

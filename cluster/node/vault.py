@@ -44,7 +44,7 @@ _POOL_NEXT = "assent/pool/next"
 
 
 class NoncesGone(Exception):
-    """The request's nonces were used, wiped or never generated."""
+    """The secret nonces for a request are unavailable: they were used, wiped or never generated."""
 
 
 @dataclass(slots=True)
@@ -141,7 +141,7 @@ class Vault:
         return self._shares[wallet.wallet_id][route].sign_last(me, others, tasks, entropy)
 
     def new_pool(self, wallet: Wallet, size: int, entropy: bytes) -> tuple[bytes, tuple[bytes, ...]]:
-        """Create a pool of `size` nonces, and return its sealed seed and the public nonces."""
+        """Generate `size` nonces in advance from one seed. Return the encrypted seed and the public nonces."""
         first = seed = tagged_hash("assent/pool/first", entropy)
         pubnonces: list[bytes] = []
         for _ in range(size):
@@ -151,7 +151,7 @@ class Vault:
         return self.seal(wallet.wallet_id, first, tagged_hash("assent/pool/seal", entropy)), tuple(pubnonces)
 
     def pool_after(self, wallet: Wallet, sealed: bytes, count: int, entropy: bytes) -> bytes:
-        """Return the sealed pool seed advanced by `count` nonces. The skipped nonces cannot be derived from it."""
+        """Return the encrypted nonce seed advanced by `count` nonces, so that those can no longer be derived."""
         seed = self.unseal(wallet.wallet_id, sealed)
         for _ in range(count):
             seed = tagged_hash(_POOL_NEXT, seed)
@@ -160,7 +160,7 @@ class Vault:
     def sign_from_pool(
         self, wallet: Wallet, sealed: bytes, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]
     ) -> Part:
-        """Sign with a pool's next nonces.
+        """Sign with the next pre-generated nonces, derived from the encrypted seed `sealed`.
 
         Using the same seed in another session leaks the share, so the caller must first advance the stored
         seed.
@@ -181,14 +181,14 @@ class Vault:
     # Key generation.
 
     def keygen_start(self, charter: Charter, session_id: bytes, entropy: bytes, known: Known) -> bytes:
-        """Start a session, replacing any older one for the wallet, and return this participant's first message."""
+        """Start a ChillDKG session, replacing any older one for the wallet, and return this node's first message."""
         self.keygen_drop(charter)
         dealing = secret_scheme_of(charter).deal(charter, self.secrets(charter.index), entropy, known)
         self._keygens[charter.wallet_id] = _Keygen(session_id, dealing)
         return dealing.message1
 
     def keygen_second(self, charter: Charter, session_id: bytes, message: bytes, entropy: bytes) -> bytes:
-        """Return this participant's second message. Raises KeygenError on failure."""
+        """Return this node's second ChillDKG message. Raises KeygenError on failure."""
         return self._running(charter, session_id).second(message, entropy)
 
     def keygen_runs(self, charter: Charter, session_id: bytes) -> bool:
@@ -201,7 +201,7 @@ class Vault:
         return self._running(charter, session_id).finish(message)
 
     def keygen_investigate(self, charter: Charter, session_id: bytes, message: bytes) -> KeygenError:
-        """Return who is at fault for a failed second step, according to the investigation message."""
+        """Return an error that names who made ChillDKG's second step fail, from the investigation message."""
         return self._running(charter, session_id).investigate(message)
 
     def keygen_drop(self, charter: Charter) -> None:
@@ -295,10 +295,10 @@ class Batch:
 
 
 def nonces_of(request_id: bytes, coordinator: bytes) -> bytes:
-    """Return the vault's key for the nonces of a request with one coordinator."""
+    """Return the lookup key under which the vault holds a request's nonces for one coordinator."""
     return tagged_hash("assent/request/nonces/v1", request_id, coordinator)
 
 
 def reserved_for(coordinator: bytes) -> bytes:
-    """Return the key, used instead of the coordinator's, for the nonces reserved for its bundles."""
+    """Return the lookup key of the nonces reserved for a coordinator's bundles to air-gapped signers."""
     return b"bundle/" + coordinator

@@ -1,8 +1,7 @@
-"""A node's verdicts: it parses and judges requests, issues nonces, applies its owner's replies and runs their
-timers.
+"""A node's verdicts: it evaluates requests against its policy, issues nonces and applies its owner's replies.
 
-A changed judgement is stored before it is sent. An approval is sent with nonces, and is renewed while it
-remains valid.
+A changed result is stored before it is sent. An approval is sent with nonces, and is renewed before it expires
+for as long as the policy still approves.
 """
 
 from __future__ import annotations
@@ -78,8 +77,8 @@ class Verdicts:
     def propose(
         self, message: Message, request: SignedMessage, turn: Turn, *, silently: bool = False
     ) -> None:
-        """Parse, store and judge a new request, and send the verdict unless `silently`. Answer a known request
-        again.
+        """Parse, store and evaluate a new request, and send the verdict unless `silently` is set. For a known
+        request, send its verdict again.
         """
         inner = open_inner(request, Kind.REQUEST)
         coordinator = message.header.sender
@@ -197,7 +196,7 @@ class Verdicts:
         )
 
     def _apply_effects(self, ticket: Ticket, turn: Turn) -> None:
-        """Apply a judgement's side effects: delays, notices, swap terms, the shadow policy's result and freezes."""
+        """Apply a policy result's side effects: delays, notices, swap data, the draft policy's result and freezes."""
         judgement, subject = ticket.judgement, ticket.subject
         wallet_id, now_ms = subject.wallet.wallet_id, turn.now.wall_ms
         # An untrusted policy clock may be days behind, and those days would count towards the delay once it is
@@ -226,9 +225,10 @@ class Verdicts:
         send_for_ticket(Kind.NONCES, nonces, ticket, coordinator, turn)
 
     def batch(self, ticket: Ticket, holder: bytes, until_ms: int, turn: Turn) -> Nonces:
-        """Return the holder's unused nonces, or generate new ones valid until `until_ms`.
+        """Return the request's unused nonces for `holder`, or generate new ones valid until `until_ms`.
 
-        The holder is a coordinator, or `reserved_for(coordinator)` for a bundle.
+        `holder` is a coordinator's identity key, or `reserved_for(coordinator)` for an air-gapped signer's
+        bundle.
         """
         subject = ticket.subject
         batch = ticket.batches.get(holder)
@@ -335,7 +335,7 @@ class Verdicts:
         return due
 
     def again(self, ticket: Ticket, turn: Turn, why: str = "policy-changed") -> None:
-        """Judge a request again and send the verdict. A lost approval is withdrawn with the code `why`."""
+        """Re-evaluate a request and send the verdict. If it is no longer approved, send Withdraw with code `why`."""
         was_approved, asked = ticket.judgement.approves, ticket.judgement.asks_owner
         self.judge_again(ticket, turn)
         if was_approved and not ticket.judgement.approves:
@@ -366,15 +366,15 @@ class Verdicts:
         return ticket.judgement.same_as(self._judge.judge(ticket.subject, replies, turn.now))
 
     def question(self, ticket: Ticket) -> ApprovalPrompt:
-        """Return the question to the owner about a request."""
+        """Return the prompt that asks the owner to approve a request."""
         name = ticket.subject.wallet.charter.name
         return ApprovalPrompt(
             ticket.subject.request_id, name, ticket.judgement.question, ticket.expires_at_ms
         )
 
     def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
-        """Return a question for each request that waits for the owner. Of repeated requests, only the latest is
-        included.
+        """Return an approval prompt for each request that awaits the owner. Requests with the same PSBT, client
+        and note get one prompt, for the latest.
         """
         waiting = {
             (ticket.psbt_id, ticket.subject.client, ticket.subject.note): ticket

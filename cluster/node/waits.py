@@ -1,7 +1,7 @@
-"""The delays that a policy imposes on requests, by the policy clock.
+"""Tracking of the delays that a policy imposes before a request may be signed.
 
-A delay gives people time to look at a request and cancel it. So it counts only for the PSBT that they could see, and
-only while a request with that PSBT is open.
+A delay gives people time to look at a request and cancel it. So it counts only for the PSBT that they could
+see, and only while a request with that PSBT is open.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ class Waits:
         return set(self._waits)
 
     def since_ms(self, spend_id: bytes, ticket: Ticket) -> int | None:
-        """Return since when this ticket's PSBT has waited, or None if it does not."""
+        """Return when the delay of this request's PSBT began, or None if no delay is running."""
         waits = self._waits.get(spend_id, {}).values()
         return next((wait.since_ms for wait in waits if wait.psbt_id == ticket.psbt_id), None)
 
     def start(self, record: WaitRecord, live: Iterable[Ticket]) -> None:
-        """Start the delay of each open request for the record's spend that has none."""
+        """Start the delay for each open request of the record's spend that is not already delayed."""
         for ticket in live:
             if ticket.judged is None:
                 # A new request's wait is recorded before its judgement, which is the first to name its spend.
@@ -45,7 +45,7 @@ class Waits:
                 self._join(ticket.judged.spend_id, ticket, record)
 
     def judged(self, spend_id: bytes, ticket: Ticket) -> None:
-        """Let a request that was just judged share the delay of its PSBT, if one runs."""
+        """Add a newly evaluated request to the delay that is running for its PSBT, if there is one."""
         self._join(spend_id, ticket, ticket.early_wait)
         ticket.early_wait = None
 

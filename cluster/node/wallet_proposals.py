@@ -1,8 +1,8 @@
-"""The wallets proposed to a node, each tracked by a `WalletProposal`, and the wallets created from them.
+"""The wallet proposals that a node has received (`WalletProposal`), and the wallets created from them.
 
-A plan passes through `proposed`, `agreed`, `running`, `undecided`, `made`, `copied` and `complete`, or ends as
-`declined` or `failed`. Every stage survives a restart except `running`, whose secrets are only in memory. A
-restart before message 2 returns to `agreed` and needs a new session.
+A proposal passes through `proposed`, `agreed`, `running`, `undecided`, `made`, `copied` and `complete`, or ends
+as `declined` or `failed`. Every stage survives a restart except `running`, whose secrets are only in memory. A
+restart before the second ChillDKG message returns to `agreed` and needs a new session.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ MAX_PLANS = 1024
 
 
 SIGNED = frozenset({Stage.UNDECIDED, Stage.MADE, Stage.COPIED, Stage.COMPLETE})
-"""The stages in which this node has signed the plan's transcript with the host key of its index."""
+"""The stages in which this node has signed the ChillDKG transcript, so the proposal's host key counts as used."""
 
 
 @dataclass(slots=True)
@@ -69,16 +69,16 @@ class WalletProposal:
     fault: KeygenFault | None = None
     made_ms: int = 0
     dealt: bytes = b""
-    """The sealed randomness of the first message that an air-gapped signer sent with its consent."""
+    """An air-gapped signer's encrypted randomness, from which it can rebuild its first ChillDKG message."""
 
     @property
     def digest(self) -> bytes:
-        """The charter's digest, which identifies the plan in messages and owner commands."""
+        """The charter's digest, which identifies the wallet proposal in messages and owner commands."""
         return digest(self.exact)
 
 
 class WalletProposals:
-    """A node's plans and the wallets created from them. Only this class modifies the wallets."""
+    """A node's wallet proposals and the wallets created from them. Only this class modifies the wallets."""
 
     def __init__(self, roster: Roster, me: bytes, vault: Vault) -> None:
         self._roster = roster
@@ -142,11 +142,11 @@ class WalletProposals:
         return plan
 
     def of_wallet(self, wallet_id: bytes) -> WalletProposal:
-        """Return the plan of an existing wallet."""
+        """Return the proposal from which an existing wallet was created."""
         return next(plan for plan in self.all.values() if plan.charter.wallet_id == wallet_id and plan.sealed)
 
     def of(self, message: Message) -> WalletProposal:
-        """Return the plan that a message refers to. Raises BadMessage if there is none."""
+        """Return the wallet proposal that a message refers to. Raises BadMessage if there is none."""
         plan = self.all.get(message.header.request_id)
         if plan is None:
             raise BadMessage("keygen-unknown", "unknown wallet proposal")

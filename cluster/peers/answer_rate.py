@@ -1,5 +1,4 @@
-"""Rate limiting of peers' queries: each is answered once, at intervals per boot id, for a few boot ids at a
-time.
+"""Rate limiting of replies to peers' queries, applied separately to each run (boot id) of a peer.
 
 A coordinator can replay a peer's old queries, even from earlier runs, and a peer can ask endlessly. Neither
 must use up the replies that an honest peer's current query needs.
@@ -12,12 +11,12 @@ from dataclasses import dataclass
 from cluster.messages.codec import Message
 
 LIVES_ANSWERED = 8
-"""The most boot ids of one peer that are answered within one interval."""
+"""The most runs (boot ids) of one peer whose queries are answered within one rate-limit interval."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Answer:
-    """The last answered query of a boot id, and when it was answered on the monotonic clock."""
+    """The last answered query from one run of a peer, and when it was answered on the monotonic clock."""
 
     attempt: int
     monotonic_ms: int
@@ -27,7 +26,7 @@ class ReplyLimiter:
     """Decides which queries to answer, and which are replays or over the rate limit."""
 
     def __init__(self, every_ms: int) -> None:
-        """Answer each boot id at most once in `every_ms` milliseconds."""
+        """Create a limiter that answers each run (boot id) of a peer at most once in `every_ms` milliseconds."""
         self._every_ms = every_ms
         self._answers: dict[bytes, dict[bytes, _Answer]] = {}
 

@@ -1,9 +1,9 @@
-"""Confirmation of a node's wall clock by its peers, so that budgets follow it again after a restart or a jump.
+"""Confirmation of a node's wall clock by its peers, so that budgets can rely on it after a restart or a jump.
 
-Setting one machine's clock gains an attacker nothing, because the policy clock accepts a jump only when enough
-other nodes report the same time. The coordinator can drop or delay their replies. So each reply names the boot
-id and attempt that it answers, and is accepted only until the next query. Otherwise a reply delayed for days
-would confirm a clock set back by as many days.
+Setting one machine's clock gains an attacker nothing, because budgets accept a jump only when enough other
+nodes report the same time. The coordinator can drop or delay their replies. So each reply names the query that
+it answers, and is accepted only until the next query. Otherwise a reply delayed for days would confirm a clock
+set back by as many days.
 
 Before any wallet exists there is no threshold, so all other nodes in the roster must agree.
 """
@@ -27,10 +27,10 @@ ASK_EVERY_MS = 20_000
 """How often a node with an untrusted clock asks its peers."""
 
 ANSWER_EVERY_MS = 5_000
-"""The shortest interval between replies to one boot id of a peer."""
+"""The shortest interval between replies to one run (boot id) of a peer."""
 
 FRESH_MS = 60_000
-"""How long a reply is used."""
+"""How long a peer's reported time counts towards confirming the local clock."""
 
 _RELAYED_KINDS = frozenset({Kind.CLOCK_ASK, Kind.CLOCK_SAID})
 
@@ -113,7 +113,7 @@ class ClockHandler:
         return None if self._asked_ms is None else self._asked_ms + ASK_EVERY_MS
 
     def confirm(self, turn: Turn, *, by_peers: bool) -> int:
-        """Accept the wall clock as correct, and return how many ms the policy clock advanced as a result."""
+        """Accept the wall clock as correct, and return how many ms this advanced the clock that budgets use."""
         self.keep(turn)
         before_ms = self._judge.budget_time(turn.now)
         self._judge.confirm_clock(turn.now, by_peers=by_peers)
@@ -129,8 +129,8 @@ class ClockHandler:
             turn.store(recovered)
 
     def _groups(self) -> list[_Group]:
-        """Return each wallet's members or, before there is a wallet, all nodes. A lone node without a wallet
-        has no group.
+        """Return the sets of nodes that must each confirm the clock: every wallet's members or, before there is
+        a wallet, all nodes. A lone node without a wallet gets an empty list.
         """
         charters = [wallet.charter for wallet in self._wallets.values() if wallet.may_sign]
         if charters:
@@ -139,7 +139,7 @@ class ClockHandler:
         return [_Group(everyone, len(everyone))] if len(everyone) > 1 else []
 
     def _agreed(self, turn: Turn) -> bool:
-        """Return True if, in every group, min(t, n-1) other nodes report this node's time."""
+        """Return True if, for every t-of-n wallet, min(t, n-1) other members report the same time as this node."""
         groups = self._groups()
         now = turn.now
         clocks = {

@@ -1,9 +1,9 @@
 """Rollback detection: checks that this node's record log is the latest and not an older copy.
 
-The check runs at every start. An intact anchor can confirm the log. Otherwise min(t, n-1) peers of each wallet
-must reply to this boot id. They return statements that this node itself signed, so a malicious peer can
-withhold evidence but not forge it. The node approves nothing until the check passes. If one of its statements
-is not part of its log, it is quarantined until its owner intervenes.
+The check runs at every start. An intact anchor (a separately kept copy of the log's head) can confirm the log.
+Otherwise min(t, n-1) peers of each wallet must reply to this run. They return log heads that this node itself
+signed, so a malicious peer can withhold evidence but not forge it. The node approves nothing until the check
+passes. If a returned head is not in its log, it is quarantined until its owner intervenes.
 """
 
 from __future__ import annotations
@@ -34,46 +34,46 @@ ROLLBACK = "rollback"
 """The code for a log that was rolled back. The node refuses everything until its owner ends the quarantine."""
 
 UNPROVEN = "rollback-unproven"
-"""The code for a log that neither the anchor nor enough peers have confirmed since this start."""
+"""The code for a record log not yet shown to be the latest, by its anchor file or enough peers, since this start."""
 
 ANCHOR_SILENT = "anchor-silent"
-"""The alarm code for a configured anchor that is missing, damaged or another node's."""
+"""The alarm code for an anchor file (rollback detection) that is missing, damaged or another node's."""
 
 ASK_EVERY_MS = 5_000
-"""How often a node repeats its query until enough peers have replied."""
+"""How often a starting node repeats its rollback query until enough peers have replied."""
 
 ANSWER_EVERY_MS = 2_500
-"""The shortest interval between replies to one boot id of a peer."""
+"""The shortest interval between replies to one run (boot id) of a peer."""
 
 OBJECTION_MS = 2_000
-"""How long peers can object to a log that its anchor confirms, since both may have been restored together."""
+"""How long to wait for peers' evidence of a rollback before trusting the anchor file, which may be old too."""
 
 REBUILT_MS = 10_000
-"""How long a restored node waits to learn of its earlier lineages. Its budgets are exhausted in any case."""
+"""How long a node restored from its seed phrase waits for peers to report its earlier log generations."""
 
 _FIRST_SECOND = 1_700_000_000
-"""The Unix time from which lineages count seconds, so that they fit in 31 bits."""
+"""The Unix time from which log generation numbers (lineages) count seconds, so that they fit in 31 bits."""
 
 _LAST_BY_CLOCK = 2_000_000_000
-"""The cap on a lineage derived from the clock (the year 2087), which leaves numbers for later lineages."""
+"""The cap on a log generation number derived from the clock (the year 2087), which leaves room for later ones."""
 
 _RELAYED_KINDS = frozenset({Kind.HEAD_ASK, Kind.HEAD_SAID})
 
 
 PEER_HEAD = "peer-head"
-"""The record kind excluded from `deeds`, so that storing a peer's head does not make peers store ours in turn."""
+"""The record kind for peers' log heads. `deeds` omits it, or two nodes would record each other's heads for ever."""
 
 
 def lineage_at(wall_ms: int) -> int:
-    """Return the lowest number for a lineage that starts now. It is at least the minute count that older
-    releases use.
+    """Return the lowest number for a log generation (lineage) that starts at `wall_ms`. It is never below the
+    Unix time in minutes, which older releases use.
     """
     return min(max(wall_ms // 1000 - _FIRST_SECOND, wall_ms // 60_000), _LAST_BY_CLOCK)
 
 
 @dataclass(slots=True)
 class _QueryState:
-    """The progress of this run's query to its peers."""
+    """The progress of the rollback query that this node sends to its peers after a start."""
 
     began_ms: int | None = None
     asked_ms: int | None = None
@@ -135,7 +135,7 @@ class HeadHandler:
                 pass
 
     def grow(self, records: Iterable[Record]) -> None:
-        """Count newly appended records towards `deeds`."""
+        """Add newly appended records to `deeds`, the record count that heartbeats report."""
         self.deeds += sum(record.kind != PEER_HEAD for record in records)
 
     def _contains(self, head: Head) -> bool:
@@ -143,7 +143,7 @@ class HeadHandler:
         return self._log.hash_at(head.height) == head.hash
 
     def start(self, turn: Turn) -> None:
-        """Compare the log with the anchor, before any message is sent."""
+        """Check the record log against the anchor file for a rollback. Call this before any message is sent."""
         head, lineage, fault = self._anchored.head, self._anchored.lineage, self._anchored.fault
         if fault and fault != NO_ANCHOR.fault:
             text = f"the anchor cannot confirm this node's record log ({fault}), so its peers must"
@@ -166,27 +166,27 @@ class HeadHandler:
 
     @property
     def settled(self) -> bool:
-        """True if a rollback is ruled out for all wallets, so the log's head may be written to the anchor."""
+        """True if a rollback is ruled out for all wallets, so the log's head may be written to the anchor file."""
         return self.quarantine is None and not self._rebuilt and self._proven(list(self._wallets.values()))
 
     @property
     def anchor_fault(self) -> str:
-        """The reason why the anchor could not confirm the log at this start, or "" if it could."""
+        """Why the anchor file could not rule out a rollback at this start, or "" if it could."""
         return self._anchored.fault
 
     @property
     def speaks(self) -> bool:
-        """True if this node may state its log head to others. A restored node must first determine its lineage."""
+        """True if this node may send its log head. After a seed phrase restore it must first start a log generation."""
         return not self._rebuilt
 
     def moved(self) -> bool:
-        """Return True if the state that `held` depends on has changed since the last call."""
+        """Return True if the progress or result of the rollback check has changed since the last call."""
         status = (self.quarantine is not None, len(self._query.answered), self._vouched, self._rebuilt)
         moved, self._last_status = status != self._last_status, status
         return moved
 
     def missing(self) -> int:
-        """Return how many more peers must reply before every wallet can sign."""
+        """Return how many more peers must reply to the rollback check before every wallet can sign."""
         if not self._wallets:
             return 0 if self._query.answered or len(self._roster.nodes) == 1 else 1
         return max(self._replies_needed(wallet) for wallet in self._wallets.values())
@@ -229,7 +229,7 @@ class HeadHandler:
             turn.send(Kind.HEAD_SAID, coordinator, reply)
 
     def _receive(self, peer: bytes, reply: HeadReply, turn: Turn) -> None:
-        """Check the statements in a peer's reply. A reply to another node or an earlier run is ignored."""
+        """Check the record log against the heads in a peer's reply. A reply to another node or run is ignored."""
         if (reply.asker, reply.asker_boot_id) != (self._me, self._boot_id):
             return
         for signed in reply.statements:
@@ -237,21 +237,21 @@ class HeadHandler:
         self._query.answered.add(peer)
 
     def check_own_statement(self, peer: bytes, signed: SignedMessage, turn: Turn) -> None:
-        """Check the log against one of this node's own statements, as returned by a peer."""
+        """Check for a rollback against a log head that this node signed earlier and `peer` has sent back."""
         statement = read_statement(signed, self._roster.cluster_id)
         if statement.node != self._me:
             raise BadMessage("head-stranger", "the returned statement was not signed by this node")
         self._compare(peer, statement.lineage, Head(statement.height, statement.head), signed, turn)
 
     def confirm_offline(self, turn: Turn) -> None:
-        """Finish the check on an air-gapped signer, which has only its bundle's statements and its anchor, if any."""
+        """Finish the rollback check on an air-gapped signer, which has only its bundle and any anchor file to go by."""
         if self._rebuilt:
             self._start_lineage(turn)
         elif self.quarantine is None and self._anchored.fault in {"", NO_ANCHOR.fault}:
             self._vouched = True
 
     def _compare(self, peer: bytes, lineage: int, head: Head, signed: SignedMessage, turn: Turn) -> None:
-        """Start a quarantine unless the statement is from an earlier lineage or its head is in the log."""
+        """Stop signing (quarantine) unless the signed head is in the log or from an earlier log generation."""
         self._query.seen_lineage = max(self._query.seen_lineage, lineage)
         if self._rebuilt or self.quarantine is not None or lineage < self.lineage:
             return
@@ -272,7 +272,7 @@ class HeadHandler:
         turn.notify(Notice(self._me, "", text, ROLLBACK))
 
     def damaged(self, description: str, turn: Turn) -> None:
-        """Start a quarantine because a stored record that start-up does not read was found to be altered."""
+        """Stop signing (quarantine) and alert the owner, because an archived record was found to be altered."""
         if self.quarantine is None:
             own_height = self.committed_height(turn)
             turn.store(
@@ -290,8 +290,8 @@ class HeadHandler:
     # Timers and owner commands.
 
     def tick(self, turn: Turn) -> None:
-        """Repeat the query until enough peers have replied, and accept an intact anchor once no peer has
-        objected in time.
+        """Repeat the rollback query until enough peers have replied. Trust an intact anchor file once
+        `OBJECTION_MS` has passed without evidence of a rollback.
         """
         query, now_ms = self._query, turn.now.monotonic_ms
         if query.began_ms is None:
@@ -309,7 +309,7 @@ class HeadHandler:
             turn.send(Kind.HEAD_ASK, coordinator, HeadAsk(query.attempts))
 
     def _enough(self) -> bool:
-        """Return True if enough peers have replied, regardless of the anchor."""
+        """Return True if enough peers have replied to the rollback query, whatever the anchor file shows."""
         return self.missing() <= 0
 
     def due(self) -> int | None:
@@ -325,10 +325,10 @@ class HeadHandler:
         return min(waits, default=None)
 
     def end(self, peer: bytes, turn: Turn) -> None:
-        """Accept a possible rollback of this node, which exhausts its budgets, or trust `peer` again if one is
-        given.
+        """Resume signing despite a possible rollback, with all budgets used up. If `peer` is given, instead
+        trust that peer again.
 
-        Raises ValueError if there is nothing to accept.
+        Raises ValueError if this node, or that peer, is not under suspicion.
         """
         if peer != NO_ID:
             self._beats.trust(peer, turn)
@@ -344,10 +344,10 @@ class HeadHandler:
         turn.store(entry)
 
     def _start_lineage(self, turn: Turn) -> None:
-        """Start a new lineage with exhausted budgets. Statements from earlier lineages no longer apply.
+        """Start a new log generation (lineage) with all budgets used up. Heads signed earlier no longer apply.
 
-        This holds for a restored node too, whose disk may be a copy from just after the restore, when its
-        budgets had begun to refill.
+        A node restored from its seed phrase exhausts its budgets here again, because its disk may be a copy
+        made just after the restore, with later spends missing.
         """
         self._exhaust_budgets(turn)
         seen = 0 if self.quarantine is None else self.quarantine.seen_lineage

@@ -43,18 +43,18 @@ KEEP_EVERY_MS = 30_000
 """The shortest interval for storing peers' log heads, except when signing."""
 
 KEEP_BYTES = 1024
-"""The bytes stored per peer in that interval. A larger message lengthens the peer's interval in proportion."""
+"""The bytes stored per peer per `KEEP_EVERY_MS`. A peer with larger heartbeats is stored less often in proportion."""
 
 MAX_SENT_BEATS = 64
-"""The number of this node's recent heartbeats that it can recognise in echoes."""
+"""The number of its own recent heartbeats that this node recognises when a peer's heartbeat refers to one."""
 
 MAX_SETTLED = 8
-"""How often per run a peer's new lineage restores trust in it, so that a malicious peer cannot fill the disk."""
+"""The most times per run that a rolled-back peer is trusted again automatically. Each time writes a record to disk."""
 
 
 @dataclass(slots=True)
 class Peer:
-    """The state of another node: its latest heartbeat, the time of its last fresh one, and any proof against it."""
+    """The state of another node: its latest heartbeat, when it was last alive, and any proof of a clone or rollback."""
 
     lives: Lives
     beat: Heartbeat | None = None
@@ -106,7 +106,7 @@ class BeatHandler:
                 pass
 
     def needs(self, entry: PeerHeads) -> bool:
-        """Return True if the record has a peer's latest stored head, or its head when it was last trusted again."""
+        """Return True if start-up must replay the record: it has a peer's latest or last re-trusted log head."""
         peers = ((self.peers.get(head.node), head) for head in entry.heads)
         return any(peer is not None and head in {peer.kept, peer.trusted} for peer, head in peers)
 
@@ -114,7 +114,7 @@ class BeatHandler:
         peer.lives.take(read_statement(message, self._roster.cluster_id), beat=0)
 
     def settle(self) -> None:
-        """Load the stored statements of peers after the replay, to check their next messages against."""
+        """Load the peers' stored log heads after the start-up replay, so that new messages are checked against them."""
         for peer in self.peers.values():
             messages = [] if peer.kept is None else [peer.kept.letter]
             doubted = () if peer.doubt is None else (peer.doubt.newer, peer.doubt.older)
@@ -163,8 +163,8 @@ class BeatHandler:
         return b"" if peer is None else peer.tag
 
     def _store_changed_heads(self, turn: Turn) -> None:
-        """Store the heads of the peers whose `deeds` changed, since two nodes would otherwise record each other
-        for ever.
+        """Store the log head of each peer whose `deeds` count changed. That count omits records like this one,
+        or two nodes would record each other's heads for ever.
 
         A peer that pads its heartbeats is stored correspondingly less often.
         """
@@ -252,12 +252,13 @@ class BeatHandler:
         return self._sent.get(tag, (0, 0))
 
     def approved(self, messages: Iterable[Message], turn: Turn, offline: Container[bytes] = ()) -> bytes:
-        """Check an order's verdicts, and return the identity key of a node not to sign with, or empty bytes.
+        """Check the co-signers' verdicts, and return the identity key of a node not to sign with, or empty
+        bytes.
 
-        A verdict that is behind another run of its sender may merely be late, and proves nothing. But then
-        either its nonces or the sender's records are gone, and a coordinator that withholds heartbeats can hide
-        which, so it is refused. `offline` nodes are exempt, because each round trip is a run of its own and
-        their answers arrive in any order.
+        A verdict is also refused if another run of its sender has reached the same log height. The sender has
+        then either restarted, which lost its nonces, or been rolled back, and a coordinator that withholds
+        heartbeats can hide which. `offline` (air-gapped) nodes are exempt from this, because each round trip is
+        a run of its own and their answers arrive in any order.
         """
         for message in messages:
             node = message.header.sender
@@ -298,7 +299,7 @@ class BeatHandler:
         turn.notify(Notice(node, "", f"{finding}; this node will not sign with it", doubt.code))
 
     def _trust(self, node: bytes) -> None:
-        """Trust a peer again and dismiss its statements so far, which every start would otherwise flag again."""
+        """Trust a peer again and discard the evidence against it, which would otherwise be flagged at every start."""
         peer = self.peers.get(node)
         if peer is not None:
             if peer.kept is not None:

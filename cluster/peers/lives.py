@@ -1,9 +1,9 @@
 """Detection of a cloned or rolled-back peer, by checking that its runs form one consistent record log.
 
 A life is one run of the peer's process, identified by its boot id. An honest log only grows and every start
-adds a record, so each life's heights are all above those of earlier lives. Arrival order proves nothing, since
-the coordinator can delay and reorder. Order is proved by echoes: a heartbeat that names one of ours was signed
-after it.
+adds a record, so each run's log heights are all above those of earlier runs. Arrival order proves nothing,
+since the coordinator can delay and reorder. Order is proved by echoes: a peer's heartbeat that refers to one of
+this node's heartbeats must be the later of the two.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ ROLLED_BACK = "peer-rolled-back"
 """The code for a node that runs, or ran, from an older copy of its records, so that its log has forked."""
 
 MAX_LIVES = 8
-"""The most lives kept per peer. The most advanced one is never dropped."""
+"""The most process runs tracked per peer. The run with the longest record log is never dropped."""
 
 
 @dataclass(frozen=True, slots=True)
 class Doubt:
-    """The reason not to sign with a peer: a code, and two of its own signed statements that prove it."""
+    """Evidence that a peer was cloned or rolled back: a code, and two conflicting log heads that it signed."""
 
     code: str
     newer: Statement
@@ -34,11 +34,11 @@ class Doubt:
 
 @dataclass(slots=True)
 class _Life:
-    """The lowest and highest statements received from one boot id in one lineage.
+    """The lowest and highest signed log heads received from one run of a peer, within one log generation.
 
-    `first_beat` is the number of heartbeats that this node had sent when it first saw the life, and
-    `spoke_after` is the latest of them that the life echoed. A `past` life was dismissed by the owner, and is
-    kept only to be returned to the peer.
+    `first_beat` is the number of heartbeats that this node had sent when it first saw the run, and
+    `spoke_after` is the latest of those heartbeats that the run echoed. A `past` run was dismissed as evidence,
+    and is kept only for the peer's own rollback check.
     """
 
     low: Statement
@@ -48,7 +48,7 @@ class _Life:
     past: bool = False
 
     def after(self, other: _Life) -> bool:
-        """Return True if an echo proves that this life was still running after `other` was first seen."""
+        """Return True if a heartbeat proves that this run of the peer was still alive after `other` was first seen."""
         return self.spoke_after > other.first_beat
 
     def widen(self, statement: Statement) -> None:
@@ -60,19 +60,19 @@ class _Life:
 
 
 class Lives:
-    """One peer's statements about its record log, grouped by life and bounded in number."""
+    """One peer's signed log heads, grouped by process run, which are compared to detect a clone or rollback."""
 
     def __init__(self) -> None:
         self._lives: dict[tuple[bytes, int], _Life] = {}
         self._settled_beat = -1
 
     def take(self, statement: Statement, *, beat: int, echo: int = 0) -> Doubt | None:
-        """Add a verified statement, and return the proof of a clone or rollback if it completes one.
+        """Add a peer's signed log head, and return evidence of a clone or rollback if it conflicts with another.
 
         Args:
-            statement: the peer's statement.
+            statement: the peer's verified log head.
             beat: the number of heartbeats that this node has sent so far.
-            echo: the number of the local heartbeat that the statement's message echoes, or 0.
+            echo: the number of the local heartbeat that the peer's message refers to, or 0.
         """
         fork = self._check_fork(statement)
         key = (statement.boot_id, statement.lineage)
@@ -86,14 +86,14 @@ class Lives:
 
     @property
     def statements(self) -> tuple[Statement, ...]:
-        """The highest statement of each life in the latest lineage, highest first. These are returned to the peer."""
+        """The highest signed log head of each run in the peer's latest log generation, highest first."""
         highs = sorted(
             (life.high for life in self._lives.values()), key=lambda high: high.place, reverse=True
         )
         return tuple(high for high in highs if high.lineage == highs[0].lineage)[:MAX_STATEMENTS]
 
     def outdone(self, statement: Statement) -> bool:
-        """Return True if another life reached this statement's position, so its sender has stopped or lost records."""
+        """Return True if another run of the peer has reached the log height in `statement`, which is thus stale."""
         return any(
             life.high.place >= statement.place
             for life in self._lives.values()
@@ -101,17 +101,17 @@ class Lives:
         )
 
     def settle(self, beat: int) -> None:
-        """Dismiss all statements so far as evidence, because the owner has dealt with them.
+        """Dismiss all of the peer's log heads so far as evidence, because the peer is trusted again.
 
-        A life counts again if it echoes a heartbeat later than `beat`, which proves that it is still running.
+        A run counts again if it echoes a heartbeat later than `beat`, which proves that it is still running.
         """
         self._settled_beat = beat
         for life in self._lives.values():
             life.past = True
 
     def _check_fork(self, statement: Statement) -> Doubt | None:
-        """Detect two processes with one boot id. In a single process, the sequence number and the log only grow
-        together.
+        """Return evidence if two processes share one boot id. Within one process, a message with a higher
+        sequence number never has a shorter log.
         """
         for life in self._lives.values():
             if life.past or life.low.boot_id != statement.boot_id:
@@ -125,7 +125,7 @@ class Lives:
         return None
 
     def _check_order(self, key: tuple[bytes, int], life: _Life) -> Doubt | None:
-        """Detect lives that do not form one sequence. Two concurrent lives are reported in preference to a rollback."""
+        """Return evidence if the peer's runs overlap in time (a clone, checked first) or in log height (a rollback)."""
         others = [
             (lineage, other)
             for (boot_id, lineage), other in self._lives.items()

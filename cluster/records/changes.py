@@ -13,7 +13,7 @@ Payees = tuple[tuple[Bytes32, bytes], ...]
 class ChangeProposed(Body, frozen=True):
     """The owner proposed a looser profile: the fields that the change id commits to, and the new texts.
 
-    `sure` is True if `since_ms` does not rest on the owner's clock confirmation alone.
+    `sure` is True if peers, and not only the owner, had confirmed the clock that gave `since_ms`.
     """
 
     version: Count
@@ -33,7 +33,7 @@ class ChangeListsProposed(ChangeProposed, frozen=True):
 
 
 class ChangeDelayed(Body, frozen=True):
-    """The clock was set while a change was pending. Its cooldown now starts at `since_ms`, so it is not shortened."""
+    """The clock was advanced during a policy change's cooldown, so the cooldown's start moved to `since_ms`."""
 
     change_id: Bytes32
     since_ms: Millis
@@ -50,7 +50,7 @@ class ConsentRecord(Body, frozen=True):
 
 
 class ChangeEnded(Body, frozen=True):
-    """A change of this node or a peer ended. `code` says how, and `by` names who ended it, if anyone."""
+    """A pending policy change, of this node or a peer, ended. `code` says how, and `by` who ended it, if anyone."""
 
     change_id: Bytes32
     code: Code

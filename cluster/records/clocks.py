@@ -1,4 +1,4 @@
-"""Records about time: starts, the policy clock, and adjustments that follow a clock change."""
+"""Records about time: process starts, the policy clock (which budgets use), and adjustments after a clock change."""
 
 from __future__ import annotations
 
@@ -7,22 +7,22 @@ from cluster.records.log import Body
 
 
 class BootRecord(Body, frozen=True):
-    """The machine started with this boot id."""
+    """The process started. `boot_id` is the random id of this run."""
 
     boot_id: Bytes16
 
 
 class ClockRecord(Body, frozen=True):
-    """A reading of the policy clock, which budgets use, so that it resumes from here after a restart."""
+    """A reading of the policy clock, which budgets use. After a restart that clock resumes from this value."""
 
     policy_ms: Millis
 
 
 class HourRecord(Body, frozen=True):
-    """Peers or the owner confirmed the wall time, either for the first time or as differing from the policy
-    clock.
+    """Peers or the owner confirmed the wall clock. This records its offset from the clock that budgets use.
 
-    The fields are those of `policy.budget.clock.Hour`.
+    It is written at the first confirmation and when the two clocks differ. See `policy.budget.clock.Hour` for
+    the fields.
     """
 
     ahead_ms: Millis
@@ -33,7 +33,8 @@ class HourRecord(Body, frozen=True):
 class SpendsMoved(Body, frozen=True):
     """Spends signed from `since_ms` to `until_ms`, while the clock was untrusted, count as `by_ms` later.
 
-    This places the machine's downtime before those spends. `by_ms` is None while the downtime is unknown.
+    The machine's downtime came before those spends, so it must not age them out of the budgets. `by_ms` is None
+    while the downtime is unknown.
     """
 
     since_ms: Millis

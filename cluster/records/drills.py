@@ -1,4 +1,4 @@
-"""Records of drills at a node: its partial signatures and the drills that passed."""
+"""Records of drills (test signatures) at a node: its partial signatures and the drills that passed."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from cluster.records.log import Body
 
 
 class DrillSigned(Body, frozen=True):
-    """A drill's partial signature, stored before it is sent, with its session, used nonce and policy clock time."""
+    """A partial test signature, stored before it is sent, with its session, used nonce and time of signing."""
 
     drill_id: Bytes32
     round: Count
@@ -18,7 +18,7 @@ class DrillSigned(Body, frozen=True):
 
 
 class DrillPassed(Body, frozen=True):
-    """A drill passed at this node: a round that it signed has a valid signature, and the client's copy matches."""
+    """A drill (test signature) passed: this node's share signed validly, and the client's wallet copy matches."""
 
     drill_id: Bytes32
     participants: tuple[Count, ...]

@@ -15,10 +15,10 @@ class FreezeIssued(Body, frozen=True):
 
 
 class FreezeReceived(Body, frozen=True):
-    """Another node or an approver froze the wallet here: the signed message, and the period on the policy
-    clock.
+    """Another node or an approver froze the wallet at this node, from `heard_ms` to `until_ms` (policy clock).
 
-    `sure` is True if peers had confirmed the clock at that time.
+    `word` is the signed request. `sure` is True if peers had confirmed this node's clock when the request
+    arrived.
     """
 
     word: SignedMessage
@@ -39,9 +39,9 @@ class FreezeDelayed(Body, frozen=True):
 
 
 class FreezeMoved(Body, frozen=True):
-    """The clock was set during a freeze, whose period was moved so that it is not shortened.
+    """The clock was advanced during a freeze, so the freeze's start and end were moved to keep its length.
 
-    `sure` is True if these times do not rest on the owner's clock confirmation alone.
+    `sure` is True if peers, and not only the owner, had confirmed the clock that gave these times.
     """
 
     freeze_id: Bytes32

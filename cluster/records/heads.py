@@ -37,15 +37,16 @@ class PeerDoubted(Body, frozen=True):
 
 
 class PeerTrusted(Body, frozen=True):
-    """An untrusted peer is trusted again, because this node's owner said so or the peer started a new lineage."""
+    """An untrusted peer is trusted again: this node's owner ordered it, or the peer's owner accepted its rollback."""
 
     node: Bytes32
 
 
 class QuarantineRecord(Body, frozen=True):
-    """This log was rolled back: it ends at `height`, but `by` (zeros for the anchor) saw it at `seen_height`.
+    """A rollback was detected: this node's log ends at `height`, but had already reached `seen_height`.
 
-    `letter` is this node's own signed statement of that height, if a peer supplied it.
+    `by` is the peer that proved it, or zeros for the anchor file. `letter` is the proof that a peer supplied: a
+    message in which this node signed that height.
     """
 
     lineage: Count
@@ -57,6 +58,6 @@ class QuarantineRecord(Body, frozen=True):
 
 
 class LineageRecord(Body, frozen=True):
-    """A new lineage of the log begins, because the owner or a recovery accepted the loss of records."""
+    """A new generation of the record log, numbered `lineage`, begins after an accepted rollback or a restore."""
 
     lineage: Count

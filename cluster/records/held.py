@@ -7,7 +7,7 @@ from cluster.records.log import Body
 
 
 class SessionRecord(Body, frozen=True):
-    """A session that external signers complete: every signer's nonces, and this node's partial signatures."""
+    """A signing session that awaits external signers: every signer's nonces, and this node's partial signatures."""
 
     request_id: Bytes32
     session_id: Bytes32

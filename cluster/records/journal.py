@@ -67,11 +67,11 @@ class RosterRecord(Body, frozen=True):
 
 
 class PolicyRecord(Body, frozen=True):
-    """The profile that is active from here on, as written by the owner, with the text of its base profile.
+    """A policy profile became active: its text as written by the owner, and the text of the profile it extends.
 
     Versions count from 1 for each wallet id. `previous` is the previous profile's digest (zeros if none).
-    `policy_ms` is the activation time on the policy clock. `listed` gives the time since which each script has
-    been in one of the profile's lists.
+    `policy_ms` is the activation time on the policy clock. `listed` pairs each script in the profile's payee
+    lists with the time at which it was added.
     """
 
     version: Count
@@ -86,8 +86,8 @@ class PolicyRecord(Body, frozen=True):
 class PolicyListsRecord(PolicyRecord, frozen=True):
     """A `PolicyRecord` for a profile that refers to payee files, with each file's digest and packed content.
 
-    The lists can be long, so `listed` is empty. Instead, `places` holds a two-byte index into `dates` for each
-    listed script, in order.
+    The lists can be long, so `listed` is empty and the time at which each script was added is stored compactly:
+    `places` holds one two-byte index into `dates` per script, in order.
     """
 
     payees: Payees
@@ -167,7 +167,7 @@ class AddressRecord(Body, frozen=True):
 
 
 class RequestRecord(Body, frozen=True):
-    """A client's signed request. A node stores its judgement in the same step."""
+    """A client's signed request to sign a PSBT. A node stores its policy result in the same commit."""
 
     request: SignedMessage
 
@@ -198,7 +198,7 @@ class AnswerRecord(Body, frozen=True):
 
 
 class UnlockedAnswerRecord(AnswerRecord, frozen=True):
-    """An owner's approval from an unlocked terminal. It counts only for tiers that do not require the passphrase."""
+    """An owner's approval from an unlocked terminal. It counts only where the policy does not need the passphrase."""
 
 
 class ApproverReplyRecord(Body, frozen=True):
@@ -233,14 +233,14 @@ class ThawedRecord(Body, frozen=True):
 
 
 class GrantRecord(Body, frozen=True):
-    """A grant by the owner: its exact bytes, signed with this node's identity key."""
+    """The owner added a grant (pre-approval of payments): its encoding, signed with this node's identity key."""
 
     grant: bytes
     signature: Bytes64
 
 
 class GrantRevoked(Body, frozen=True):
-    """The owner revoked a grant."""
+    """The owner revoked a grant (pre-approval of payments)."""
 
     grant_id: Bytes32
 
@@ -284,7 +284,7 @@ class FinalRecord(Body, frozen=True):
 
 
 class CosigningRecord(Body, frozen=True):
-    """Every participant's part so far in a session that all nodes have signed and an external signer must complete."""
+    """The nonces and partial signatures of a session that all nodes have signed and an external signer has not."""
 
     request_id: Bytes32
     parts: tuple[SignerPart, ...]

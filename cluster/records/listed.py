@@ -32,13 +32,13 @@ class MemoryLog:
             yield self._records[height], self._heads[height + 1]
 
     def find(self, mark: bytes) -> Iterator[Record]:
-        """Return the records before the latest snapshot that are indexed under `mark`, newest first."""
+        """Return the records before the latest snapshot that have the index key `mark`, newest first."""
         self._index_new_records()
         heights = (height for height in reversed(self._marked.get(mark, [])) if height < self._snapshot)
         return (self._records[height] for height in heights)
 
     def requests(self, start: bytes) -> Iterator[bytes]:
-        """Return the marks of the requests before the latest snapshot whose ids begin with `start`."""
+        """Return the index keys of the requests before the latest snapshot whose ids begin with `start`."""
         self._index_new_records()
         marked = sorted((mark, heights[0]) for mark, heights in self._marked.items())
         return (mark for mark, first in marked if mark.startswith(b"r" + start) and first < self._snapshot)

@@ -60,7 +60,7 @@ class Body(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Anchored(Struct, frozen=True):
-    """The anchor as read at start-up: the log head that it attests, or in `fault` the reason why there is none."""
+    """The content of the anchor file (rollback detection): the last known log head, or in `fault` why it has none."""
 
     head: Head | None = None
     lineage: int = 0
@@ -68,4 +68,4 @@ class Anchored(Struct, frozen=True):
 
 
 NO_ANCHOR = Anchored()
-"""The value for a node without an anchor, which relies on its peers to detect a rollback."""
+"""The value for a node without an anchor file, which relies on its peers to detect a rollback."""

@@ -7,38 +7,38 @@ from cluster.records.log import Body
 
 
 class OfflineRunRecord(Body, frozen=True):
-    """An air-gapped signer processed a bundle dated `at_ms`, about this request (zeros if none)."""
+    """An air-gapped signer processed a bundle dated `at_ms`. `request_id` is the bundle's request, or zeros."""
 
     request_id: Bytes32
 
 
 class KeygenDealt(Body, frozen=True):
-    """The sealed randomness of an air-gapped signer's first ChillDKG message, since it is off between steps."""
+    """The encrypted randomness of an air-gapped signer's first ChillDKG message, kept until its next round trip."""
 
     charter_digest: Bytes32
     sealed: bytes
 
 
 class PoolMoved(Body, frozen=True):
-    """The current position of an air-gapped signer's nonce pool. A pool file that disagrees is not used."""
+    """How far an air-gapped signer has used its pre-generated nonces. A nonce file that disagrees is not used."""
 
     mark: Bytes32
 
 
 class OfflineAnswerReceived(Body, frozen=True):
-    """A coordinator received an answer from this air-gapped signer, which becomes the default for bundles."""
+    """A coordinator received an answer from this air-gapped signer, so later bundles go to that signer by default."""
 
     node: Bytes32
 
 
 class PoolRecord(Body, frozen=True):
-    """A nonce pool that a coordinator received. It replaces the signer's previous pool for the wallet."""
+    """A coordinator received an air-gapped signer's pre-generated nonces, which replace its earlier ones."""
 
     pool: SignedMessage
 
 
 class PoolDrawn(Body, frozen=True):
-    """A coordinator has put a signer's pool nonces into bundles, up to the index `drawn`."""
+    """A coordinator has used an air-gapped signer's pre-generated nonces up to the index `drawn`."""
 
     node: Bytes32
     drawn: Count

@@ -36,10 +36,10 @@ class RecordLog(Protocol):
         """Yield, in order, the records that the latest snapshot retains, the snapshot, and all later records."""
 
     def find(self, mark: bytes) -> Iterator[Record]:
-        """Yield the records before the latest snapshot that are indexed under `mark`, newest first."""
+        """Yield the records before the latest snapshot that have the index key `mark`, newest first."""
 
     def requests(self, start: bytes) -> Iterator[bytes]:
-        """Yield the marks of the requests before the latest snapshot whose ids begin with `start`."""
+        """Yield the index keys of the requests before the latest snapshot whose ids begin with `start`."""
 
     def signed(self, wallet_id: bytes) -> Iterator[Record]:
         """Yield all `signed` records of a wallet, newest first. This is slow for a long history."""
@@ -69,7 +69,7 @@ def payee_mark(wallet_id: bytes, script_pubkey: bytes) -> bytes:
 
 
 def invoice_mark(payment_hash: bytes) -> bytes:
-    """Return the index key of a payment hash's swaps and lockups. It spans wallets, as one preimage opens all."""
+    """Return the index key of the swaps for a payment hash, across all wallets since one preimage claims them all."""
     return _mark(b"i", b"", payment_hash)
 
 

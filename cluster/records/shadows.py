@@ -21,7 +21,7 @@ Coin = tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]]
 
 
 class ShadowRecord(Body, frozen=True):
-    """The owner set a shadow policy: its text and the text of its base profile."""
+    """The owner set a draft policy to evaluate beside the active one: its text and that of its base profile."""
 
     text: str
     base: str
@@ -34,12 +34,12 @@ class ShadowListsRecord(ShadowRecord, frozen=True):
 
 
 class ShadowEnded(Body, frozen=True):
-    """The shadow policy was removed."""
+    """The owner removed the draft (shadow) policy that was evaluated beside the active one."""
 
 
 class ShadowDifference(Body, frozen=True):
-    """The shadow policy's `decision` differed from the active policy's (`said`). `note` explains a failed
-    evaluation.
+    """A draft (shadow) policy's `decision` on a request differed from the active policy's, which is `said`. If
+    the draft could not be evaluated, `note` says why.
     """
 
     request_id: Bytes32

@@ -13,15 +13,16 @@ from cluster.records.log import Body
 from curve import tagged_hash
 
 EVERY = 4_000
-"""The number of records between snapshots. If the last snapshot retained more, that number is used instead."""
+"""The number of records between snapshots, raised to the number that the last snapshot retained if that is more."""
 
 
 class SnapshotRecord(Body, frozen=True):
-    """The earlier records that start-up replays, and totals for those that it skips.
+    """A snapshot: the list of earlier records that start-up must replay, and totals for those that it skips.
 
-    `standing` holds the retained heights (see `packed`), and `digest` covers their hashes. `deeds` is the
-    record count reported to peers (`cluster.peers.heads`). `ended` counts the archived requests by state.
-    `booked` gives, per wallet, the policy clock time from which every `signed` record is retained.
+    `standing` holds the heights of the records to replay (see `packed`), and `digest` covers their hashes.
+    `deeds` is the record count reported to peers (`cluster.peers.heads`). `ended` counts the archived requests
+    by state. `booked` gives, per wallet, the time from which every `signed` record is still replayed for the
+    budgets.
     """
 
     standing: bytes

@@ -10,13 +10,13 @@ from cluster.records.past import Placed
 from cluster.records.snapshots import SnapshotRecord, digest_of, packed
 
 NONE_ENDED: Mapping[str, int] = {}
-"""The default for a machine that does not count ended requests."""
+"""The default `ended` argument of `snapshot_of`, for a machine that does not count ended requests."""
 
 NOTHING_BOOKED: Mapping[bytes, int] = {}
-"""The default for a machine without budgets."""
+"""The default `booked` argument of `snapshot_of`, for a machine without budgets."""
 
 Needs = Callable[[Body, bytes], bool]
-"""Takes a record's body and wallet id, and returns True if it is needed for more than its address indexes."""
+"""A predicate on a record's body and wallet id: True if start-up must replay it (address indexes aside)."""
 
 
 def snapshot_of(
@@ -51,7 +51,7 @@ def snapshot_of(
 
 
 def retained_heights(placed: Iterable[tuple[int, Record]], needs: Needs) -> list[int]:
-    """Return the heights to retain, given (height, record) pairs in order.
+    """Return the heights of the records that start-up must still replay, given (height, record) pairs in order.
 
     Which outputs of a request belong to the wallet depends on the addresses used when it arrived. So the
     records that last raised the address indexes are retained too, both before each retained request and

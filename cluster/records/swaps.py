@@ -8,7 +8,7 @@ from cluster.records.log import Body
 
 
 class SwapRecord(Body, frozen=True):
-    """The terms of a swap that this node approved, saw signed, or found in a backup."""
+    """The refund data of a Lightning swap that this node approved, saw signed, or found in a backup."""
 
     payment_hash: Bytes32
     terms: Terms

@@ -28,7 +28,7 @@ from cluster.wallets.charter import Charter
 from policy.quorum import Conditions
 
 VERDICT_LIFE_MS = 15 * 60_000
-"""The longest lifetime of an approval. Its node renews it while it still approves."""
+"""The longest lifetime of an approving verdict. A node renews the verdict for as long as its policy approves."""
 
 NONCE_LIFE_MS = 60_000
 """The lifetime of nonces."""
@@ -41,10 +41,10 @@ CLOCK_SKEW_MS = 2 * 60_000
 
 
 class Approval(Struct, frozen=True):
-    """One signer of an order: its verified approval and nonces.
+    """One node's verified approval and nonces, taken from a coordinator's order to sign.
 
-    `signed` is the session that an air-gapped signer has already signed with these nonces, and zeros for any
-    other node.
+    `signed` is the id of the session that an air-gapped signer has already signed with these nonces, and zeros
+    for any other node.
     """
 
     participant: int
@@ -58,7 +58,7 @@ class Approval(Struct, frozen=True):
 
 
 def conditions_of(verdict: Verdict) -> Conditions:
-    """Return a verdict's conditions on the quorum."""
+    """Return the conditions that a verdict sets on its co-signers, such as their number and roles."""
     return Conditions(
         verdict.need_nodes,
         verdict.roles,
@@ -125,7 +125,7 @@ def read_verdict(
 def read_approval(
     entry: OrderEntry, charter: Charter, request_id: bytes, spend_id: bytes, count: int, wall_ms: int
 ) -> Approval:
-    """Verify one entry of an order. Raises BadMessage unless it has a valid approval and `count` unexpired nonces."""
+    """Verify one signer's entry in an order to sign. Raises BadMessage without an approval and `count` live nonces."""
     opened_verdict = read_verdict(entry.verdict, charter, request_id, wall_ms)
     verdict = opened_verdict.body
     assert isinstance(verdict, Verdict)
@@ -208,7 +208,7 @@ def open_relayed(relay: Body, kinds: Set[Kind], what: str) -> Message:
 
 
 def check_peer(inner: Message, me: bytes, roster: Roster, code: str) -> None:
-    """Raise BadMessage unless the message is for this cluster and from another node (else with `code`)."""
+    """Raise BadMessage if the sender is not another node (with `code`) or the message is for another cluster."""
     sender = inner.header.sender
     if sender == me or roster.node(sender) is None:
         raise BadMessage(code, "the message is not from another node in the roster")

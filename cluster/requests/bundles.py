@@ -1,4 +1,4 @@
-"""Verification of bundles and their answers, at both ends of a round trip to an air-gapped signer."""
+"""Verification of the bundle that is carried to an air-gapped signer, and of the answer that is carried back."""
 
 from __future__ import annotations
 
@@ -17,27 +17,27 @@ BUNDLE_KINDS = (
     Kind.PROPOSE, Kind.PERSON_RELAY, Kind.POLICY_RELAY, Kind.KEYGEN_PROPOSE, Kind.KEYGEN_START,
     Kind.KEYGEN_COORDINATOR1, Kind.KEYGEN_INVESTIGATION, Kind.KEYGEN_CERTIFICATE, Kind.KEYGEN_FINAL,
 )  # fmt: skip
-"""The kinds that a bundle may contain. Orders and clock confirmations are deliberately excluded."""
+"""The message kinds allowed in a bundle for an air-gapped signer. Order and clock messages are left out on purpose."""
 
 ANSWER_KINDS = (
     Kind.HEARTBEAT, Kind.POOL, Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT,
     Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE1, Kind.KEYGEN_MESSAGE2, Kind.KEYGEN_FAULT, Kind.RECOVERY_ACK,
 )  # fmt: skip
-"""The kinds that an answer may contain."""
+"""The message kinds allowed in an air-gapped signer's answer."""
 
 _MAX_PSIGS = 3_400
-"""The most partial signatures, with their nonces, that fit in an answer next to its other content."""
+"""The most partial signatures, with their nonces, that fit in an air-gapped signer's answer."""
 
 
 def max_quorums(inputs: int) -> int:
-    """Return the most quorums for which a payment with this many inputs is signed in one round trip."""
+    """Return for how many sets of co-signers an air-gapped signer can sign this many inputs in one round trip."""
     return min(MAX_QUORUMS, _MAX_PSIGS // inputs)
 
 
 def read_bundle(
     signed: SignedMessage, roster: Roster, node: bytes | None
 ) -> tuple[Header, Bundle, list[Message]]:
-    """Verify a bundle for `node` (None: any node), and return it with its messages. Raises BadMessage if invalid."""
+    """Verify a bundle for the air-gapped `node` (None: any) and return it with its messages. Raises BadMessage."""
     message = open_inner(signed, Kind.BUNDLE)
     header, body = message.header, message.body
     assert isinstance(body, Bundle)
@@ -53,7 +53,7 @@ def read_bundle(
 
 
 def read_answer(signed: SignedMessage, roster: Roster) -> tuple[Header, BundleAnswer, list[Message]]:
-    """Verify a node's answer to a bundle, and return it with its messages. Raises BadMessage if it is invalid."""
+    """Verify an air-gapped signer's answer and return it with its messages. Raises BadMessage if it is invalid."""
     message = open_inner(signed, Kind.BUNDLE_ANSWER)
     header, body = message.header, message.body
     assert isinstance(body, BundleAnswer)
@@ -81,9 +81,9 @@ def _open_contents(
 def read_reserved(
     signed: SignedMessage, roster: Roster, node: bytes, request_id: bytes
 ) -> tuple[bytes, Reserved]:
-    """Verify another node's part of a bundle for `node` and this request, and return its sender and body.
+    """Verify an online node's contribution to a bundle for the air-gapped `node`. Return its sender and body.
 
-    Raises BadMessage if it is invalid.
+    Raises BadMessage if it is invalid or for another request.
     """
     message = open_inner(signed, Kind.RESERVED)
     body = message.body
@@ -100,7 +100,7 @@ def read_reserved(
 
 
 def pool_digest(pubnonces: Iterable[bytes]) -> bytes:
-    """Return the digest that identifies a nonce pool."""
+    """Return the digest that identifies an air-gapped signer's set of pre-generated nonces."""
     return tagged_hash("assent/pool", *pubnonces)
 
 

@@ -100,8 +100,8 @@ def joined_in(
 ) -> tuple[tuple[SigningTask, ...], tuple[tuple[bytes, ...], ...]] | None:
     """Return a quorum's signing tasks and complete signatures from a PSBT alone, or None if any are missing.
 
-    The caller needs no stored request, because the returned PSBT also contains the nodes' parts. Raises
-    PsbtRefused or Blame.
+    No stored request is needed, because the PSBT from the external signer also contains the nodes' partial
+    signatures. Raises PsbtRefused, or Blame for an invalid partial signature.
     """
     unsigned, keys = strip(psbt), participant_keys(wallet.charter)
     for quorum in route.quorums or ():

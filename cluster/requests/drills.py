@@ -1,5 +1,4 @@
-"""The challenge that nodes sign in a drill, built so that its signature cannot spend funds or prove anything
-else.
+"""The challenge that nodes sign in a drill (test signature), built so that the signature is useless elsewhere.
 
 Each node computes the message itself from the client's request, under the hash tag `assent/drill/v1`.
 Transactions and BIP 322 messages are hashed under the tag `TapSighash`, so a message valid as both would be a
@@ -23,14 +22,14 @@ from curve import Point, Tweak, TweakContext, schnorr_verify, tagged_hash
 from taproot import SigningTask, WalletPath
 
 DRILL_LIFE_MS = 15 * 60_000
-"""The longest lifetime of a drill's request."""
+"""The longest lifetime of a request for a drill (test signature)."""
 
 DRILL_DUE_MS = 90 * 86_400_000
-"""The time after the last drill at which the next is due."""
+"""How long after a drill (test signature) the next one is due."""
 
 
 def drill_id(wallet_id: bytes, client: bytes, body: DrillRequest) -> bytes:
-    """Return the id of a drill, which commits to everything that determines what is signed."""
+    """Return the id of a drill (test signature), which commits to everything that determines what is signed."""
     return tagged_hash(
         "assent/drill/id/v1", wallet_id, client, body.nonce, body.said_at_ms.to_bytes(8, "big"), body.copy
     )
@@ -42,12 +41,12 @@ def round_id(drill: bytes, number: int) -> bytes:
 
 
 def copy_digest(wallet: Wallet) -> bytes:
-    """Return the digest of a wallet's charter, recovery data, descriptor and first addresses, as acknowledged."""
+    """Return a digest of a wallet's charter, recovery data, descriptor and first addresses, to compare two copies."""
     return tagged_hash("assent/drill/copy/v1", wallet.acknowledgement)
 
 
 def challenge(wallet: Wallet, drill: bytes, number: int) -> SigningTask:
-    """Return the signing task of one round."""
+    """Return the message and key tweak to sign in round `number` of a drill (test signature)."""
     message = tagged_hash("assent/drill/v1", wallet.wallet_id, round_id(drill, number))
     tweak = Tweak(tagged_hash("assent/drill/key/v1", wallet.wallet_id), False)
     return SigningTask(0, message, 0, (tweak,), WalletPath(0, 0))
@@ -67,14 +66,14 @@ def read_request(inner: Message, cluster_id: bytes, wall_ms: int) -> DrillReques
 
 
 def quorums_of(route: Route) -> tuple[frozenset[int], ...] | None:
-    """Return a tree's quorums that consist only of nodes, or None if any t or more nodes may sign."""
+    """Return the spend path's quorums that have no external signer, or None if any t or more nodes may sign."""
     if route.quorums is None:
         return None
     return tuple(quorum for quorum in route.quorums if quorum <= route.nodes)
 
 
 def next_signers(route: Route, ready: frozenset[int], proven: frozenset[int]) -> frozenset[int]:
-    """Choose the next round's signers among `ready`, covering as many unproven nodes as possible. May be empty."""
+    """Choose a test round's signers from `ready`, with as many as possible not yet in `proven`. Empty if none help."""
     quorums = quorums_of(route)
     if quorums is None:
         return ready if len(ready) >= route.least and ready - proven else frozenset()
@@ -83,7 +82,7 @@ def next_signers(route: Route, ready: frozenset[int], proven: frozenset[int]) ->
 
 
 def proves(wallet: Wallet, drill: bytes, done: DrillRound) -> bool:
-    """Return True if a round's participants form a quorum and its signature is valid for their drill key."""
+    """Return True if a test round's participants form a quorum and its signature is valid for their tweaked key."""
     route, chosen = wallet.routes[""], frozenset(done.participants)
     if len(chosen) != len(done.participants) or not chosen <= route.nodes or not route.admits(chosen):
         return False
@@ -114,7 +113,8 @@ def signers_of(entries: Sequence[Entry]) -> tuple[Signer, ...]:
 
 
 def alone(wallet: Wallet, participant: int, nonce: bytes) -> tuple[bytes, SigningTask, tuple[Signer, ...]]:
-    """Return the id, the challenge and placeholder co-signers for the drill of an air-gapped signer.
+    """Return the drill id, challenge and placeholder co-signers with which an air-gapped signer test-signs
+    alone.
 
     A partial signature verifies against its signer's public share whatever the other nonces are, so no other
     signer is needed. The id commits to the copy of the wallet and to the requesting device's nonce.

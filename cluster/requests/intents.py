@@ -1,8 +1,7 @@
-"""Signing and verification of intents. A client device signs one, and everyone who parses the request verifies
-it.
+"""Signing and verification of payment intents, in which a client device states the payments that it wants.
 
-An intent has no addressee and is accepted only inside a request. It proves only what the device signed. The
-policy decides whether the spend matches it.
+An intent has no addressee and is accepted only inside a request. Everyone who parses the request verifies the
+intent, which proves only what the device signed. The policy decides whether the spend matches it.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ __all__ = ["SignedIntent", "intended", "read_intent", "sign_intent"]
 
 @dataclass(frozen=True, slots=True)
 class SignedIntent:
-    """A verified intent, with its id (32 bytes), the device that signed it, its wallet and its expiry."""
+    """A verified payment intent, with its id (32 bytes), the device that signed it, its wallet and its expiry."""
 
     id: bytes
     device: bytes
@@ -62,7 +61,7 @@ def sign_intent(
     expires_at_ms: int,
     nonce: bytes,
 ) -> SignedMessage:
-    """Return a signed intent. Raises ValueError if it exceeds the size limit."""
+    """Return a signed payment intent for these payments and fee limit. Raises ValueError if it is too large."""
     body = Intent(
         made_at_ms,
         nonce,
@@ -74,7 +73,7 @@ def sign_intent(
 
 
 def intended(intent: SignedIntent, roster: Roster) -> Intended:
-    """Convert an intent for the policy. The device name is empty if the roster has no such client."""
+    """Convert a payment intent to the policy engine's type. The device name is empty if it is not in the roster."""
     client = roster.client(intent.device)
     body = intent.body
     return Intended(

@@ -1,8 +1,8 @@
 """The nonces and signatures that external signers have put into a request's PSBT.
 
-An external MuSig2 co-signer commits first, so its public nonces are in the PSBT that the client signed. One
-that signs with a single key in a leaf may sign at any time. Neither sends a verdict, and neither ever sees a
-node's nonces twice.
+An external MuSig2 co-signer commits first, so its public nonces are in the PSBT that the client signed. An
+external signer with a single key in a leaf may sign at any time. External signers send no verdicts, and are
+never shown the same nonces of a node twice.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Requests from a phone to the wallet on the first device, which tracks the UTXOs.
+"""Requests from a phone to the wallet service, which runs on the device that ran `assent start` and tracks the
+UTXOs.
 
 Both ends sign with their identity keys, so the gateway between them can forge neither a payment nor a reply.
-Each reply is bound to its request. Paying takes a single-use token that the wallet issued for one draft, so no
+Each reply is bound to its request. Paying takes a single-use token that the service issued for one draft, so no
 request depends on a clock.
 """
 
@@ -54,7 +55,7 @@ class Pay(_Payload, frozen=True, tag="pay"):
 
 
 class PhoneRequest(_Payload, frozen=True):
-    """One request about one wallet. The nonce distinguishes its reply from older ones."""
+    """A phone's request about one wallet. `nonce` keeps an older reply from passing as the reply to this request."""
 
     wallet_id: Bytes32
     nonce: Bytes16
@@ -86,7 +87,7 @@ class Holdings(_Payload, frozen=True, tag="holdings"):
 
 
 class PaymentDraft(_Payload, frozen=True, tag="drawn"):
-    """A drafted payment, which the phone parses itself. `paid_s` is when an equal one was last made (0: never)."""
+    """A drafted payment for the phone to check. `paid_s` is when an identical payment was last made (0: never)."""
 
     token: Bytes16
     psbt: bytes
@@ -94,11 +95,11 @@ class PaymentDraft(_Payload, frozen=True, tag="drawn"):
 
 
 class PaymentAccepted(_Payload, frozen=True, tag="taken"):
-    """Confirmation that the wallet has stored the payment and will complete it without the phone."""
+    """The wallet service's confirmation that it has stored the payment and will complete it without the phone."""
 
 
 class Declined(_Payload, frozen=True, tag="declined"):
-    """A refusal, with its reason in one line."""
+    """The wallet service's refusal of a phone's request, with the reason in one line."""
 
     words: ShortText
 

@@ -73,7 +73,7 @@ class Consent:
 
 
 def rule_of(profile: Profile) -> ChangeRule:
-    """Return the rule for loosening a profile: its own, combined with any stricter demands of its base."""
+    """Return the consents and cooldown needed to loosen a profile: the stricter of its own and its base profile's."""
     rule = profile.change
     if profile.base is None:
         return rule
@@ -99,8 +99,8 @@ def roles_of(roster: Roster, identity: bytes) -> tuple[str, ...]:
 
 
 def may_send(rule: ChangeRule, roster: Roster, who: bytes, yes: bool) -> bool:
-    """Return True if `who` may consent (`yes`) or cancel. Those who must consent may cancel, as may the
-    `cancel` roles.
+    """Return True if `who` may consent to (`yes`) or cancel a policy change. Anyone whose consent is needed may
+    also cancel, as may the roles in `rule.cancel`.
     """
     asked = set(rule.nodes) if roster.node(who) is not None else {role for role, _ in rule.people.groups}
     return bool(set(roles_of(roster, who)) & (asked if yes else asked | set(rule.cancel)))
@@ -146,7 +146,7 @@ def consent_in(message: Message, roster: Roster, node: bytes) -> Consent:
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """The result of comparing the profiles of a change: the diff, and the active profile's rule for changes."""
+    """A policy change as evaluated locally: the diff of its profiles, and the consents and cooldown that it needs."""
 
     diff: Diff
     rule: ChangeRule

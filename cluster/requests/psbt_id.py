@@ -21,8 +21,7 @@ _SIGNING_FIELDS = frozenset({b"\x14", b"\x1b", b"\x1c"})
 def psbt_id(wallet: Wallet, leaf: str, psbt: bytes) -> bytes:
     """Hash the wallet, the leaf and every byte of the PSBT except co-signers' nonces and signatures.
 
-    Those are left out because a co-signer that restarts must commit again, which changes nothing that was
-    approved.
+    Those fields are left out so that an approval stays valid when a co-signer restarts and provides new nonces.
     """
     route = wallet.routes.get(leaf)
     content = _without_signing_fields(psbt) if route is not None and route.outsiders else psbt

@@ -1,4 +1,4 @@
-"""The rate limit on a client's trials and queries, equal to its hourly limit of failed requests."""
+"""The hourly rate limit on a client's dry runs and swap queries. It equals the client's limit on failed requests."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from cluster.requests.request_store import FAILED_WINDOW_MS, HasQuota
 
 
 class QueryLimit:
-    """The times of each client's recent attempts. They are kept in memory only."""
+    """A rate limiter for each client's dry runs or swap queries over the last hour. Nothing is stored on disk."""
 
     def __init__(self, request_store: HasQuota) -> None:
         self._request_store = request_store

@@ -1,8 +1,8 @@
 """The requests that a machine keeps in memory, and the quota on each client.
 
 A client can create thousands of requests, each with half a megabyte of PSBT. So an ended request is reduced to
-a small trace without its PSBT or Subject. That happens as soon as it is signed, or an hour after it failed,
-since someone may ask why. During replay it happens without parsing the PSBT.
+a small summary (`Trace`) without its PSBT. A signed request is reduced at once, and a failed one after an hour,
+since someone may ask why it failed. The replay at start-up reduces requests without parsing their PSBTs.
 """
 
 from __future__ import annotations
@@ -46,9 +46,9 @@ def max_sessions(charter: Charter) -> int:
 def used_up(charter: Charter, *, signed: int, ordered: int, coordinators: int) -> bool:
     """Return True if a node must sign no more sessions of a request for one coordinator.
 
-    `signed` counts all of the node's sessions, and `ordered` those for this coordinator in this run. It is
-    unknown who ordered the sessions of earlier runs, so even if there are too many, each coordinator keeps the
-    n-t+1 that it needs.
+    `signed` counts all sessions that the node has signed for the request, and `ordered` those for this
+    coordinator since the node started. Older sessions cannot be attributed to a coordinator, so even when
+    `signed` is over the limit, each coordinator still gets the n-t+1 sessions that robust signing needs.
     """
     most = max_sessions(charter)
     spare = signed < most * max(1, coordinators)
@@ -91,7 +91,7 @@ class Trace:
 
 
 class FullRequest(Protocol):
-    """A request that is kept in full with its Subject, such as a node's ticket or a coordinator's job."""
+    """A request that is still kept with its parsed PSBT, such as a node's `Ticket` or a coordinator's `Job`."""
 
     @property
     def subject(self) -> Subject:
@@ -126,9 +126,9 @@ class _Failure:
 
 
 class RequestStore(Generic[W, T]):
-    """The requests of one machine by id: in full (`whole`) or as traces (`ended`).
+    """The requests of one machine by id: in full (`whole`) or, once ended, as short summaries (`ended`).
 
-    A trace stays in memory for `kept_ms` after its request expires, and can then be archived by a snapshot.
+    A summary stays in memory for `kept_ms` after its request expires, and can then be archived by a snapshot.
     """
 
     def __init__(self, traced: Callable[[W], T], chain: RecordLog) -> None:
@@ -172,7 +172,7 @@ class RequestStore(Generic[W, T]):
         self._failures[client] = remaining
 
     def end(self, item: W) -> None:
-        """Replace a request with its trace."""
+        """Replace an ended request's full state with a short summary."""
         if self.whole.pop(item.subject.request_id, None) is not None:
             self.ended[item.subject.request_id] = self._make_trace(item)
 
@@ -213,14 +213,14 @@ class RequestStore(Generic[W, T]):
     # Archived requests.
 
     def trace(self, request_id: bytes) -> T | None:
-        """Return the trace of an ended request, from memory or disk. Return None if it is unknown or has not ended."""
+        """Return an ended request's summary, from memory or disk. Return None if it is unknown or has not ended."""
         if request_id in self.whole or request_id in self.ended:
             return self.ended.get(request_id)
         trace = self._load_trace(request_mark(request_id))
         return None if trace is None or trace.request_id != request_id else trace
 
     def traces(self, prefix: str) -> Iterator[T]:
-        """Yield the traces of the ended requests whose ids begin with the hex `prefix`."""
+        """Yield the summaries of the ended requests whose ids begin with the hex `prefix`."""
         yield from (trace for request_id, trace in self.ended.items() if request_id.hex().startswith(prefix))
         full_bytes = prefix[: len(prefix) // 2 * 2]
         for mark in self.chain.requests(bytes.fromhex(full_bytes)[:16]) if _is_hex(prefix) else ():
@@ -234,7 +234,7 @@ class RequestStore(Generic[W, T]):
                 yield trace
 
     def _load_trace(self, mark: bytes) -> T | None:
-        """Rebuild the trace of an archived request from its records."""
+        """Rebuild the summary of an archived request from the records with the index key `mark`."""
         records = tuple(self.chain.find(mark))
         if not records:
             return None
@@ -254,11 +254,11 @@ class RequestStore(Generic[W, T]):
         raise NotImplementedError
 
     def keeps(self, request_id: bytes) -> bool:
-        """Return True if a request stays in memory once those in `chosen` are archived."""
+        """Return True if a request will still be in memory after the next snapshot archives the ids in `chosen`."""
         return request_id in self.whole or (request_id in self.ended and request_id not in self.chosen)
 
     def put_away(self, snapshot: SnapshotRecord) -> None:
-        """Drop the requests in `chosen` from memory. During replay there are none, since they were never loaded."""
+        """Drop from memory the requests that the snapshot archives (`chosen`, which is empty during replay)."""
         for request_id in self.chosen:
             del self.ended[request_id]
         self.chosen, self.away = frozenset(), Counter(dict(snapshot.ended))

@@ -40,7 +40,7 @@ from taproot import (
 )
 
 NUMBER_DIGITS = 6
-"""The number of digits that the owner copies from the requesting device."""
+"""The length of the number that the owner copies from the requesting device when approving a request."""
 
 
 def request_number(request_id: bytes) -> str:
@@ -52,7 +52,7 @@ def request_number(request_id: bytes) -> str:
 _INPUTS_WITH_OUTSIDERS, _MAX_SIGNATURES = 250, 4_000
 
 _MAX_CACHED_LEAVES = 4
-"""The most quorums of a tree whose signing tasks are cached, since each can have many."""
+"""The most script leaves per request whose signing tasks are cached. The cache is small since each can be large."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +73,7 @@ class Subject:
 
     @property
     def psbt_id(self) -> bytes:
-        """The id of the PSBT, which is what an approval of this request covers."""
+        """The hash of the PSBT. An owner's or approver's approval applies only to the PSBT with this hash."""
         return psbt_id(self.wallet, self.route.name, self.psbt)
 
     @property
@@ -131,8 +131,10 @@ class Subject:
         return self.wallet.session_id(self.request_id, signers, tasks)
 
     def _tasks_of(self, signed: Signed) -> tuple[SigningTask, ...]:
-        """Return the tasks for the claimed signers. In a tree, the leaf proves who signed, so the claim must
-        match it.
+        """Return the signing tasks for the signers listed in `signed`. Raises BadRequest unless they are a
+        quorum.
+
+        With one script leaf per quorum, a false list selects the wrong leaf, so the signatures will not verify.
         """
         signers = frozenset(signed.signers)
         if not self.route.admits(signers):
@@ -316,7 +318,7 @@ def _request_id(subject: Subject, client_nonce: bytes) -> bytes:
 
 
 def _intent(signed: SignedMessage, wallet: Wallet) -> SignedIntent:
-    """Verify a request's intent. Raises BadRequest if it is invalid or for another wallet."""
+    """Verify a request's signed payment intent. Raises BadRequest if it is invalid or for another wallet."""
     try:
         intent = read_intent(signed, wallet.charter.cluster_id)
     except BadMessage as bad:
@@ -327,7 +329,7 @@ def _intent(signed: SignedMessage, wallet: Wallet) -> SignedIntent:
 
 
 def _note_bytes(note: str) -> bytes:
-    """Return the note as it is hashed. Raises BadRequest, so a sender learns early what every node would refuse."""
+    """Return the note in UTF-8. Raises BadRequest if it is too long or not valid Unicode, as every node would."""
     if len(note) > MAX_NOTE_CHARS:
         raise BadRequest("note", f"the note is over {MAX_NOTE_CHARS} characters")
     try:
