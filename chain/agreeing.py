@@ -61,9 +61,7 @@ class CrossChecked:
     def blocks(
         self, scripts: Sequence[bytes], first: int, last: int
     ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
-        """Yield each block's merged transactions. Raise Disagreement if the backends differ on payments to
-        `scripts`.
-        """
+        """Yield each block's merged transactions. Raise Disagreement if backends differ on payments to `scripts`."""
         wanted, rechecked_at = set(scripts), None
         while True:
             for height, versions in self._side_by_side(scripts, first, last):
@@ -109,11 +107,11 @@ class CrossChecked:
             source.recheck(scripts)
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:
-        """Return the union of the backends' indexed transactions."""
+        """Return (height, txid) of every confirmed transaction that any backend lists for the queried scripts."""
         return {entry for source in self._sources for entry in source.indexed()}
 
     def send(self, raw: bytes) -> None:
-        """Broadcast through every backend. One acceptance is enough, and NotTaken requires that all reject it."""
+        """Broadcast through every backend, and succeed if any accepts. Raise NotTaken only if all of them reject."""
         faults = []
         for source in self._sources:
             try:

@@ -22,7 +22,7 @@ _WAIT_S = 30.0
 
 
 class Announcements:
-    """A dedicated P2P connection for announcements, which a connection that fetches blocks would discard."""
+    """A separate P2P connection for transaction announcements. The connection that fetches blocks discards them."""
 
     def __init__(self, network: Network, addresses: Iterable[Address], connector: Connector) -> None:
         """Connect to the first node that relays transactions. Raise ChainFault if there is none."""

@@ -56,7 +56,7 @@ def transactions(block: bytes, block_hash: bytes) -> tuple[ChainTx, ...]:
 
 
 def _parse_transactions(block: bytes) -> tuple[list[ChainTx], int]:
-    """Return the transactions, and the size of the block without witnesses."""
+    """Return the block's transactions, and the block's size without witnesses."""
     try:
         count, at = _read_count(block, _HEADER_BYTES, _MIN_TRANSACTION_BYTES)
         parsed, stripped_bytes = [], at
@@ -73,7 +73,7 @@ def _parse_transactions(block: bytes) -> tuple[list[ChainTx], int]:
 
 
 def _parse_transaction(block: bytes, start: int) -> tuple[ChainTx, int]:
-    """Return the transaction at this offset and its size without witnesses, after Core's `CheckTransaction`."""
+    """Return the transaction at `start` and its size without witnesses, checked as in Core's `CheckTransaction`."""
     has_witness = block[start + 4] == 0 and block[start + 5] == 1
     inputs_at = start + (6 if has_witness else 4)
     spends, outputs_at = _parse_inputs(block, inputs_at)
@@ -141,7 +141,7 @@ def _skip_witnesses(block: bytes, start: int, inputs: int) -> int:
 
 
 def _read_count(block: bytes, at: int, item_bytes: int = 1) -> tuple[int, int]:
-    """Return the compact size at this offset and the offset after it. Its items have at least `item_bytes` each."""
+    """Return the compact size at `at` and the offset after it. `item_bytes` is the least size of one counted item."""
     count = block[at]
     if count < 0xFD:
         return count, at + 1
@@ -156,7 +156,10 @@ def _read_count(block: bytes, at: int, item_bytes: int = 1) -> tuple[int, int]:
 
 
 def _check_witness_commitment(parsed: Sequence[ChainTx]) -> None:
-    """Apply BIP 141. The merkle root covers the commitment, so a peer cannot drop it along with the witnesses."""
+    """Raise ValueError unless the witnesses match the coinbase's witness commitment (BIP 141).
+
+    The merkle root covers the commitment, so a peer cannot remove it along with the witnesses.
+    """
     coinbase = parsed[0]
     commitments = [
         script[6:38]

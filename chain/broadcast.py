@@ -1,8 +1,9 @@
 """Broadcasts a transaction over P2P, and waits for evidence that a peer accepted it.
 
-Bitcoin Core rejects in silence. It ignores `getdata` for transactions on a connection with `relay=0`, and serves a new
-transaction only after its next round of announcements, five seconds later on average. So the transaction goes out on a
-connection of its own with relay on, and is requested back until a peer serves or announces it.
+Bitcoin Core sends no reply when it rejects a transaction, so we request the transaction back until a peer
+serves or announces it. That needs a separate connection with relay on, because Core ignores `getdata` for
+transactions if `relay=0`. Core serves a new transaction only after its next round of announcements, five
+seconds later on average.
 """
 
 from __future__ import annotations
@@ -85,7 +86,7 @@ class _Offer:
         return any(item.type_code in kinds and item.hash == self.tx.id for item in items)
 
     def explain(self) -> str:
-        """Return what is known about why this peer did not confirm accepting the transaction."""
+        """Return a message that says why this peer gave no evidence of accepting the transaction."""
         peer = self.peer
         if isinstance(self.outcome, NotTaken):
             return f"{peer.where} rejects it ({self.reject_reason})"
@@ -115,7 +116,7 @@ def broadcast(
             except ChainFault as fault:
                 skipped.append(str(fault))
                 continue
-            if peer.takes_no_transactions:  # Bitcoin Core disconnects a peer that sends one all the same
+            if peer.takes_no_transactions:  # Bitcoin Core would disconnect us for sending one
                 skipped.append(peer.takes_no_transactions)
                 continue
             offers.append(_Offer(peer, tx))

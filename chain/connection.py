@@ -33,7 +33,7 @@ _HEADER_BYTES = 24
 _CONNECT_S = 5.0
 
 _SYNCING_FILTER_KVB = 9_000_000
-"""During its initial block download Bitcoin Core sends its highest `feefilter`, about 9,171 sat/vB."""
+"""A `feefilter` this high (sat/kvB) means initial block download, in which Bitcoin Core sends about 9,171 sat/vB."""
 
 _Answer = TypeVar("_Answer")
 
@@ -145,7 +145,7 @@ class PeerConnection:
             raise self._lost(f"connection lost ({error.strerror or error})") from None
 
     def poll(self, *commands: str, wait_s: float) -> Message | None:
-        """Return the next message with one of these commands, or None after the timeout. Others are skipped."""
+        """Return the next message whose type is in `commands`, skipping other types. Return None after `wait_s`."""
         end = time.monotonic() + wait_s
         while (message := self._receive(end)) is not None:
             with parsing_reply(self.where):
@@ -158,7 +158,7 @@ class PeerConnection:
         return None
 
     def receive(self, *commands: str, wait_s: float | None = None) -> Message:
-        """Return the next message with one of these commands. A timeout closes the connection."""
+        """Return the next message whose type is in `commands`. On a timeout, close and raise ConnectionLost."""
         message = self.poll(*commands, wait_s=self.wait_s if wait_s is None else wait_s)
         if message is None:  # a late answer would be taken for the answer to the next request
             raise self._lost("no answer in time")
@@ -172,7 +172,7 @@ class PeerConnection:
             return parse(message.payload)
 
     def _receive(self, end: float) -> Message | None:
-        """Read one message. After a timeout the part that has arrived stays in the buffer."""
+        """Read one message, or return None at the deadline `end`. A partly received message stays in the buffer."""
         while (left_s := end - time.monotonic()) > 0:
             if len(self._buffer) == self._needed and (message := self._parse()) is not None:
                 return message

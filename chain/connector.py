@@ -52,10 +52,11 @@ def join_address(host: str, port: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Connector:
-    """Chooses the route to a host. `socks` is the proxy of config.yaml (HOST:PORT), or empty.
+    """Opens TCP connections, directly or through a proxy. `socks` is the proxy in config.yaml (HOST:PORT), or empty.
 
-    A `.onion` name always goes to a proxy. With `socks` set, so does every other host outside the local network, which
-    Tor cannot reach. The proxy resolves these names: the system resolver never sees them.
+    A `.onion` name always goes through a proxy. If `socks` is set, all other hosts do too, except those on the
+    local network, which Tor cannot reach. Proxied names are resolved by the proxy, never by the system
+    resolver.
     """
 
     socks: str = ""

@@ -24,7 +24,7 @@ from chain.source import SILENT, ChainFault, ChainTx, NoEvidence, NotTaken, Repo
 from taproot import Network
 
 _FILTERS_AT_ONCE = 12
-"""The client reads replies of up to 8 MB. A usual filter has 50 kB in hex, and the largest possible one 600 kB."""
+"""Filters per RPC batch. A reply may have 8 MB; in hex, a usual filter has 50 kB and the largest possible 600 kB."""
 
 _BLOCK_WAIT_S = 120.0
 _SCAN_WAIT_S = 3_600.0
@@ -245,7 +245,7 @@ class Core(Server):
             return median(rates) if rates else 0.0
 
     def least_rate_kvb(self) -> int:
-        """Return the rate below which the node's mempool rejects transactions."""
+        """Return the fee rate (sat/kvB) below which the node's mempool rejects transactions, or 0 if unknown."""
         try:
             reply = self._call("getmempoolinfo")
             with parsing_reply(self.where):
@@ -258,7 +258,7 @@ class Core(Server):
     # Sending.
 
     def send(self, raw: bytes) -> None:
-        """Broadcast a transaction; one that the node has already counts as accepted."""
+        """Broadcast a transaction. A transaction that the node already has counts as accepted."""
         from bitcoin_core_rpc import RpcError
 
         try:

@@ -1,4 +1,4 @@
-"""Chooses public peers when the owner names none: addresses that worked before, and new ones from the DNS seeds."""
+"""Chooses public P2P peers if no chain backend is configured: peers that worked before, and new ones from DNS seeds."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _MAX_STORED = 16
 
 
 class PublicPeers:
-    """Candidate public peer addresses. The file is only a cache: on any error in it, the DNS seeds are used."""
+    """An iterable of public peer addresses, cached in `file`. If the file is unusable, only DNS seeds are used."""
 
     def __init__(self, file: Path, network: Network, connector: Connector) -> None:
         self._file, self._network, self._connector = file, network, connector
@@ -34,7 +34,7 @@ class PublicPeers:
         yield from new
 
     def store(self, address: Address) -> None:
-        """Store the address of a peer that agreed with another about the chain."""
+        """Store the address of a peer whose view of the chain matched a second peer's."""
         if not is_seed_name(address[0]):
             self._run("REPLACE INTO peer VALUES (?, ?)", *address)
             newest = "SELECT rowid FROM peer ORDER BY rowid DESC LIMIT ?"

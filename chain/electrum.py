@@ -50,7 +50,7 @@ class Electrum(Server):
             self._histories.changed(str(params[0]))
 
     def warnings(self) -> Sequence[str]:
-        """Return no warnings: the owner accepted the loss of privacy by choosing this backend."""
+        """Return no warnings. The server sees the wallet's addresses, but the user accepted that by configuring it."""
         return ()
 
     # Headers.
@@ -85,7 +85,7 @@ class Electrum(Server):
             reply = self._session.results([("blockchain.block.headers", [first, count])])[0]
             raw = bytes.fromhex("".join(reply["headers"]) if "headers" in reply else reply["hex"])
             if not raw or len(raw) % 80:
-                raise ValueError("not the headers asked for")
+                raise ValueError("received other headers than were requested")
             return [raw[at : at + 80] for at in range(0, len(raw), 80)]
 
     # Blocks.
@@ -99,16 +99,16 @@ class Electrum(Server):
             yield height, [tx for _, _, tx in sorted(proven, key=lambda item: item[1])]
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:
-        """Return the confirmed transactions of the scripts that are subscribed to."""
+        """Return (height, txid) of each confirmed transaction that the server lists for the subscribed scripts."""
         return [entry for entry in self._histories.subscribed() if entry[0] > 0]
 
     def recheck(self, scripts: Iterable[bytes]) -> None:
-        """Fetch the histories of these scripts again: their notification may still be on its way."""
+        """Mark the cached histories of `scripts` as stale, because the server's change notification may be late."""
         for script in scripts:
             self._histories.changed(script_hash(script))
 
     def _proven(self, entries: Sequence[Entry]) -> Iterator[tuple[int, int, ChainTx]]:
-        """Fetch these transactions; yield each with its height and its position in the block."""
+        """Fetch each transaction and verify its merkle proof. Yield (height, position in the block, transaction)."""
         for at in range(0, len(entries), _TXS_AT_ONCE):
             batch = [(height, txid[::-1].hex()) for height, txid in entries[at : at + _TXS_AT_ONCE]]
             replies = self._session.results(
@@ -127,7 +127,7 @@ class Electrum(Server):
         node_hash, position = tx.id[::-1], int(proof["pos"])
         # A 64-byte "transaction" could be an inner node of the merkle tree.
         if tx.id.hex() != txid or len(tx.serialize(include_witness=False)) == 64 or position < 0:
-            raise ValueError("not the transaction asked for")
+            raise ValueError("received another transaction than was requested")
         for sibling_hex in proof["merkle"]:
             sibling = bytes.fromhex(sibling_hex)[::-1]
             node_hash = double_sha256(sibling + node_hash if position & 1 else node_hash + sibling)
@@ -139,7 +139,7 @@ class Electrum(Server):
     # Sending.
 
     def send(self, raw: bytes) -> None:
-        """Broadcast a transaction; one that the server has already counts as accepted."""
+        """Broadcast a transaction. A transaction that the server already has counts as accepted."""
         txid = ChainTx.read(raw).txid[::-1].hex()
         try:
             [reply] = self._session.ask([("blockchain.transaction.broadcast", [raw.hex()])])
@@ -157,13 +157,13 @@ class Electrum(Server):
             return not isinstance(reply, ErrorReply) and Tx.parse(bytes.fromhex(reply)).id.hex() == txid
 
     def rate(self) -> float:
-        """Return the server's estimate for the next six blocks (sat/vB); 0 where it has none."""
+        """Return the server's fee rate estimate (sat/vB) for confirmation within six blocks, or 0 if it has none."""
         [reply] = self._session.results([("blockchain.estimatefee", [6])])
         with parsing_reply(self.where):
             return max(0.0, float(reply) * _SATS_KVB)
 
     def least_rate_kvb(self) -> int:
-        """Return 0: a server gives its reason when it rejects a transaction, so nothing is lost in silence."""
+        """Return 0 (unknown). No minimum is needed, because an Electrum server reports why it rejects a transaction."""
         return 0
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""The histories of scripts at an Electrum server: each is subscribed to once, and fetched again when it changes."""
+"""Caches each script's transaction history from an Electrum server, and refetches it after each change."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Entry = tuple[int, bytes]
 
 
 def script_hash(script: bytes) -> str:
-    """Return the name of a script in the Electrum protocol."""
+    """Return the script hash (reversed SHA-256, in hex) by which the Electrum protocol identifies a script."""
     return sha256(script).digest()[::-1].hex()
 
 
@@ -40,7 +40,7 @@ class Histories:
             self._stale.add(key)
 
     def new_block(self, *, reorganised: bool) -> None:
-        """Handle a new tip. Notifications arrive later, so mark the histories that probably changed as stale now."""
+        """Mark the histories that a new block probably changed as stale, without waiting for server notifications."""
         self._stale.update(self._polled)
         for key, history in self._known.items():
             if any(reorganised or height <= 0 for height, _ in history):
@@ -61,7 +61,7 @@ class Histories:
         return {entry for key in keys for entry in self._known[key]}
 
     def subscribed(self) -> set[Entry]:
-        """Return the entries of all scripts with a subscription."""
+        """Return the history entries (height, txid) of all subscribed scripts."""
         self._refresh(self._stale - self._polled)
         return {entry for key, history in self._known.items() if key not in self._polled for entry in history}
 

@@ -16,7 +16,9 @@ Call = tuple[str, Sequence[object]]
 _WAIT_S = 60.0
 _NUDGE = "blockchain.block.headers", (0, 10)
 _MOST_NUDGES = 6
-"""ElectrumX 2 delays small replies by up to a second, until it has a kilobyte. A nudge requests that much data."""
+"""The most filler requests ("nudges") per batch. ElectrumX 2 holds replies for up to a second until it has a
+kilobyte to send, so a nudge requests that much data.
+"""
 
 _OVERLOADED = (-101, -102)
 """ElectrumX's codes for "excessive resource usage" and "server busy"."""
@@ -37,7 +39,7 @@ class ErrorReply:
 
 
 class Session:
-    """One connection. `notified` is called with the method and parameters of each notification."""
+    """A JSON-RPC session with an Electrum server. Each notification calls `notified(method, params)`."""
 
     def __init__(self, connection: TextConnection, notified: Callable[[str, Any], None]) -> None:
         self.where, self._connection, self._notified = connection.where, connection, notified
@@ -46,8 +48,8 @@ class Session:
     def ask(self, calls: Sequence[Call], *, nudge: bool = True) -> list[Any]:
         """Send all calls at once and return their results, with an `ErrorReply` for each that failed.
 
-        A nudge counts against the server's rate limit, so pass `nudge=False` for a request that is polled for
-        hours.
+        With `nudge`, filler requests make the server flush replies that it is buffering. They count against its
+        rate limit, so pass `nudge=False` for a request that is repeated for hours.
         """
         self._first_id += self._ids_used
         self._ids_used = len(calls) + 1

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 _MOST_BYTES = 64 * 1024 * 1024
-"""About 2,800 mainnet filters. A wallet rescans at most 1,000 blocks when a coin extends its address range."""
+"""The cache's size limit: about 2,800 mainnet filters, well above the 1,000 blocks that a wallet rescans at a time."""
 
 
 class FilterCache:
-    """The newest fetched filters, by a key that changes with the block."""
+    """An in-memory cache of recently fetched block filters. Its keys depend on the block hash, so reorgs are safe."""
 
     def __init__(self) -> None:
         self._filters: dict[bytes, bytes] = {}
@@ -18,7 +18,7 @@ class FilterCache:
     def get(
         self, heights: range, key_at: Callable[[int], bytes], fetch: Callable[[range], list[bytes]]
     ) -> list[bytes]:
-        """Return the filters of these heights, and fetch those that are not here."""
+        """Return the filters of the blocks at `heights`, calling `fetch` for those that are not cached."""
         keys = [key_at(height) for height in heights]
         filters = [self._filters.get(key) for key in keys]
         at = 0
@@ -33,7 +33,7 @@ class FilterCache:
         return [data for data in filters if data is not None]
 
     def expire(self, tip_hash: bytes) -> None:
-        """Free the memory once a new block has come: the scan that needed these filters is over."""
+        """Empty the cache if the chain tip has changed, because the scan that needed the filters is then over."""
         if tip_hash != self._tip:
             self._filters, self._size, self._tip = {}, 0, tip_hash
 

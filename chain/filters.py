@@ -15,7 +15,7 @@ from siphashc import siphash
 _M, _P = 784_931, 19
 _QUOTIENT_BITS = 32 - _P
 _REMAINDER = re.compile(f"0(.{{{_P}}})", re.DOTALL)
-"""A Golomb-Rice code is a quotient in unary, a zero, and a remainder of P bits."""
+"""Matches the end of a Golomb-Rice code: the zero after the unary quotient, and the remainder of P bits."""
 
 
 def matches(block_hash: bytes, data: bytes, scripts: Sequence[bytes]) -> bool:

@@ -89,7 +89,7 @@ class Server(HeaderBackend):
         at = min(tip, known)
         while double_sha256(fetch_headers(at, 1)[0])[::-1] != heads.hash_at(at):
             if at <= heads.first:
-                raise ChainFault(f"{self.where}: it follows another chain{self._new_chain_hint}")
+                raise ChainFault(f"{self.where}: the server follows another chain{self._new_chain_hint}")
             at, step = max(heads.first, at - step), 2 * step
         while at < tip:
             with parsing_reply(self.where):
@@ -97,15 +97,16 @@ class Server(HeaderBackend):
                     BlockHeader.parse(raw) for raw in fetch_headers(at + 1, min(HEADERS_PER_BATCH, tip - at))
                 ]
                 if not batch or batch[0].previous_block_hash != heads.hash_at(at):
-                    raise ChainFault(f"{self.where}: not the headers asked for")
+                    raise ChainFault(f"{self.where}: received other headers than were requested")
                 if not heads.connect(batch, int(time.time())):
                     raise ChainFault(
-                        f"{self.where}: it follows a chain with less work than another{self._new_chain_hint}"
+                        f"{self.where}: the server's chain has less work than the stored one{self._new_chain_hint}"
                     )
                 at += len(batch)
             self._reporter.progress(Step.HEADERS, at, tip)
         if tip < min(known, heads.height):
             raise ChainFault(
-                f"{self.where}: it has not caught up: {heads.height - tip} blocks are missing{self._new_chain_hint}"
+                f"{self.where}: the server has not caught up: {heads.height - tip} blocks are missing"
+                f"{self._new_chain_hint}"
             )
         return heads.tip

@@ -138,7 +138,7 @@ class Headers:
         return low
 
     def locator(self, depth: int) -> list[bytes]:
-        """Return a block locator that starts this many blocks below the tip."""
+        """Return a `getheaders` block locator that starts `depth` blocks below the tip."""
         hashes, height, step = [], self.height - depth, 1
         bottom = 0 if self._start is None else self._start.height
         while height > bottom:
@@ -148,9 +148,9 @@ class Headers:
         return [*hashes, self.hash_at(bottom)]
 
     def connect(self, batch: Sequence[BlockHeader], now_s: int) -> bool:
-        """Validate and store headers that extend a known one. Return True if they are now in the best chain.
+        """Validate and store headers that extend a known header. Return True if they are now in the best chain.
 
-        Processes share the file, so another may already have stored them.
+        Several processes share the header file, so the headers may already be stored.
 
         Raises:
             ChainFault: the headers do not connect or break a consensus rule.
@@ -241,12 +241,12 @@ class Headers:
         return before in {None, heads[0]} and self.filter_header(first) in {None, heads[1]}
 
     def clear_filter_headers(self) -> None:
-        """Delete all stored filter headers, after they turned out to be wrong."""
+        """Delete all stored filter headers. Call this when they have turned out to be wrong."""
         with self._writing():
             self._db.execute("UPDATE head SET filter = NULL")
 
     def store_filter_headers(self, first: int, heads: Sequence[bytes], stop_hash: bytes) -> None:
-        """Store filter headers from this height up to the block `stop_hash`, unless that block was replaced."""
+        """Store the filter headers from height `first` to the block `stop_hash`. Raise ChainFault after a reorg."""
         with self._writing():
             if self.hash_at(first + len(heads) - 1) != stop_hash:  # by another command that shares this file
                 raise ChainFault("the chain was reorganised during the sync; try again")

@@ -49,17 +49,19 @@ _PRUNED_DEPTH = 288
 """A pruned node serves this many of its newest blocks (BIP 159); Bitcoin Core disconnects when asked for others."""
 
 _NORMAL_LAG, _MAX_LAG = 1, 6
-"""Limits in blocks. A peer beyond `_NORMAL_LAG` is replaced if possible, and one beyond `_MAX_LAG` always."""
+"""How many blocks a peer may be behind. Beyond `_NORMAL_LAG` it is replaced if possible, beyond `_MAX_LAG` always."""
 
 _FEE_SAMPLE_BLOCKS = 3
 """The fee rate is taken from this many of the newest blocks."""
 
 _TRUSTED_FILTER_RATE, _TRUSTED_FILTER_FACTOR = 10.0, 3
-"""A `feefilter` is only a claim. It raises the rate up to 10 sat/vB, or to three times what the blocks paid."""
+"""Caps on how far a peer's unverifiable `feefilter` may raise our fee rate: to 10 sat/vB, or to three times the
+rate paid in recent blocks if that is more.
+"""
 
 
 class _PeerDropped(Exception):
-    """A peer failed and was dropped; the step begins again with the others."""
+    """A peer failed and was disconnected, so the sync must be retried with other peers."""
 
 
 def subsidy_sats(network: Network, height: int) -> int:
@@ -91,7 +93,7 @@ class Nodes(HeaderBackend):
 
     @property
     def where(self) -> str:
-        """The connected peers."""
+        """The addresses of the connected peers, for display."""
         return " and ".join(peer.where for peer in self._peers.connections)
 
     def warnings(self) -> Sequence[str]:
@@ -105,7 +107,7 @@ class Nodes(HeaderBackend):
         return [*pruned, *(peer.takes_no_transactions for peer in connections if peer.takes_no_transactions)]
 
     def hash_at(self, height: int) -> bytes:
-        """Return a hash of the block at this height and of its filter header; empty where none is known."""
+        """Return a digest of the block hash and filter header at `height`, or b"" if the block is unknown."""
         block_hash = self._header_store.hash_at(height)
         return block_hash and double_sha256(block_hash + (self._header_store.filter_header(height) or b""))
 
@@ -133,7 +135,7 @@ class Nodes(HeaderBackend):
             raise _PeerDropped from None
 
     def _common_height(self, connections: Sequence[PeerConnection]) -> int:
-        """Return the newest height of the best chain that all these peers have, and drop one that lags."""
+        """Return the highest best-chain height that all these peers have. A peer that lags too far is dropped."""
         newest = dict[PeerConnection, bytes]()
         for peer in connections:
             with self._dropping_on_fault(peer):
@@ -159,10 +161,10 @@ class Nodes(HeaderBackend):
             raise ChainFault(f"{peer.where}: it is {lag} blocks behind")
 
     def _sync_headers(self, peer: PeerConnection) -> bytes:
-        """Store a peer's new headers; return the hash of its newest block on the best chain, empty if unknown.
+        """Store a peer's new headers. Return the hash of its newest block on the best chain, or b"" if unknown.
 
-        A peer answers with nothing if its tip is in the locator. So the locator starts below our tip, and once more
-        further down: then the answer ends at the peer's tip.
+        A peer sends no headers if the locator contains its tip, which would not reveal that tip. So the locator
+        starts one block below our tip and, if the reply is empty, further down.
         """
         for depth in (1, _MAX_LAG + 1):
             locator = self._header_store.locator(depth)
@@ -193,7 +195,10 @@ class Nodes(HeaderBackend):
         return newest
 
     def _sync_filter_headers(self, connections: Sequence[PeerConnection], tip: int) -> None:
-        """Store a filter header for each block. The newest known one is compared again: its source may have lied."""
+        """Fetch and store the filter headers up to `tip`. Raise Disagreement if the peers send different ones.
+
+        The newest stored filter header is fetched again too, in case the peers that supplied it lied.
+        """
         first, restarted = self._header_store.first_without_filter(), False
         first = max(self.first, tip if first is None else min(tip, first - 1))
         while first <= tip:
@@ -220,14 +225,14 @@ class Nodes(HeaderBackend):
     def _fetch_filter_headers(
         self, peer: PeerConnection, first: int, last: int, stop_hash: bytes
     ) -> Sequence[bytes]:
-        """Fetch the filter headers of these heights, preceded by the one before them."""
+        """Fetch the filter headers from height `first - 1` to `last` from one peer."""
         with self._dropping_on_fault(peer):
             reply = peer.ask(
                 GetCFHeaders(BlockFilterType.BASIC, first, stop_hash), "cfheaders", CFHeaders.parse
             )
             heads = reply.filter_headers
             if len(heads) != last - first + 1 or reply.stop_hash != stop_hash:
-                raise ChainFault(f"{peer.where}: not the filter headers asked for")
+                raise ChainFault(f"{peer.where}: received other filter headers than were requested")
             return reply.previous_filter_header, *heads
 
     # Blocks.
@@ -268,7 +273,9 @@ class Nodes(HeaderBackend):
             if reply.block_hash != self._header_store.hash_at(
                 height
             ) or head != self._header_store.filter_header(height):
-                raise ChainFault(f"{peer.where}: not the filter of block {height}")
+                raise ChainFault(
+                    f"{peer.where}: the filter of block {height} does not match its filter header"
+                )
             filters.append(reply.filter_bytes)
         return filters
 
@@ -316,7 +323,7 @@ class Nodes(HeaderBackend):
         return max(paid, min(self.least_rate_kvb() / 1000, trusted))
 
     def least_rate_kvb(self) -> int:
-        """Return the lowest `feefilter` of the peers that take transactions: one peer is enough to relay."""
+        """Return the lowest `feefilter` (sat/kvB) of the peers that accept transactions, as one relay is enough."""
         return min(
             (peer.fee_filter_kvb for peer in self._peers.connections if not peer.takes_no_transactions),
             default=0,

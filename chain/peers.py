@@ -20,8 +20,8 @@ _NO_FILTERS = "serves no block filters (Bitcoin Core: blockfilterindex=1, peerbl
 class Peers:
     """The open peer connections, and the addresses that can replace them.
 
-    In each round an address is tried once, and once more after a lost connection. This guarantees that every
-    loop which drops a peer and retries terminates.
+    Between calls to `new_round`, each address is tried once, and once more after a lost connection. A loop that
+    drops a peer and retries therefore always terminates.
     """
 
     def __init__(
@@ -44,7 +44,7 @@ class Peers:
         self.new_round()
 
     def new_round(self) -> None:
-        """Start a new round, in which every address may be tried again."""
+        """Forget which addresses were tried or failed, so that every address may be tried again."""
         self._untried = iter(self._addresses)
         self._tried = {peer.address for peer in self.connections}
         self._reconnected: set[Address] = set()
@@ -105,7 +105,7 @@ class Peers:
         return peer
 
     def drop(self, peer: PeerConnection, fault: ChainFault) -> None:
-        """Close a connection that failed. If it was only lost, its address is tried again after the others."""
+        """Close a failed peer's connection. If the connection was merely lost, retry the address after the others."""
         peer.close()
         self.connections.remove(peer)
         text = self._faults[peer.address] = (
@@ -148,7 +148,7 @@ class Peers:
                 yield address
 
     def agreed(self) -> None:
-        """Store the connected public peers as good ones, after they agreed about the chain."""
+        """Store the connected public peers for reuse. Call this after they have agreed about the chain."""
         for peer in self.connections:
             if self._public is not None and peer.address not in self._stored:
                 self._stored.add(peer.address)

@@ -22,10 +22,10 @@ SEEDS = {
     Network.SIGNET: ("seed.signet.bitcoin.sprovoost.nl", "seed.signet.achownodes.xyz"),
     Network.REGTEST: (),
 }
-"""Bitcoin Core's seeds (`kernel/chainparams.cpp`), without the three that it marks as unable to select by `x49`."""
+"""The DNS seeds from Bitcoin Core's `kernel/chainparams.cpp`, except three that lack the `x49` service filter."""
 
 _WITH_FILTERS = "x49."
-"""Asks a seed for nodes with NODE_NETWORK, NODE_WITNESS and NODE_COMPACT_FILTERS only."""
+"""The subdomain that asks a DNS seed only for nodes with NODE_NETWORK, NODE_WITNESS and NODE_COMPACT_FILTERS."""
 
 _PER_SEED = 6
 

@@ -17,7 +17,7 @@ Progress = Callable[[int, int], None]
 
 
 class Step(StrEnum):
-    """A part of a sync that can take long."""
+    """A phase of a chain sync that is slow enough to report progress for."""
 
     HEADERS = "block headers"
     FILTER_HEADERS = "filter headers"
@@ -55,7 +55,7 @@ class NotTaken(ChainFault):
 
 
 class NoEvidence(ChainFault):
-    """A transaction was sent, but its acceptance could not be verified. It may still confirm."""
+    """A transaction was broadcast, but no backend showed that it accepted it. The transaction may still confirm."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,8 +129,7 @@ class Source(Protocol):
         """Return the hash of the block at `height` in display order, or empty bytes if it is unknown."""
 
     def hash_at(self, height: int) -> bytes:
-        """Return a digest that changes if the block at `height`, or the backend's view of its contents,
-        changes.
+        """Return a digest that changes if the block at `height`, or the backend's view of its contents, changes.
 
         The result is empty for a height above the tip or below the backend's first block.
         """
@@ -151,13 +150,13 @@ class Source(Protocol):
         """Yield (height, transactions) in order for each block from `first` to `last` that may involve `scripts`."""
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:
-        """Return height and txid of the confirmed transactions that the source lists for the scripts asked so far.
+        """Return (height, txid) of each confirmed transaction that the backend lists for the scripts queried so far.
 
-        Only an Electrum server has such a list, and it may add to a block that was scanned already.
+        Only an Electrum server keeps such a list. It may list a transaction late, after its block was scanned.
         """
 
     def recheck(self, scripts: Iterable[bytes]) -> None:
-        """Forget what is cached about these scripts, because another source contradicts it."""
+        """Discard the cached transaction history of `scripts`, because another backend contradicts it."""
 
     def send(self, raw: bytes) -> None:
         """Broadcast a transaction, and return only with evidence that it was accepted.
@@ -173,7 +172,7 @@ class Source(Protocol):
         """Return an estimate of the current fee rate (sat/vB), based on recent blocks where the backend has them."""
 
     def least_rate_kvb(self) -> int:
-        """Return the fee rate below which the source says that it drops transactions (sat/kvB); 0 if unknown."""
+        """Return the backend's minimum fee rate for accepting transactions (sat/kvB), or 0 if it is unknown."""
 
     def warnings(self) -> Sequence[str]:
         """Return one-line warnings about this backend for the owner."""

@@ -17,7 +17,7 @@ _WAIT_S = 10.0
 
 
 class TextConnection:
-    """A line-based connection. `pinned` is the SHA-256 of the server's certificate. Without it, a CA must sign it."""
+    """A line-based TCP or TLS connection. The certificate must have the SHA-256 `pinned`, or else be CA-signed."""
 
     def __init__(
         self, host: str, port: int, *, secure: bool, pinned: bytes = b"", connector: Connector = DIRECT
@@ -41,7 +41,7 @@ class TextConnection:
         except ssl.SSLCertVerificationError as error:
             plain.close()
             raise ChainFault(
-                f"{self.where}: its certificate is not signed by a trusted authority ({error.verify_message}); "
+                f"{self.where}: the TLS certificate is not signed by a trusted authority ({error.verify_message}); "
                 "if it is the right one, give its SHA-256 with `assent chain use URL --certificate HEX`"
             ) from None
         except ssl.SSLError as error:
@@ -53,7 +53,7 @@ class TextConnection:
         if pinned and fingerprint != pinned:
             secured.close()
             raise ChainFault(
-                f"{self.where}: its certificate does not match the pinned one; its SHA-256 is {fingerprint.hex()}"
+                f"{self.where}: the certificate does not match the pinned one; its SHA-256 is {fingerprint.hex()}"
             )
         return secured
 

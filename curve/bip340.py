@@ -7,7 +7,7 @@ _MAGIC = b"\xda\x6f\xb3\x8c"  # SECP256K1_SCHNORRSIG_EXTRAPARAMS_MAGIC
 
 
 def schnorr_sign(secret: SecretScalar, msg: bytes, aux_rand: bytes) -> bytes:
-    """Sign a message of any length with BIP 340's own nonce derivation (64 bytes).
+    """Return the BIP 340 signature (64 bytes) of a message of any length, using the BIP's nonce derivation.
 
     Args:
         aux_rand: 32 bytes, fresh for each signature where possible.

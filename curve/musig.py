@@ -46,7 +46,7 @@ class KeyAggregate:
     def of(cls, points: Sequence[Point]) -> "KeyAggregate":
         """Aggregate the keys in order (*KeyAgg*). Raise ValueError if there are none or the result is infinity."""
         if not points or any(point.is_infinity for point in points):
-            raise ValueError("an aggregate key needs keys")
+            raise ValueError("key aggregation needs at least one key, and none may be infinity")
         cache = ffi.new(_CACHE)
         keys = ffi.new(PUBKEY_LIST, [point._key for point in points])
         if not succeeded(lib.secp256k1_musig_pubkey_agg(context, ffi.NULL, cache, keys, len(points))):
@@ -215,7 +215,7 @@ class MusigSession:
         return bytes(ffi.buffer(out))
 
     def verify(self, psig: bytes, pubnonce: PubNonce, pubkey: Point) -> bool:
-        """Return True if `psig` is this signer's valid partial signature (*PartialSigVerify*). Malformed is False."""
+        """Return True if `psig` is a well-formed and valid partial signature by `pubkey` (*PartialSigVerify*)."""
         parsed = _parse_psig(psig)
         return parsed is not None and succeeded(
             lib.secp256k1_musig_partial_sig_verify(
@@ -240,7 +240,7 @@ class MusigSession:
 def musig_nonce_agg(pubnonces: Sequence[PubNonce]) -> bytes:
     """Return the aggregate nonce (66 bytes, *NonceAgg*). Either half may be infinity, encoded as 33 zero bytes."""
     if not pubnonces:
-        raise ValueError("there is nothing to aggregate")
+        raise ValueError("nonce aggregation needs at least one public nonce")
     total, out = ffi.new(_AGGNONCE), ffi.new(_BYTES66)
     nonces = ffi.new(_PUBNONCE_LIST, [pubnonce._nonce for pubnonce in pubnonces])
     require(lib.secp256k1_musig_nonce_agg(context, total, nonces, len(pubnonces)))

@@ -129,7 +129,7 @@ class SecretScalar:
             for weight, secret in terms:
                 ffi.memmove(term, secret._live(), 32)
                 if not succeeded(lib.secp256k1_ec_seckey_tweak_mul(context, term, weight.to_bytes())):
-                    raise ValueError("product with zero")
+                    raise ValueError("cannot multiply a secret scalar by zero")
                 if total is None:
                     total, term = term, ffi.new(BYTES32)
                 elif not succeeded(lib.secp256k1_ec_seckey_tweak_add(context, total, term)):
@@ -169,7 +169,7 @@ class SecretScalar:
         """Return self · other. Raise ValueError if `other` is zero."""
         result = self._copy()
         if not succeeded(lib.secp256k1_ec_seckey_tweak_mul(context, result._buffer, _operand(other))):
-            raise ValueError("product with zero")
+            raise ValueError("cannot multiply a secret scalar by zero")
         return result
 
     def masked(self, mask: bytes) -> SecretBytes:
@@ -183,8 +183,7 @@ class SecretScalar:
         return result
 
     def ecdh(self, point: Point) -> SecretBytes:
-        """Return the ECDH secret: the SHA256 of the compressed shared point (32 bytes). The caller must wipe
-        it.
+        """Return the ECDH secret: the SHA256 of the compressed shared point (32 bytes), for the caller to wipe.
 
         Raises:
             ValueError: `point` is infinity.
@@ -198,7 +197,7 @@ class SecretScalar:
         return shared
 
     def expose(self) -> bytes:
-        """Return the secret as 32 ordinary bytes, which cannot be wiped. For sealing, messages and test vectors."""
+        """Return the secret as 32 ordinary bytes, which cannot be wiped. Use only to encrypt, publish or test it."""
         return bytes(ffi.buffer(self._live()))
 
     def wipe(self) -> None:

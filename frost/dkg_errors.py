@@ -146,7 +146,7 @@ class RecoveryAckMsgError(InvalidRecoveryAckError, ValueError):
 
 
 class InvestigationData:
-    """The data kept from a failed step 2 for an investigation: our public share and the secret pads."""
+    """The data that a participant keeps after an invalid share, to identify its sender. Includes secret pads."""
 
     __slots__ = ("enc_secshare", "pads", "participant_id", "pubshare")
 
@@ -159,7 +159,7 @@ class InvestigationData:
         self.pads = pads
 
     def wipe(self) -> None:
-        """Wipe the secret pads."""
+        """Wipe the secret one-time pads that encrypted this participant's shares."""
         for pad in self.pads:
             pad.wipe()
 

@@ -143,7 +143,7 @@ class Transcript(Struct, frozen=True):
             raise ValueError("threshold out of bounds")
         n, rest = divmod(len(data) - 4 - 33 * t, 98)
         if rest or not 1 <= n <= MAX_PARTICIPANTS:
-            raise ValueError("wrong length")
+            raise ValueError("the transcript has the wrong length")
         coms_end = 4 + 33 * t
         keys_end, nonces_end = coms_end + 33 * n, coms_end + 66 * n
         return cls(
@@ -172,6 +172,6 @@ def split_recovery_data(data: bytes) -> tuple[bytes, tuple[bytes, ...]]:
         raise ValueError("threshold out of bounds")
     n, rest = divmod(len(data) - 4 - 33 * t, 98 + 64)
     if rest or not 1 <= n <= MAX_PARTICIPANTS:
-        raise ValueError("wrong length")
+        raise ValueError("the recovery data has the wrong length")
     end = Transcript.len_bytes(t=t, n=n)
     return data[:end], chunks(data[end:], 64)

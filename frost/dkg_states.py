@@ -12,7 +12,7 @@ from frost.errors import SessionStateError
 from frost.simplpedpop import PublicDKGOutput
 
 RecoveryData = NewType("RecoveryData", bytes)
-"""4 + 33·t + 162·n bytes: the transcript and all n signatures on it. Public, but links keys to people."""
+"""The ChillDKG transcript and all n signatures on it (4 + 33·t + 162·n bytes). Not secret, but names participants."""
 
 
 @dataclass(frozen=True, slots=True)

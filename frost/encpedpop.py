@@ -29,7 +29,7 @@ from frost.vss import BIP_TAG, VSSCommitment, sum_scalars
 
 # Encryption
 def serialize_enc_context(t: int, enckeys: Sequence[bytes]) -> bytes:
-    """Return the context that every pad is bound to: the threshold and all participants' encryption keys."""
+    """Return the bytes that bind each encryption pad to this session: the threshold and all encryption keys."""
     return t.to_bytes(4) + b"".join(enckeys)
 
 
@@ -113,7 +113,7 @@ def decrypt_sum(
 
 
 def _add_public(secret: SecretScalar, public: Scalar) -> SecretScalar | None:
-    """Return secret + public, or None if that is zero, which a sender who knows the pad can arrange."""
+    """Return secret + public, or None if the sum is zero, which a malicious sender can cause on purpose."""
     try:
         return secret.add(public)
     except ValueError:

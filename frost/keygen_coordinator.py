@@ -26,14 +26,14 @@ from frost.simplpedpop import PublicDKGOutput
 
 @dataclass(frozen=True, slots=True)
 class Collecting1:
-    """The state in which first messages are collected."""
+    """The coordinator's state while it collects the participants' first key generation messages."""
 
     pmsgs1: dict[int, bytes] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
 class Collecting2:
-    """The state in which second messages are collected, after `cmsg1` (162·n + 33·(t-1) bytes) was created."""
+    """The coordinator's state after it created `cmsg1`, while it collects the participants' second messages."""
 
     cmsg1: bytes = field(repr=False)
     inside: CoordinatorState = field(repr=False)
@@ -43,7 +43,7 @@ class Collecting2:
 
 @dataclass(frozen=True, slots=True)
 class Certified:
-    """The state in which the key exists and acknowledgments are collected. `cmsg2` (64·n bytes) is the certificate."""
+    """The coordinator's state once the key exists, while it collects acknowledgments. `cmsg2` is the certificate."""
 
     cmsg2: bytes = field(repr=False)
     output: PublicDKGOutput
@@ -106,8 +106,7 @@ class KeygenCoordinator:
         return collecting
 
     def investigation(self, participant_id: int) -> bytes:
-        """Return the investigation message (65·n bytes, not confidential) for a participant with an invalid
-        share.
+        """Return the investigation message (65·n bytes, not confidential) for a participant with an invalid share.
 
         The session continues, because the participant's report may be false and all second messages may still
         arrive.

@@ -44,7 +44,7 @@ from frost.errors import ProtocolError, SessionStateError
 
 
 class Started:
-    """The state after creating message 1. A restart loses it, which safely abandons the session."""
+    """A participant's state after creating its first message. It is not stored, so a restart abandons the session."""
 
     __slots__ = ("pmsg1", "state1")
 
@@ -58,8 +58,7 @@ class Started:
 
 @dataclass(frozen=True, slots=True)
 class Failed:
-    """The state after step 2 found a fault. Message 2 was never created, so no participant can complete the
-    session.
+    """The state after step 2 found a fault. Message 2 was never created, so no participant can complete the session.
 
     Attributes:
         error: the fault.
@@ -173,8 +172,7 @@ class KeygenParticipant:
         return undecided
 
     def receive_cinv(self, cinv: bytes) -> ProtocolError:
-        """Process the coordinator's investigation message and return the error that identifies the faulty
-        party.
+        """Process the coordinator's investigation message and return the error that identifies the faulty party.
 
         Raises:
             SessionStateError: there is nothing to investigate.
@@ -230,8 +228,7 @@ class KeygenParticipant:
             raise RecoveryDataError("invalid certificate in recovery data") from e
 
     def recovery_ack(self, hostseckey: HostSeckey, aux_rand: bytes) -> bytes:
-        """Return an acknowledgment (64 bytes). Call it only once the recovery data is stored durably.
-        Repeatable.
+        """Return an acknowledgment (64 bytes). Call it only once the recovery data is stored durably. Repeatable.
 
         Raises:
             SessionStateError: the state is not `Finished`.

@@ -203,7 +203,7 @@ def _deterministic_nonce(
     msg: bytes,
     aux_rand: bytes | None,
 ) -> SecNonce:
-    """Derive a nonce that commits to the signer set. Otherwise replays with other sets would leak the share."""
+    """Derive a nonce bound to the signer set, so that a replay with another set cannot reuse it and leak the share."""
     d = secshare.negate() if tweak_ctx.negates_secret() else secshare
     masked = d if aux_rand is None else d.masked(tagged_hash("BIP0445/aux", aux_rand))
     public = b"".join(
@@ -238,8 +238,7 @@ def partial_sig_verify(
     msg: bytes,
     signer_id: int,
 ) -> bool:
-    """Return True if a signer's partial signature is valid (*PartialSigVerify*). False proves the signer
-    faulty.
+    """Return True if a signer's partial signature is valid (*PartialSigVerify*). False proves the signer faulty.
 
     Args:
         pubnonces: in the order of `signers.ids`.

@@ -23,7 +23,7 @@ POP_TAG = BIP_TAG + "pop message"
 
 
 def pop_prove(secret: SecretScalar, participant_id: int, aux_rand: bytes) -> bytes:
-    """Prove knowledge of the shared secret (64 bytes): BIP 340 with ChillDKG's own tags."""
+    """Return a proof of possession of `secret`: a 64-byte BIP 340 signature that uses ChillDKG's hash tags."""
     P = secret.point()
     d = secret.mul(Scalar(1)) if P.has_even_y() else secret.negate()
     msg = participant_id.to_bytes(4)
@@ -130,8 +130,7 @@ def sum_coms_to_nonconst_terms(coms: Sequence[VSSCommitment]) -> tuple[Point, ..
 
 
 def public_output(sum_coms: VSSCommitment, n: int) -> tuple[PublicDKGOutput, Scalar]:
-    """Return the threshold public key with the public shares, and the Taproot tweak to add to each secret
-    share.
+    """Return the threshold public key with the public shares, and the Taproot tweak to add to each secret share.
 
     Raises:
         UnknownFaultyParticipantError: a key or share is infinity, which only colluding participants can cause.

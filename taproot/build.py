@@ -29,7 +29,7 @@ DUST_SATS = 330
 REPLACEABLE = 0xFFFFFFFD
 
 _TAP_DERIVATION = b"\x16"
-"""The key type of PSBT_IN_TAP_BIP32_DERIVATION (BIP 371)."""
+"""The PSBT field type PSBT_IN_TAP_BIP32_DERIVATION (BIP 371)."""
 
 
 class Coin(Struct, frozen=True):

@@ -25,13 +25,13 @@ class NotEnough(ValueError):
     """The coins do not cover the payments and the fee."""
 
     def __init__(self, missing_sats: int) -> None:
-        super().__init__(f"{missing_sats} sat are missing")
+        super().__init__(f"insufficient funds: {missing_sats} sat are missing")
         self.missing_sats = missing_sats
 
 
 @dataclass(frozen=True, slots=True)
 class Draft:
-    """An unsigned transaction, ready to submit for signing. `vsize` is its maximum size over all quorums."""
+    """An unsigned transaction, ready for signing. `vsize` is its largest possible size, whichever signers sign."""
 
     psbt: bytes
     coins: tuple[Coin, ...]
@@ -192,7 +192,7 @@ def _select(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) ->
 
 
 def _largest_first(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Sequence[Coin]:
-    """Return the fewest coins that cover the payments and fee, or all economical coins if none suffice."""
+    """Return the largest coins that together cover the payments and fee, or all coins worth spending if too few."""
     selected: list[Coin] = []
     scripts = [item.script for item in payments]
     surplus_sats = -sum(item.amount_sats for item in payments)

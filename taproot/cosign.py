@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from btclib_wallet.psbt import Psbt, PsbtIn, PsbtOut
 
 MAX_MUSIG2_FIELDS = 512
-"""The maximum number of nonces, or of partial signatures, per input: eight per quorum of the largest tree."""
+"""The maximum number of MuSig2 nonces, or partial signatures, per input: 8 for each of at most 64 signer sets."""
 
 Way = tuple[WalletKey, Leaf | None]
 """A spending path: an aggregate key, and the single-key leaf that holds it (None for the key path)."""
@@ -138,13 +138,13 @@ def read_contributions(
 def read_ways(
     psbt: bytes, wallet: PublicWallet, spend: Spend, ways: Sequence[Way]
 ) -> tuple[tuple[Contribution, ...], ...]:
-    """Return the result of `read_contributions` for each spending path in `ways`, parsing the PSBT only once."""
+    """Return the MuSig2 nonces and partial signatures in a PSBT for each spend path in `ways`, parsing it once."""
     document = _parse(psbt)
     if len(document.inputs) != len(spend.inputs):
-        raise PsbtRefused("musig2-fields", "psbt", "its inputs do not match the spend")
+        raise PsbtRefused("musig2-fields", "psbt", "the PSBT's inputs do not match the requested transaction")
     for index, psbt_in in enumerate(document.inputs):
         if max(len(psbt_in.musig2_pub_nonces), len(psbt_in.musig2_partial_sigs)) > MAX_MUSIG2_FIELDS:
-            raise PsbtRefused("musig2-fields", f"input {index}", "it carries far too many MuSig2 fields")
+            raise PsbtRefused("musig2-fields", f"input {index}", "the input has too many MuSig2 fields")
     rounds = {
         way: _Round() for way in dict.fromkeys(ways) if _has_contributions(document, wallet, spend, way)
     }
@@ -184,7 +184,9 @@ def _collect(psbt_in: PsbtIn, index: int, key: WalletKey, suffix: bytes, collect
     """Collect one input's nonces and partial signatures. Refuse at the first missing nonce, to bound the work."""
     listed = psbt_in.musig2_participant_pub_keys.get(key.key.public_key)
     if listed is not None and list(listed) != _participants(key):
-        raise PsbtRefused("musig2-fields", f"input {index}", "its list of participants is not the wallet's")
+        raise PsbtRefused(
+            "musig2-fields", f"input {index}", "the input's MuSig2 participant list is not the wallet's"
+        )
     for participant in _participants(key):
         nonce = psbt_in.musig2_pub_nonces.get(participant + suffix)
         psig = psbt_in.musig2_partial_sigs.get(participant + suffix)
@@ -194,7 +196,9 @@ def _collect(psbt_in: PsbtIn, index: int, key: WalletKey, suffix: bytes, collect
             collected.psigs.setdefault(participant, []).append(bytes(psig))
         if len(collected.nonces.get(participant, ())) not in {0, index + 1}:
             where = f"participant {participant.hex()}"
-            raise PsbtRefused("musig2-fields", where, "its nonces are present in only some inputs")
+            raise PsbtRefused(
+                "musig2-fields", where, "the participant's nonces are present in only some inputs"
+            )
 
 
 def _read_round(key: WalletKey, collected: _Round, count: int) -> tuple[Contribution, ...]:
@@ -212,15 +216,15 @@ def _checked_contribution(
 ) -> Contribution:
     where = f"participant {public_key.hex()}"
     if not nonces:
-        raise PsbtRefused("musig2-fields", where, "it gave partial signatures without nonces")
+        raise PsbtRefused("musig2-fields", where, "the participant gave partial signatures without nonces")
     if psigs and len(psigs) != count:
         raise PsbtRefused(
             "musig2-fields",
             where,
-            f"its partial signatures are present in only {len(psigs)} of {count} inputs",
+            f"the participant's partial signatures are present in only {len(psigs)} of {count} inputs",
         )
     if len(set(nonces)) != count:
-        raise PsbtRefused("musig2-fields", where, "it uses the same nonce for two inputs")
+        raise PsbtRefused("musig2-fields", where, "the participant uses the same nonce for two inputs")
     if any(len(nonce) != _PUBNONCE_BYTES for nonce in nonces):
         raise PsbtRefused("musig2-fields", where, "a public nonce must be 66 bytes")
     for psig in psigs:
@@ -359,11 +363,13 @@ def _parse(psbt: bytes) -> Psbt:
 
 
 def _serialize(document: Psbt) -> bytes:
-    with faults_refused("malformed", "psbt", "it cannot be written"):
+    with faults_refused("malformed", "psbt", "the PSBT cannot be serialised"):
         return bytes(cast(Any, document).serialize(check_validity=False))
 
 
 def _path(coin: SpendInput) -> WalletPath:
     if coin.path is None:
-        raise PsbtRefused("foreign-input", str(coin.outpoint), "this wallet does not derive it")
+        raise PsbtRefused(
+            "foreign-input", str(coin.outpoint), "this wallet does not derive the input's script"
+        )
     return coin.path

@@ -1,4 +1,4 @@
-"""Checks a PSBT's key derivation fields against the wallet. They are only hints, and a false one is refused."""
+"""Checks a PSBT's key derivation fields against the wallet. The fields are optional, but a false one is refused."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def claimed_path(wallet: PublicWallet, origins: Origins, where: str) -> WalletPa
             )
         paths.update((path, tuple(leaves)) for path in matching if path is not None)
     if len({path for path, _ in paths}) > 1:
-        raise PsbtRefused("wrong-derivation", where, "its derivations name different addresses")
+        raise PsbtRefused("wrong-derivation", where, "the derivation fields name different addresses")
     for path, hashes in paths:
         if not set(hashes) <= {leaf.hash for leaf in wallet.leaves_at(path)}:
             raise PsbtRefused(

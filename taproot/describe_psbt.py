@@ -112,7 +112,7 @@ def inspect_psbt(
     from btclib_wallet.psbt import Psbt
 
     frame = read_frame(psbt)
-    with faults_refused("malformed", "psbt", "it cannot be read"):
+    with faults_refused("malformed", "psbt", "the PSBT cannot be read"):
         parsed = Psbt.parse(psbt, check_validity=False)
 
         def path_of(script: bytes) -> WalletPath | None:
@@ -187,7 +187,7 @@ def _with_swap(output: OutputFacts, fields: Map, wallet: PublicWallet | None) ->
         return replace(
             output,
             unproven=Unproven(
-                "swap-output", "its wallet is not available, or the PSBT has too many swaps to verify"
+                "swap-output", "the swap's wallet is not available, or the PSBT has too many swaps to verify"
             ),
         )
     plain = SpendOutput(0, output.amount_sats, output.script, output.address, "p2tr", output.path)

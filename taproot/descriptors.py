@@ -12,7 +12,7 @@ MAX_DESCRIPTOR_CHARS = 256 * 1024
 """The maximum descriptor length. The largest tree, 64 quorums of ten keys, takes about 100,000 characters."""
 
 MAX_LIST_DESCRIPTOR_CHARS = 1_500
-"""The maximum length of a descriptor that only lists payment destinations."""
+"""The maximum length of a descriptor that a policy uses to list payment destinations."""
 
 _PRIVATE_KEY = re.compile(
     r"(?<![0-9A-Za-z])(?:[a-zA-Z]prv|[59KLc][1-9A-HJ-NP-Za-km-z]{50,51}(?![0-9A-Za-z]))"
@@ -37,10 +37,10 @@ def descriptor_scripts(text: str, first: int, last: int, network: Network) -> tu
         private key.
     """
     if len(text) > MAX_LIST_DESCRIPTOR_CHARS:
-        raise ValueError("it is too long, or not plain text")
+        raise ValueError("the descriptor is too long, or not plain text")
     branches = branch_scripts(text, range(first, last + 1), network)
     if len(branches) != 1:
-        raise ValueError("it has two branches (`<0;1>`): name one of them")
+        raise ValueError("the descriptor has two branches (`<0;1>`): name one of them")
     return branches[0]
 
 
@@ -56,23 +56,23 @@ def branch_scripts(text: str, indexes: range, network: Network) -> tuple[tuple[b
     from btclib_wallet.descriptors import multipath_descriptors, strip_checksum
 
     if len(text) > MAX_DESCRIPTOR_CHARS or not text.isascii():
-        raise ValueError("it is too long, or not plain text")
+        raise ValueError("the descriptor is too long, or not plain text")
     if _PRIVATE_KEY.search(text):
-        raise ValueError("it holds a private key")
+        raise ValueError("the descriptor holds a private key")
     if "#" not in text:
-        raise ValueError("it has no checksum (`#...` at its end)")
+        raise ValueError("the descriptor has no checksum (`#...` at its end)")
     if max(text.count("{"), text.count("(") // 8) > _MAX_DEPTH * 8 or text.count(";") > 4096:
-        raise ValueError("it is nested too deeply")
+        raise ValueError("the descriptor is nested too deeply")
     try:
         strip_checksum(text)
         branches = multipath_descriptors(text) if "<" in text else [text]
         if len(branches) > _MAX_BRANCHES:
-            raise ValueError("it has more than two branches")
+            raise ValueError("the descriptor has more than two branches")
         return tuple(_expanded(branch, indexes, network) for branch in branches)
     except ValueError:
         raise
     except Exception as fault:
-        raise ValueError(f"it cannot be read ({type(fault).__name__})") from None
+        raise ValueError(f"the descriptor cannot be read ({type(fault).__name__})") from None
 
 
 def _expanded(text: str, indexes: range, network: Network) -> tuple[bytes, ...]:
@@ -80,7 +80,7 @@ def _expanded(text: str, indexes: range, network: Network) -> tuple[bytes, ...]:
 
     descriptor = parse(text, network.value)
     if not descriptor.is_ranged:
-        raise ValueError("it has no range (`/*`)")
+        raise ValueError("the descriptor has no range (`/*`)")
     return tuple(bytes(descriptor.script_pub_key(i).script) for i in indexes)
 
 

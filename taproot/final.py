@@ -71,7 +71,7 @@ def finish(
     from btclib_wallet.psbt import Psbt
 
     witnesses = _witnesses(spend, tasks, signatures)
-    with faults_refused("wrong-final", "psbt", "it cannot be finalised"):
+    with faults_refused("wrong-final", "psbt", "the PSBT cannot be finalised"):
         # `read_spend` has validated these exact bytes, and the result is verified below.
         final_psbt, tx = _finalise_and_extract(Psbt.parse(psbt, check_validity=False), witnesses)
         _verify(tx, spend, tasks)
@@ -86,7 +86,7 @@ def finish_transaction(spend: Spend, tasks: tuple[SigningTask, ...], signatures:
         ValueError: `signatures` does not have one entry per input.
     """
     witnesses = _witnesses(spend, tasks, signatures)
-    with faults_refused("wrong-final", "transaction", "it cannot be finalised"):
+    with faults_refused("wrong-final", "transaction", "the transaction cannot be finalised"):
         witness_data = b"".join(
             compact_size(len(witness)) + b"".join(map(sized, witness)) for witness in witnesses
         )
@@ -110,7 +110,7 @@ def _witness(task: SigningTask, signatures: Sequence[bytes]) -> tuple[bytes, ...
     """Return one input's witness: its signatures, then for a leaf the script and control block (BIP 341)."""
     keys, needed = (1, 1) if task.leaf is None else (len(task.leaf.keys), task.leaf.needed)
     if len(signatures) != keys or sum(1 for one in signatures if one) != needed:
-        text = f"it needs {needed} signatures, with one entry for each of its {keys} keys"
+        text = f"the input needs {needed} signatures, with one entry for each of its {keys} keys"
         raise PsbtRefused("wrong-final", f"input {task.index}", text)
     items = tuple(_witness_item(task.sighash_type, signature) for signature in signatures)
     if task.leaf is None:
@@ -167,14 +167,16 @@ def _verify(tx: bytes, spend: Spend, tasks: tuple[SigningTask, ...]) -> None:
     second = wallycore.tx_from_bytes(tx, wallycore.WALLY_TX_FLAG_USE_WITNESS)
     same = stripped == spend.unsigned_tx and double_sha256(stripped) == spend.txid
     if not same or bytes(wallycore.tx_get_txid(second)) != spend.txid:
-        raise PsbtRefused("wrong-final", "transaction", "it is not the one that was signed")
+        raise PsbtRefused(
+            "wrong-final", "transaction", "the final transaction is not the one that was signed"
+        )
     vsize = (3 * len(stripped) + len(tx) + 3) // 4  # BIP 141
     same = bytes(wallycore.tx_to_bytes(second, wallycore.WALLY_TX_FLAG_USE_WITNESS)) == tx
     if not same or not spend.signed_vsize <= vsize <= spend.most_vsize:
         raise PsbtRefused(
             "wrong-final",
             "transaction",
-            "it changes when parsed and serialised again, or has an unexpected size",
+            "the final transaction changes when parsed and serialised again, or has an unexpected size",
         )
     for stack, coin, task in zip(stacks, spend.inputs, tasks, strict=True):
         _verify_input(stack, coin, task)
@@ -189,7 +191,7 @@ def _split_witnesses(tx: bytes, spend: Spend) -> tuple[bytes, list[tuple[bytes, 
     except PsbtRefused as refused:
         raise ValueError(str(refused)) from None
     if marker != _WITH_WITNESSES or cursor.left != 4:
-        raise ValueError("its layout differs from the transaction that was signed")
+        raise ValueError("the final transaction's layout differs from the transaction that was signed")
     return version + rest + cursor.take(4), stacks
 
 
@@ -199,10 +201,12 @@ def _verify_input(stack: tuple[bytes, ...], coin: SpendInput, task: SigningTask)
     items = stack
     if task.leaf is not None:
         if stack[-2:] != (task.leaf.script, task.leaf.control_block):
-            raise PsbtRefused("wrong-final", where, "its witness does not end with the leaf and its proof")
+            raise PsbtRefused(
+                "wrong-final", where, "the witness does not end with the leaf script and control block"
+            )
         keys, items = task.leaf.keys, tuple(reversed(stack[:-2]))
     if len(items) != len(keys):
-        raise PsbtRefused("wrong-final", where, "its witness is not one signature for each key")
+        raise PsbtRefused("wrong-final", where, "the witness does not have one item for each key")
     signed = 0
     for key, item in zip(keys, items, strict=True):
         if item == b"" and task.leaf is not None:
@@ -210,7 +214,7 @@ def _verify_input(stack: tuple[bytes, ...], coin: SpendInput, task: SigningTask)
         if item != _witness_item(task.sighash_type, item[:64]):
             raise PsbtRefused("wrong-final", where, "a witness item is not a valid signature encoding")
         if not schnorr_verify(key, task.sighash, item[:64]):
-            raise PsbtRefused("wrong-signature", where, "its signature does not verify")
+            raise PsbtRefused("wrong-signature", where, "the input's signature does not verify")
         signed += 1
     if signed != (1 if task.leaf is None else task.leaf.needed):
-        raise PsbtRefused("wrong-final", where, "it has the wrong number of signatures")
+        raise PsbtRefused("wrong-final", where, "the witness has the wrong number of signatures")

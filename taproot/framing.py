@@ -62,7 +62,7 @@ class Cursor:
         """Read `size` bytes. Raise PsbtRefused if fewer remain."""
         start, end = self._at, self._at + size
         if end > len(self._data):
-            raise PsbtRefused("malformed", self.where, "it ends in the middle of a field")
+            raise PsbtRefused("malformed", self.where, "the data ends in the middle of a field")
         self._at = end
         return self._data[start:end]
 
@@ -97,10 +97,10 @@ def read_frame(psbt: bytes, *, most: int = MAX_PSBT_BYTES) -> Frame:
         version or a missing count.
     """
     if len(psbt) > most:
-        raise PsbtRefused("too-large", "psbt", f"it has {len(psbt)} bytes, and the limit is {most}")
+        raise PsbtRefused("too-large", "psbt", f"the PSBT has {len(psbt)} bytes, and the limit is {most}")
     cursor = Cursor(psbt, "psbt")
     if not psbt.startswith(_MAGIC):
-        raise PsbtRefused("malformed", "psbt", "it does not start with the PSBT magic")
+        raise PsbtRefused("malformed", "psbt", "the data does not start with the PSBT magic")
     cursor.take(len(_MAGIC))
     global_map = _read_map(cursor, "global map")
     version = _read_version(global_map)
@@ -113,7 +113,7 @@ def read_frame(psbt: bytes, *, most: int = MAX_PSBT_BYTES) -> Frame:
     inputs = tuple(_read_map(cursor, f"input {i}") for i in range(input_count))
     outputs = tuple(_read_map(cursor, f"output {i}") for i in range(output_count))
     if cursor.left:
-        raise PsbtRefused("trailing-bytes", "psbt", f"{cursor.left} bytes follow its end")
+        raise PsbtRefused("trailing-bytes", "psbt", f"{cursor.left} bytes follow the end of the PSBT")
     if outpoints is None:
         outpoints = tuple(_outpoint(fields, f"input {i}") for i, fields in enumerate(inputs))
     return Frame(version, global_map, inputs, outputs, outpoints, unsigned_tx)
@@ -172,17 +172,19 @@ def _read_counts(global_map: Map) -> tuple[int, int]:
 def _outpoint(fields: Map, where: str) -> bytes:
     outpoint = fields.get(_IN_PREVIOUS_TXID, b"") + fields.get(_IN_OUTPUT_INDEX, b"")
     if len(outpoint) != 36:
-        raise PsbtRefused("missing-field", where, "its previous txid or output index is missing or malformed")
+        raise PsbtRefused(
+            "missing-field", where, "the input's previous txid or output index is missing or malformed"
+        )
     return outpoint
 
 
 def _count(global_map: Map, key: bytes) -> int:
     if key not in global_map:
-        raise PsbtRefused("missing-field", "psbt", "its input count or output count is missing")
+        raise PsbtRefused("missing-field", "psbt", "the PSBT's input count or output count is missing")
     cursor = Cursor(global_map[key], "psbt")
     count = cursor.compact_size()
     if cursor.left:
-        raise PsbtRefused("non-canonical", "psbt", "bytes follow a count")
+        raise PsbtRefused("non-canonical", "psbt", "extra bytes follow the PSBT's input or output count")
     return count
 
 
@@ -190,7 +192,7 @@ def _walk_transaction(global_map: Map) -> tuple[bytes, tuple[bytes, ...], int]:
     """Parse a version 0 PSBT's unsigned transaction. Return its bytes, its outpoints and its output count."""
     unsigned_tx = global_map.get(_GLOBAL_UNSIGNED_TX)
     if unsigned_tx is None:
-        raise PsbtRefused("missing-field", "psbt", "it has no unsigned transaction")
+        raise PsbtRefused("missing-field", "psbt", "the PSBT has no unsigned transaction")
     cursor = Cursor(unsigned_tx, "unsigned transaction")
     cursor.take(4)
     inputs = _bounded(cursor.compact_size(), MAX_INPUTS, "inputs")
@@ -198,11 +200,13 @@ def _walk_transaction(global_map: Map) -> tuple[bytes, tuple[bytes, ...], int]:
     outputs = _bounded(cursor.compact_size(), MAX_OUTPUTS, "outputs")
     for index in range(outputs):
         if cursor.number(8) > MAX_MONEY_SATS:
-            raise PsbtRefused("amount-range", f"output {index}", "its amount is out of range")
+            raise PsbtRefused("amount-range", f"output {index}", "the amount is out of range")
         cursor.sized()
     cursor.take(4)
     if cursor.left:
-        raise PsbtRefused("trailing-bytes", cursor.where, f"{cursor.left} bytes follow its end")
+        raise PsbtRefused(
+            "trailing-bytes", cursor.where, f"{cursor.left} bytes follow the end of the transaction"
+        )
     return unsigned_tx, outpoints, outputs
 
 
@@ -216,5 +220,5 @@ def _walk_input(cursor: Cursor) -> bytes:
 
 def _bounded(count: int, limit: int, what: str) -> int:
     if count > limit:
-        raise PsbtRefused("too-large", "psbt", f"it has {count} {what}, and the limit is {limit}")
+        raise PsbtRefused("too-large", "psbt", f"the PSBT has {count} {what}, and the limit is {limit}")
     return count

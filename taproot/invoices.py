@@ -9,7 +9,7 @@ from taproot.scripts import address_to_script, script_to_address
 from taproot.spend import MAX_MONEY_SATS, NODE, Invoice, Network, Unproven, node_of
 
 MAX_INVOICE_CHARS = 7_089
-"""The capacity of a QR code, which is also lnd's limit."""
+"""The maximum invoice length: the capacity of a QR code, which is also lnd's limit."""
 
 _HALF_ORDER = 0x7FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFF5D576E7357A4501DDFE92F46681B20A0
 _LATEST_S = 2**36
@@ -64,7 +64,8 @@ def read_invoice(typed: str, network: Network | None = None) -> Invoice:
     invoice_network = Network.TESTNET4 if decoded.network == "testnet" else Network(decoded.network)
     if network not in {None, invoice_network}:
         raise NotProven(
-            "invoice-network", f"the invoice is for {invoice_network.value}, and this wallet is not"
+            "invoice-network",
+            f"the invoice is for {invoice_network.value}, which is not this wallet's network",
         )
     expires_s = min(decoded.timestamp + decoded.expiry, _LATEST_S)
     return Invoice(
@@ -96,7 +97,7 @@ def _normalise(typed: str) -> str:
 
 
 def read_payee(text: str, network: Network) -> bytes:
-    """Parse an address or `node:KEY` into the form of `SpendOutput.payee`. Raise ValueError if it is invalid."""
+    """Return an address's script, or `NODE` + key for a Lightning `node:KEY`. Raise ValueError if it is invalid."""
     if not text.startswith("node:"):
         return address_to_script(text, network)
     try:

@@ -106,7 +106,7 @@ class ExtendedKey:
         if match["fingerprint"] is None and data.depth:
             raise ValueError("a derived extended key needs its origin; put [fingerprint/path] before it")
         if match["fingerprint"] is not None and len(steps) != data.depth:
-            raise ValueError(f"its origin has {len(steps)} steps, but the key's depth is {data.depth}")
+            raise ValueError(f"the key's origin has {len(steps)} steps, but the key's depth is {data.depth}")
         return cls(
             bytes(data.key),
             bytes(data.chain_code),

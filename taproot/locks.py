@@ -51,17 +51,19 @@ def check_lock_time(leaf: Leaf, version: int, locktime: int, sequences: Sequence
             raise PsbtRefused("lock-time", "psbt", "a relative lock time needs transaction version 2")
         for index, sequence in enumerate(sequences):
             if not _satisfies(sequence, leaf.older):
-                text = f"its sequence does not reach older({leaf.older}), which leaf {leaf.name} demands"
+                text = f"the sequence does not reach older({leaf.older}), which leaf {leaf.name} demands"
                 raise PsbtRefused("lock-time", f"input {index}", text)
     if leaf.after:
         same_unit = (locktime >= AFTER_IS_TIME) == (leaf.after >= AFTER_IS_TIME)
         if not same_unit or locktime < leaf.after:
-            text = f"its lock time does not reach after({leaf.after}), which leaf {leaf.name} demands"
+            text = f"the lock time does not reach after({leaf.after}), which leaf {leaf.name} demands"
             raise PsbtRefused("lock-time", "psbt", text)
         for index, sequence in enumerate(sequences):
             if sequence == _FINAL:
                 raise PsbtRefused(
-                    "lock-time", f"input {index}", "its sequence is final, which disables the lock time"
+                    "lock-time",
+                    f"input {index}",
+                    "the input's sequence is final, which disables the lock time",
                 )
 
 

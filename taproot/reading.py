@@ -45,7 +45,7 @@ _OUT_AMOUNT = b"\x03"
 _SIGNATURE_TYPES = frozenset({0x02, 0x07, 0x08, 0x13, 0x14})
 """PARTIAL_SIG, FINAL_SCRIPTSIG, FINAL_SCRIPTWITNESS, TAP_KEY_SIG, TAP_SCRIPT_SIG."""
 SCRIPT_SIGNATURES = frozenset({0x14})
-"""Field types allowed for a multi-key leaf, where an external cosigner may have signed first."""
+"""The signature field types that a PSBT may already have if it spends a multi-key leaf, from external cosigners."""
 TAPROOT_SIGNATURES = frozenset({0x08, 0x13, 0x14})
 """Field types allowed in a PSBT returned by the last signer: a signature or a final witness."""
 
@@ -61,8 +61,8 @@ class Document(Struct, frozen=True):
 FURTHER = 20_000
 """How many addresses beyond the gap limit an input may be, if the PSBT gives its derivation path.
 
-The reader may not know how many addresses were issued, and that must not make funds unspendable. Spending a
-coin even further out would move the watched range past the addresses in use.
+A node may not know how many addresses were issued, and that must not make funds unspendable. The distance is
+limited because a spend advances the watched range, which could otherwise skip past the addresses in use.
 """
 
 
@@ -103,7 +103,7 @@ def read_spend(
     document = read_document(psbt, SCRIPT_SIGNATURES if leaf is not None and leaf.is_multi else frozenset())
     context = _Context(wallet, leaf, next_receive, next_change)
     inputs, outputs = _read_all(context, document)
-    with faults_refused("malformed", "psbt", "its inputs require incompatible lock times"):
+    with faults_refused("malformed", "psbt", "the inputs require incompatible lock times"):
         locktime = document.psbt.lock_time
     if leaf is not None:
         check_lock_time(leaf, document.psbt.tx_version, locktime, [coin.sequence for coin in inputs])
@@ -130,7 +130,7 @@ def _read_all(
 ) -> tuple[tuple[SpendInput, ...], tuple[SpendOutput, ...]]:
     frame = document.frame
     if sum(map(is_about_swap, (*frame.inputs, *frame.outputs))) > MOST_SWAPS:
-        raise PsbtRefused("too-large", "psbt", f"it has more than {MOST_SWAPS} swaps")
+        raise PsbtRefused("too-large", "psbt", f"the PSBT has more than {MOST_SWAPS} swaps")
     inputs = tuple(
         _read_input(context, i, item, frame.inputs[i]) for i, item in enumerate(document.psbt.inputs)
     )
@@ -171,9 +171,9 @@ def read_document(psbt: bytes, signatures: frozenset[int] = frozenset()) -> Docu
     """
     frame = read_frame(psbt)
     if not frame.inputs:
-        raise PsbtRefused("no-inputs", "psbt", "it has no inputs")
+        raise PsbtRefused("no-inputs", "psbt", "the transaction has no inputs")
     if not frame.outputs:
-        raise PsbtRefused("no-outputs", "psbt", "it has no outputs")
+        raise PsbtRefused("no-outputs", "psbt", "the transaction has no outputs")
     _check_distinct(frame.outpoints)
     for index, fields in enumerate(frame.inputs):
         _check_fields(fields, f"input {index}", signatures)
@@ -190,7 +190,7 @@ def read_document(psbt: bytes, signatures: frozenset[int] = frozenset()) -> Docu
         )
     for index, psbt_in in enumerate(parsed.inputs):
         _check_prevout(psbt_in, frame.inputs[index], frame.outpoints[index], f"input {index}")
-    with faults_refused("malformed", "psbt", "it is not valid"):
+    with faults_refused("malformed", "psbt", "the PSBT is not valid"):
         parsed.assert_valid()
     return Document(parsed, frame, unsigned_tx)
 
@@ -203,9 +203,11 @@ def double_sha256(data: bytes) -> bytes:
 def _check_fields(fields: Map, where: str, signatures: frozenset[int]) -> None:
     """Check an input's raw fields before btclib parses them, so that each fault gets its own code."""
     if {key[0] for key in fields} & _SIGNATURE_TYPES - signatures:
-        raise PsbtRefused("already-signed", where, "it carries a signature already")
+        raise PsbtRefused("already-signed", where, "the input carries a signature already")
     if _IN_WITNESS_UTXO not in fields:
-        raise PsbtRefused("missing-prevout", where, "its amount and script are missing (witness UTXO)")
+        raise PsbtRefused(
+            "missing-prevout", where, "the input's amount and script are missing (witness UTXO)"
+        )
     _check_amount(fields[_IN_WITNESS_UTXO][:8], where)
     sighash = fields.get(_IN_SIGHASH_TYPE, bytes(4))
     if sighash not in (bytes(4), SIGHASH_ALL.to_bytes(4, "little")):
@@ -215,7 +217,7 @@ def _check_fields(fields: Map, where: str, signatures: frozenset[int]) -> None:
 def _parse(psbt: bytes) -> tuple[Psbt, bytes]:
     from btclib_wallet.psbt import Psbt
 
-    with faults_refused("malformed", "psbt", "it cannot be read"):
+    with faults_refused("malformed", "psbt", "the PSBT cannot be read"):
         # Defer btclib's cross-field validation until after our checks, which have more specific codes.
         parsed = Psbt.parse(psbt, check_validity=False)
         missing = [
@@ -224,23 +226,27 @@ def _parse(psbt: bytes) -> tuple[Psbt, bytes]:
             if psbt_out.script_pub_key is None or psbt_out.amount is None
         ]
         if missing:
-            raise PsbtRefused("missing-field", f"output {missing[0]}", "it has no script or no amount")
+            raise PsbtRefused(
+                "missing-field", f"output {missing[0]}", "the output has no script or no amount"
+            )
         # `read_document` validates the transaction along with the PSBT.
         return parsed, bytes(parsed.tx.serialize(include_witness=False, check_validity=False))
 
 
 def _check_prevout(psbt_in: PsbtIn, fields: Map, outpoint: bytes, where: str) -> None:
-    with faults_refused("malformed", where, "its previous output cannot be read"):
+    with faults_refused("malformed", where, "the input's previous output cannot be read"):
         if psbt_in.prev_out.serialize() != outpoint:
-            raise PsbtRefused("reading-disagreement", where, "the two parsers disagree on its outpoint")
+            raise PsbtRefused(
+                "reading-disagreement", where, "the two parsers disagree on the input's outpoint"
+            )
         assert psbt_in.witness_utxo is not None
         if bytes(psbt_in.witness_utxo.serialize()) != fields[_IN_WITNESS_UTXO]:
-            raise PsbtRefused("non-canonical", where, "its witness UTXO is not canonically encoded")
+            raise PsbtRefused("non-canonical", where, "the input's witness UTXO is not canonically encoded")
         if psbt_in.non_witness_utxo is not None and not _is_spent_output(psbt_in, psbt_in.non_witness_utxo):
             raise PsbtRefused(
                 "prevout-mismatch",
                 where,
-                "its previous transaction does not match its outpoint or witness UTXO",
+                "the input's previous transaction does not match its outpoint or witness UTXO",
             )
 
 
@@ -286,16 +292,18 @@ def _own_path(context: _Context, psbt_in: PsbtIn, script: bytes, where: str) -> 
         path = context.find(script)
     elif context.wallet.script(path) != script:
         raise PsbtRefused(
-            "wrong-derivation", where, f"its script is not the one that the wallet derives at {path}"
+            "wrong-derivation", where, f"the input's script is not the one that the wallet derives at {path}"
         )
     elif not context.within_gap(path, further=FURTHER):
         raise PsbtRefused("input-beyond-gap", where, f"{path} is too far beyond the wallet's gap limit")
     if path is None:
         raise PsbtRefused(
-            "foreign-input", where, "its script is not among the wallet's addresses within the gap limit"
+            "foreign-input",
+            where,
+            "the input's script is not among the wallet's addresses within the gap limit",
         )
     if psbt_in.taproot_internal_key not in (b"", context.wallet.internal_key(path)):
-        raise PsbtRefused("wrong-derivation", where, "its internal key is not the wallet's")
+        raise PsbtRefused("wrong-derivation", where, "the input's internal key is not the wallet's")
     _check_leaves(context.wallet, path, psbt_in, where)
     return path
 
@@ -305,13 +313,15 @@ def _check_leaves(wallet: PublicWallet, path: WalletPath, psbt_in: PsbtIn, where
     if not psbt_in.taproot_leaf_scripts and not psbt_in.taproot_merkle_root:
         return
     if not wallet.leaves:
-        raise PsbtRefused("script-path", where, "it names script leaves; this wallet has none")
+        raise PsbtRefused("script-path", where, "the input names script leaves, but this wallet has none")
     if psbt_in.taproot_merkle_root not in (b"", wallet.merkle_root(path)):
-        raise PsbtRefused("unknown-leaf", where, "its merkle root is not the wallet's")
+        raise PsbtRefused("unknown-leaf", where, "the input's merkle root is not the wallet's")
     if psbt_in.taproot_leaf_scripts:
         known = {leaf.control_block: (leaf.script, LEAF_VERSION) for leaf in wallet.leaves_at(path)}
         if any(known.get(control) != leaf for control, leaf in psbt_in.taproot_leaf_scripts.items()):
-            raise PsbtRefused("unknown-leaf", where, "it names a leaf that this wallet has not registered")
+            raise PsbtRefused(
+                "unknown-leaf", where, "the input names a leaf that this wallet has not registered"
+            )
 
 
 def _read_output(context: _Context, index: int, psbt_out: PsbtOut) -> SpendOutput:
@@ -321,11 +331,13 @@ def _read_output(context: _Context, index: int, psbt_out: PsbtOut) -> SpendOutpu
     script = bytes(psbt_out.script_pub_key)
     if node_of(script):
         raise PsbtRefused(
-            "bad-output", where, "its script is unspendable and could be mistaken for a Lightning node ID"
+            "bad-output",
+            where,
+            "the output's script is unspendable and could be mistaken for a Lightning node ID",
         )
     claims = _claims_wallet(context.wallet, psbt_out)
     path = _check_claim(context, psbt_out, script, where) if claims else context.find(script)
-    with faults_refused("bad-output", where, "its script cannot be read"):
+    with faults_refused("bad-output", where, "the output's script cannot be read"):
         kind, address = describe_script(script, context.wallet.network)
     return SpendOutput(
         index=index,
@@ -346,13 +358,15 @@ def _claims_wallet(wallet: PublicWallet, psbt_out: PsbtOut) -> bool:
 def _check_claim(context: _Context, psbt_out: PsbtOut, script: bytes, where: str) -> WalletPath:
     path = claimed_path(context.wallet, psbt_out.taproot_hd_key_paths, where)
     if path is None or context.wallet.script(path) != script:
-        raise PsbtRefused("foreign-change", where, "it claims to be the wallet's own and is not")
+        raise PsbtRefused("foreign-change", where, "the output claims to be the wallet's own and is not")
     if not context.within_gap(path):
         raise PsbtRefused("change-beyond-gap", where, f"{path} is beyond the wallet's gap limit")
     tree = {leaf.script for leaf in context.wallet.leaves_at(path)} if psbt_out.taproot_tree else set()
     other_tree = any(script not in tree for _, _, script in psbt_out.taproot_tree)
     if other_tree or psbt_out.taproot_internal_key not in (b"", context.wallet.internal_key(path)):
-        raise PsbtRefused("wrong-derivation", where, "its internal key or script tree is not the wallet's")
+        raise PsbtRefused(
+            "wrong-derivation", where, "the output's internal key or script tree is not the wallet's"
+        )
     return path
 
 
@@ -363,7 +377,7 @@ def _check_amount(raw: bytes, where: str) -> None:
 
 def _amount(amount_sats: int, where: str) -> int:
     if not 0 <= amount_sats <= MAX_MONEY_SATS:
-        raise PsbtRefused("amount-range", where, "its amount is out of range")
+        raise PsbtRefused("amount-range", where, "the amount is out of range")
     return amount_sats
 
 
@@ -371,9 +385,9 @@ def _fee(inputs: tuple[SpendInput, ...], outputs: tuple[SpendOutput, ...]) -> in
     spent = sum(coin.amount_sats for coin in inputs)
     paid = sum(output.amount_sats for output in outputs)
     if max(spent, paid) > MAX_MONEY_SATS:
-        raise PsbtRefused("amount-range", "psbt", "its amounts total more than 21 million BTC")
+        raise PsbtRefused("amount-range", "psbt", "the amounts total more than 21 million BTC")
     if paid > spent:
         raise PsbtRefused(
-            "outputs-exceed-inputs", "psbt", f"its outputs exceed its inputs by {paid - spent} sat"
+            "outputs-exceed-inputs", "psbt", f"the outputs exceed the inputs by {paid - spent} sat"
         )
     return spent - paid

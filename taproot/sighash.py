@@ -43,7 +43,7 @@ def signing_tasks(
 
 def _path_of(index: int, coin: SpendInput) -> WalletPath:
     if coin.path is None:
-        raise PsbtRefused("foreign-input", f"input {index}", "this wallet does not derive it")
+        raise PsbtRefused("foreign-input", f"input {index}", "this wallet does not derive the input's script")
     return coin.path
 
 
@@ -103,14 +103,14 @@ def agreed_sighashes(
         PsbtRefused: the libraries disagree, or one of them fails.
     """
     input_leaves = leaves or [None] * len(spend.inputs)
-    with faults_refused("sighash-failed", "psbt", "btclib cannot hash it"):
+    with faults_refused("sighash-failed", "psbt", "btclib cannot compute the sighashes"):
         first = btclib_sighashes(
             spend.unsigned_tx,
             [(coin.amount_sats, coin.script_pubkey) for coin in spend.inputs],
             {index: coin.sighash_type for index, coin in enumerate(spend.inputs)},
             {index: leaf.hash for index, leaf in enumerate(input_leaves) if leaf is not None},
         )
-    with faults_refused("sighash-failed", "psbt", "wally cannot hash it"):
+    with faults_refused("sighash-failed", "psbt", "wally cannot compute the sighashes"):
         scripts = {index: leaf.script for index, leaf in enumerate(input_leaves) if leaf is not None}
         second = wally_sighashes(psbt, range(len(spend.inputs)), scripts)
     for index, (by_btclib, by_wally) in enumerate(zip(first, second, strict=True)):

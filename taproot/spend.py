@@ -48,7 +48,7 @@ class WalletPath(Struct, frozen=True, order=True):
 
 
 NODE = b"\xff"
-"""The prefix that marks a payee as a Lightning node ID rather than a script. Outputs of this form are refused."""
+"""The prefix that marks a payee as a Lightning node ID. Output scripts that look like such a payee are refused."""
 
 
 def node_of(payee: bytes) -> bytes:
@@ -93,7 +93,7 @@ class Swap(Struct, frozen=True):
 
 
 class Unproven(Struct, frozen=True):
-    """The reason that a swap proof failed: a policy tag without its `policy-` prefix, and a sentence."""
+    """Why an output could not be verified as a swap: a code (policy tag without `policy-`) and a message."""
 
     code: str
     text: str

@@ -18,7 +18,7 @@ from taproot.wallet import PublicWallet
 MOST_SWAPS = 16
 """The maximum number of swap proofs per PSBT. Each takes a few milliseconds to verify."""
 MOST_RECEIPTS = 64
-"""The maximum number of preimages in a proof. They show a node that earlier swaps are settled."""
+"""The maximum number of preimages that a swap proof may carry to show nodes that earlier swaps were paid."""
 
 _PROPRIETARY_PREFIX = b"\xfc" + sized(b"assent")
 INVOICE, PROVIDER, INDEX, HEIGHT, TERMS, RECEIPTS = (
@@ -57,7 +57,7 @@ def with_proofs(
 
 
 def without_receipts(psbt: bytes) -> bytes:
-    """Return the PSBT without the receipts of earlier swaps in its proofs."""
+    """Return the PSBT without the preimages of earlier swaps that its swap proofs carry."""
     frame = read_frame(psbt)
     outputs = ({key: value for key, value in fields.items() if key != RECEIPTS} for fields in frame.outputs)
     return write_frame([frame.global_map, *frame.inputs, *outputs])
@@ -68,7 +68,10 @@ def proven(output: SpendOutput, fields: Map, wallet: PublicWallet, *, by_recover
     try:
         invoice = read_invoice(fields.get(INVOICE, b"").decode("ascii", errors="replace"), wallet.network)
         if by_recovery:
-            raise NotProven("swap-refund", "a recovery leaf could not refund the swap")
+            raise NotProven(
+                "swap-refund",
+                "a spend by a recovery leaf cannot fund a swap, because that leaf could not refund it",
+            )
         if len(fields.get(INDEX, b"")) != 4:
             raise NotProven("swap-refund", "the proof lacks the index of the wallet's refund key")
         swap = prove(
@@ -114,4 +117,6 @@ def locked_in(fields: Map, script: bytes, wallet: PublicWallet, where: str) -> S
             return swap
     except NotProven:
         pass
-    raise PsbtRefused("wrong-derivation", where, "it is not locked in the swap that it names")
+    raise PsbtRefused(
+        "wrong-derivation", where, "the input's script does not match the swap terms attached to it"
+    )

@@ -129,7 +129,9 @@ def prove(
     if refund != expected.refund.script:
         raise NotProven("swap-refund", "the refund leaf is not spendable by this wallet")
     if internal_key not in {None, expected.internal_key}:
-        raise NotProven("swap-key-path", "its internal key is unknown, and could spend the coins")
+        raise NotProven(
+            "swap-key-path", "the swap's internal key is unknown, so its holder could spend the coins"
+        )
     if script != expected.script:
         raise NotProven("swap-output", "the address does not match the swap's leaves and keys")
     return swap

@@ -1,8 +1,8 @@
 """The Taproot script tree (BIP 341): its merkle root and each leaf's merkle path.
 
 The shape depends only on the order of the leaves: the list is halved recursively, and the first half takes any
-odd leaf. Quorum leaves form one subtree and recovery leaves another. If a wallet has both, they are the two
-children of the root.
+odd leaf. The leaves for the signer sets of a t-of-n MuSig2 wallet (quorum leaves) form one subtree, and
+recovery leaves another. If a wallet has both subtrees, they are the two children of the root.
 """
 
 from __future__ import annotations

@@ -153,7 +153,7 @@ class _Derived:
         return path if path is not None and path.index in spans[path.branch] else None
 
     def use_cache(self, scripts: Mapping[tuple[int, int], bytes]) -> None:
-        """Restart the search with these cached scripts, so that nothing from an earlier cache remains."""
+        """Discard all earlier search results, and let `find` look scripts up in `scripts`, by (branch, index)."""
         self._cached = scripts
         self._paths.clear()
         for branch in BRANCHES:
@@ -333,10 +333,11 @@ class PublicWallet:
         return self._derived.find(script, self._spans(next_receive, next_change))
 
     def use_cached_scripts(self, scripts: Mapping[tuple[int, int], bytes]) -> None:
-        """Let `find` look these scripts up, by branch and index, instead of deriving the whole gap.
+        """Give `find` precomputed scripts, by (branch, index), so that it need not derive every address it searches.
 
-        `find` still derives any script that it reports, so a wrong cache cannot make a foreign script ours. It can
-        hide one of ours that a PSBT gives no derivation path for, which is why a signer must not use a cache.
+        `find` still derives any script that it reports, so a wrong cache cannot make a foreign script look like
+        ours. A wrong cache can hide a wallet script that has no derivation path in the PSBT, so a signer must
+        not use a cache.
         """
         self._derived.use_cache(scripts)
 

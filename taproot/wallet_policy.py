@@ -15,7 +15,7 @@ MAX_NAME = 64
 
 @dataclass(frozen=True, slots=True)
 class WalletPolicy:
-    """A wallet policy: `template` with `@0`, `@1`, ... for the key information in `keys`."""
+    """A BIP 388 wallet policy: a descriptor `template` in which `@0`, `@1`, ... stand for the entries of `keys`."""
 
     name: str
     template: str
@@ -59,6 +59,6 @@ def wallet_policy(wallet: PublicWallet, name: str) -> WalletPolicy:
 
 
 def _identity(key: WalletKey) -> tuple[frozenset[bytes], tuple[int, int]]:
-    """Return what must be unique in a policy: the set of underlying public keys, with the branches."""
+    """Return a key's underlying public keys and branches, the pair that BIP 388 requires to be unique."""
     members = key.participants or (key.key,)
     return frozenset(member.public_key for member in members), key.branches

@@ -13,7 +13,7 @@ __all__ = ["GatewayAddress"]
 
 @dataclass(frozen=True, slots=True)
 class GatewayAddress:
-    """The gateway's address, TLS certificate and allowed origins. `page` is set only if it serves the phone app too."""
+    """The gateway's address, TLS certificate and allowed web origins. `page` has the phone app's files, if served."""
 
     host: str
     port: int

@@ -19,7 +19,7 @@ AT_ONCE = 3
 """Maximum concurrent calls on one path, for each roster member and for all unauthenticated callers together."""
 
 PAUSE_S = 0.1
-"""Seconds for which a finished call still counts against that limit, because it may have cost a disk write."""
+"""Seconds for which a finished call still counts against `AT_ONCE`, to limit how often callers cause disk writes."""
 
 
 class CallEndpoint:

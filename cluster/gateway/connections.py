@@ -84,9 +84,7 @@ class PhoneConnections:
         return (self._reader.fileno(),)
 
     def receive(self) -> list[Arrived]:
-        """Return queued messages without blocking. Each phone gets an equal share, so that none can starve the
-        others.
-        """
+        """Return the queued inbound messages without blocking, with an equal cap per phone so that none is starved."""
         with suppress(BlockingIOError):
             self._reader.recv(MAX_QUEUED_MESSAGES)
         messages = []
@@ -123,9 +121,9 @@ class PhoneConnections:
         return True
 
     def show(self, phone: bytes, messages: Sequence[SignedMessage]) -> None:
-        """Send the messages that this connection has not yet received.
+        """Send a phone those of `messages` (display-only copies) that its current connection has not yet received.
 
-        They fill at most a quarter of the queue, which leaves space for messages addressed to the phone.
+        The copies fill at most a quarter of the queue, which leaves space for messages addressed to the phone.
         """
         connection = self._by_identity.get(phone)
         if connection is None:

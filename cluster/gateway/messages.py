@@ -44,9 +44,7 @@ class Counters:
 
 
 class Members:
-    """Authenticates callers by the roster's identity keys. A member that floods the gateway is locked out for a
-    time.
-    """
+    """Authenticates callers by their roster identity keys, and temporarily locks out those that flood the gateway."""
 
     def __init__(self, coordinator: bytes, names: Mapping[bytes, str]) -> None:
         """Admit the identity keys in `names`. `coordinator` is the identity key of this gateway's coordinator."""

@@ -22,7 +22,7 @@ SEND_S = 30.0
 
 
 class PairingEndpoint:
-    """A WebSocket handler for the phones that hold one invitation."""
+    """A WebSocket handler that decrypts phones' pairing messages, passes them on and encrypts the replies."""
 
     def __init__(self, secret: bytes, receive: Callable[[bytes], bytes]) -> None:
         """Use the invitation's `secret`. `receive` returns the reply to a message, and runs in the gateway's thread."""

@@ -1,4 +1,4 @@
-"""Encrypted backups (parcels) that phones store at the gateway in case they lose their own storage.
+"""Encrypted phone backups, which the gateway stores in case a phone loses its own storage.
 
 The gateway cannot decrypt them.
 """
@@ -18,10 +18,10 @@ __all__ = ["PhoneBackups"]
 
 
 class PhoneBackups:
-    """One file for each phone, holding a random ticket followed by the parcel.
+    """The store of encrypted phone backups: one file per phone, with a random access token (ticket).
 
-    Fetching a parcel requires its ticket, which only this machine's owner can read. A passkey stolen from a
-    cloud account is therefore not enough.
+    Fetching a backup requires its ticket, which only this machine's owner can read. A passkey stolen from a
+    cloud account is therefore not enough to restore the phone.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -29,7 +29,7 @@ class PhoneBackups:
         self._lock = Lock()
 
     def keep(self, phone: str, parcel: bytes) -> bytes:
-        """Store the parcel of the phone with this roster name. A changed parcel gets a new ticket."""
+        """Store the encrypted backup of the phone with this roster name. A changed backup gets a new access token."""
         if len(parcel) > MAX_FILE_BYTES - TICKET_BYTES:
             raise StateError(
                 "the backup is too large for the gateway to store; save each wallet's backup instead",
@@ -41,12 +41,12 @@ class PhoneBackups:
         return b""
 
     def tickets(self) -> dict[str, bytes]:
-        """Return the ticket of each stored parcel, by phone name."""
+        """Return the access token (ticket) for each stored phone backup, by phone name."""
         names = sorted(file.stem.removeprefix("phone-") for file in self._folder.glob("phone-*.parcel"))
         return {name: self._read(name)[:TICKET_BYTES] for name in names}
 
     def give(self, ticket: bytes) -> bytes:
-        """Return the parcel that `ticket` belongs to. Raise StateError if there is none."""
+        """Return the encrypted phone backup whose access token is `ticket`. Raise StateError if there is none."""
         for phone, stored in self.tickets().items():
             if hmac.compare_digest(stored, ticket):
                 return self._read(phone)[TICKET_BYTES:]

@@ -1,4 +1,4 @@
-"""The gateway of a running coordinator: its phone connections, in addition to those of the main transport."""
+"""Runs the WebSocket gateway through which phones reach a running coordinator, alongside its main transport."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ class Phones:
         return self._connections.send(addressee, message, signature)
 
     def show(self, messages_for: Callable[[bytes], Sequence[SignedMessage]]) -> None:
-        """Send each connected phone copies of other parties' messages, for display."""
+        """Send each connected phone `messages_for(phone)`: copies of other parties' messages, for display only."""
         for phone in self._connections.present():
             self._connections.show(phone, messages_for(phone))
 

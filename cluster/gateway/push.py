@@ -37,7 +37,7 @@ PUSH_VERSION = 1
 MAX_ENDPOINT = 2_000
 TIMEOUT_S = 10.0
 TTL_S = 12 * 3600
-"""Seconds for which a push service keeps a notification for an offline phone, and its signature is valid."""
+"""Seconds for which a push service keeps a notification for an offline phone. Also the VAPID token's lifetime."""
 
 GONE = (404, 410)
 MAX_REASON = 200
@@ -117,7 +117,7 @@ class Push:
         return self.key.encode()
 
     def notify(self, phone: bytes) -> bool:
-        """Notify a phone, and return True if its push service accepted that; `failure` says why not."""
+        """Send a phone a push notification. Return True if its push service accepted it; else `failure` says why."""
         endpoint = self._record.phones.get(phone.hex())
         if endpoint is None:
             return False
@@ -125,9 +125,9 @@ class Push:
         return not self._failures[phone]
 
     def _post(self, phone: bytes, endpoint: str) -> str:
-        """Return "" on success, or what went wrong. An expired subscription is deleted."""
+        """POST an empty notification. Return "" on success, or the error text. An expired subscription is deleted."""
         if not self._may_connect(endpoint):
-            return "its push service is not in `push_services` of config.yaml"
+            return "the phone's push service is not listed in `push_services` of config.yaml"
         parts = urlsplit(endpoint)
         secure = parts.scheme == "https"
         connection = HttpConnection(
@@ -187,7 +187,7 @@ class Push:
 
 
 def _reason(body: bytes) -> str:
-    """Return the reason in a refusal's body, escaped and bounded: the push service wrote it."""
+    """Return the reason in a push service's error response, escaped and truncated because it is untrusted."""
     text = body.decode(errors="replace")
     with suppress(msgspec.MsgspecError, RecursionError):
         refusal = msgspec.json.decode(text, type=_Refusal)

@@ -1,7 +1,8 @@
-"""Notify those whose approval is needed, by Web Push and by the `tell` command in config.yaml.
+"""Notifies the people whose approval is needed, by Web Push and by running the `tell` command in config.yaml.
 
-Neither reveals what is waiting. The command runs as written, without a shell, and gets only roster names, in
-its environment. Notifications are sent from a separate thread, so they never block the coordinator.
+Neither kind of notification reveals anything about the request. The command runs as written, without a shell,
+and gets only roster names, in its environment. Notifications are sent from a separate thread, so they never
+block the coordinator.
 """
 
 from __future__ import annotations
@@ -54,9 +55,7 @@ class PushNotifier:
         self._thread.start()
 
     def attend(self, awaited: Mapping[bytes, frozenset[bytes]]) -> None:
-        """Queue notifications for newly awaited parties, without blocking. `awaited` maps each request to its
-        parties.
-        """
+        """Queue notifications, without blocking. `awaited` maps each request to the parties that must approve it."""
         now = self._clock()
         pairs = [(subject, party) for subject, people in awaited.items() for party in people]
         self._since = {pair: self._since.get(pair, now) for pair in pairs}

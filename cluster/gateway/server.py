@@ -77,9 +77,7 @@ class Connection:
             await self._socket.send(data)
 
     def mark_authenticated(self) -> None:
-        """Mark the caller as authenticated, which lifts the limits on unauthenticated connections and their
-        messages.
-        """
+        """Mark the caller as authenticated, which lifts the connection and message size limits for unknown callers."""
         self._listener.mark_authenticated(self._socket.transport.get_extra_info("socket").fileno())
         self._socket.protocol.max_message_size = MAX_MESSAGE_BYTES
 
@@ -119,7 +117,7 @@ class Tls:
             ) from None
 
     def renew(self) -> None:
-        """Reload the certificate if its files have changed. The old one stays in use until both new files match."""
+        """Reload the certificate if its files changed. Keep the old one while the new certificate and key mismatch."""
         with suppress(OSError, ssl.SSLError):
             changed_at = self._changed_at()
             if changed_at != self._read_at:

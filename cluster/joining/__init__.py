@@ -1,1 +1,3 @@
-"""The pairing protocol, without I/O: devices agree on one plan, and their owners verify it by comparing codes."""
+"""The pairing protocol, without I/O: devices agree on a roster, charter and policies (the plan), and their
+owners compare confirmation codes to verify that all devices received the same plan.
+"""

@@ -23,7 +23,7 @@ Roles = tuple[tuple[str, int], ...]
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """The payments up to `max_sats`, to `payees` (as a policy names them), within `budgets`. None means no limit."""
+    """A set of payments: up to `max_sats`, to `payees` (policy names), within `budgets`. None means no limit."""
 
     max_sats: int | None = None
     payees: frozenset[str] | None = None
@@ -40,7 +40,7 @@ class Scope:
 
 @dataclass(frozen=True, slots=True)
 class Approvers:
-    """One sufficient set of approvals: the approvers in `roles`, and the owners of `owners` of the `nodes`."""
+    """A set of approvals that suffices: the approvers counted in `roles`, plus `owners` of the owners of `nodes`."""
 
     roles: Roles = ()
     owners: int = 0
@@ -49,7 +49,7 @@ class Approvers:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A range of payments, and the alternative sets of approvals that get one signed. With none, it is refused."""
+    """A set of payments, and the alternative approvals that get them signed. No alternatives means refusal."""
 
     scope: Scope
     alternatives: tuple[Approvers, ...]
@@ -110,7 +110,10 @@ def _narrowest_first(scope: Scope) -> tuple[float, float, int, str]:
 
 
 def _demand(policy: Profile, scope: Scope, earlier: Sequence[Scope], has_budgets: bool) -> _Demand | None:
-    """Return the least that a node demands of a payment in `scope` and in no `earlier` one, or None if it refuses."""
+    """Return the fewest approvals that `policy` needs for a payment in `scope` but in no `earlier` scope.
+
+    Return None if the policy refuses all such payments.
+    """
     shown = {"sent_up_to", "pays_only", "velocity"} if has_budgets else {"sent_up_to", "pays_only"}
     demands = []
     for tier in _tiers(policy):
@@ -131,7 +134,7 @@ def _demand(policy: Profile, scope: Scope, earlier: Sequence[Scope], has_budgets
 
 
 def _common(demands: Sequence[Roles]) -> Roles:
-    """Return the approvers that every one of the demands requires."""
+    """Return, for each role, the smallest number of approvers that any of the demands requires."""
     counts = {role: min(dict(roles).get(role, 0) for roles in demands) for role, _ in demands[0]}
     return tuple(sorted((role, count) for role, count in counts.items() if count))
 
@@ -149,7 +152,7 @@ def _alternatives(demands: Mapping[str, _Demand | None], threshold: int) -> tupl
 
 
 def _approvers(demands: Mapping[str, _Demand], threshold: int, roles: Roles) -> Approvers | None:
-    """Return who must approve besides `roles` for `threshold` of these nodes to sign, or None if they are too few."""
+    """Return the approvals with which `threshold` of these nodes sign, or None if there are fewer nodes than that."""
     if len(demands) < threshold:
         return None
     asking = tuple(name for name, demand in demands.items() if demand.owner)

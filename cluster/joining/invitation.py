@@ -1,4 +1,4 @@
-"""The invitation: the first device's address, and a secret that keeps uninvited peers out.
+"""The pairing invitation: the address of the device that ran `assent start`, and a secret that keeps others out.
 
 In `192.168.1.20:7711/abcd-efgh-...` the address is plain text, so that the user can replace it. The rest
 encodes 128 bits and a checksum. A leaked invitation does not endanger funds, because the confirmation codes
@@ -32,14 +32,14 @@ _MISREAD = str.maketrans({"0": "o", "1": "l", "8": "b"})
 
 @dataclass(frozen=True, slots=True)
 class Invitation:
-    """The first device's address (`host:port`) and the secret of one pairing."""
+    """An invitation to one pairing: the pairing server's address (`host:port`) and a shared secret."""
 
     where: str
     secret: bytes = field(repr=False)
 
     @property
     def endpoint(self) -> str:
-        """The first device's address as a ZeroMQ endpoint."""
+        """The pairing server's address as a ZeroMQ endpoint."""
         return f"tcp://{self.where}"
 
     @property

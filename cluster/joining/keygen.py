@@ -1,7 +1,7 @@
-"""The state machine for a node's part after a pairing: approve the wallet, confirm its backup, wait for the others.
+"""The state machine for a node's key generation after pairing: approve the wallet, confirm its backup, and wait.
 
-A node acknowledges a wallet only after reading the backup back from its own storage. So once this machine is done,
-every device has signed that it holds a copy, and an address can be shown.
+A node acknowledges a wallet only after reading the backup back from its own storage. So once the state machine
+finishes, every device has signed that it holds a copy, and an address can be shown.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ __all__ = [
 ]
 
 PATIENCE_MS = 600_000
-"""How long the machine waits in one phase before it raises Waiting."""
+"""How long `Keygen.step` waits for the other devices in one phase before it raises Waiting."""
 
 DECLINED = "keygen-declined"
 """The failure code of a key generation that an owner rejected."""
@@ -40,7 +40,7 @@ DECLINED = "keygen-declined"
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """A node's state of each attempt, keyed by charter digest. A driver may omit what it cannot see."""
+    """A node's state of each key generation attempt, by charter digest. The caller may omit what it cannot see."""
 
     proposed: frozenset[bytes]
     """The unexpired proposals that wait for the owner's approval."""
@@ -58,7 +58,7 @@ class Awaited(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """Sleep briefly and step again. `is_new` is True on the first wait for `awaited`."""
+    """An action: sleep briefly, then call `Keygen.step` again. `is_new` is True on the first wait for `awaited`."""
 
     awaited: Awaited
     is_new: bool
@@ -66,19 +66,19 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Approve:
-    """Approve the proposed wallet with this charter digest, as the node's owner."""
+    """An action: approve, as the node's owner, the proposed wallet whose charter digest is `subject`."""
 
     subject: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class ConfirmBackup:
-    """Store the wallet's backup, read it back, pass it to `check_backup`, and confirm it to the node."""
+    """An action: store the wallet's backup, read it back, pass it to `check_backup`, and confirm it to the node."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finish:
-    """Store and check the backup again, now that it has every acknowledgement, and show the first address."""
+    """The last action: store and check the backup, now with all acknowledgements, and show the first address."""
 
 
 class Keygen:
@@ -117,7 +117,7 @@ class Keygen:
         return self._wait(Awaited.KEY if self._has_approved else Awaited.PROPOSAL, now_ms)
 
     def check_backup(self, wallet: Wallet) -> Wallet:
-        """Return the wallet read from a backup. Raise Misbehaviour if it is not the approved wallet or a retry."""
+        """Return `wallet`. Raise Misbehaviour unless its charter is the approved one or a retry derived from it."""
         if wallet.charter not in self.attempts.values():
             raise Misbehaviour(
                 f"the wallet {self.wallet_name} on this node is not the one that you approved; do not send funds to it",

@@ -1,8 +1,8 @@
-"""The messages between a device and the pairing server. Each repeats all earlier state, so any may be lost or
-resent.
+"""The messages between a device and the pairing server.
 
-Text from the server is never displayed. It reports an error as a code, and `TROUBLE` holds the local message
-for it. A server that could send free text could display the confirmation code that another device expects.
+Each message repeats all earlier state, so any message may be lost or resent. The server reports errors as
+codes, and devices display their own text from `TROUBLE`. If the server could send free text, it could make a
+device display the confirmation code that a second device expects, and so hide an attack.
 """
 
 from __future__ import annotations
@@ -96,16 +96,17 @@ class DeviceMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class Signed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An encoded device message, signed by the identity key in its public part."""
+    """An encoded `DeviceMessage`, with a signature by the sending device's identity key."""
 
     said: bytes
     signature: Bytes64
 
 
 class ServerReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The pairing server's reply: the devices present and expected, then the plan and each device's progress.
+    """The pairing server's reply: the devices present and expected, then the pairing plan and each one's progress.
 
-    `openings`, `yes` (the approvals) and `kept` (True once the plan is stored) are in the plan's device order.
+    `openings` (each device's revealed random bytes), `yes` (the approval signatures) and `kept` (True once a
+    device has stored the plan) are in the plan's device order.
     """
 
     version: int
@@ -140,7 +141,7 @@ def signed(said: DeviceMessage, identity: Identity) -> bytes:
 
 
 def read_device_message(message: bytes) -> tuple[DeviceMessage, PublicPart]:
-    """Decode a device's message and its public part. Raise ValueError if either is malformed or wrongly signed."""
+    """Decode a device's message and the public keys and name in it. Raise ValueError if malformed or badly signed."""
     outer = decode(message, Signed)
     said = decode(outer.said, DeviceMessage)
     try:

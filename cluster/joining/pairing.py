@@ -1,7 +1,7 @@
 """The state machine of one device in a pairing, shared by the command line, the phone and the air-gapped signer.
 
-A driver calls `Pairing.step` in a loop. It stores the step's progress first, then shows its notices, and then carries
-out its action, whose docstring names the method that takes the result.
+The caller runs `Pairing.step` in a loop. For each step it stores the progress, shows the notices and then
+carries out the action. Each action's docstring names the `Pairing` method to call with the result.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ __all__ = [
 ]
 
 SUSPICIOUS_OPENINGS = 3
-"""After this many openings without an approval, the owner is warned before each further one."""
+"""The number of unapproved pairing attempts after which the owner is warned, as each lets an attacker guess once."""
 
 MAX_NAME = 31
 
@@ -65,19 +65,19 @@ class ApprovalsMissing:
 
 @dataclass(frozen=True, slots=True)
 class PlanNotStored:
-    """The devices that have not stored the approved plan yet. Only the first device waits for them."""
+    """A notice of the devices that have not stored the approved plan, for the device that ran `assent start`."""
 
     names: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class ServerSilent:
-    """The pairing server has stopped replying. The machine keeps retrying."""
+    """A notice that the pairing server has stopped replying. This device keeps retrying."""
 
 
 @dataclass(frozen=True, slots=True)
 class RepeatedOpenings:
-    """This device has revealed `count` openings without an approval, so an attacker may be guessing codes."""
+    """A warning that `count` pairing attempts ended without approval, so an attacker may be guessing the codes."""
 
     count: int
 
@@ -87,34 +87,35 @@ Notice = DevicesPresent | ApprovalsMissing | PlanNotStored | ServerSilent | Repe
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Send `message` to the pairing server, then call `receive` with its reply or else `no_reply`."""
+    """An action: send `message` to the pairing server, then call `receive` with the reply, or `no_reply` if none."""
 
     message: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class Compare:
-    """Show the plan and codes to the owner, then call `enter_code` for each device in `asked`, or else `reject`."""
+    """An action: show the pairing plan and codes, then call `enter_code` for each device in `asked`, or `reject`."""
 
     plan: CheckedPlan
     common_words: tuple[str, ...]
     own_code: tuple[str, ...]
     asked: tuple[str, ...]
     suspicious_openings: int
-    """The number of openings revealed without an approval if it calls for a warning, else 0."""
+    """The number of pairing attempts since the owner last approved a plan, if high enough for a warning; else 0."""
 
     @property
     def assumes_one_owner(self) -> bool:
-        """True if fewer codes are checked than several owners need, so the owner must confirm owning all devices.
+        """True if the owner checks only one of several other devices, and so must confirm owning all of them.
 
-        Otherwise a malicious first device could claim a single owner and be the only device whose code is checked.
+        Without that confirmation, a malicious pairing server could falsely claim a single owner, so that the
+        real owners check too few codes to detect it.
         """
         return len(self.asked) < min(2, len(self.plan.seats) - 1)
 
 
 @dataclass(frozen=True, slots=True)
 class Accept:
-    """Store the plan's roster and policy, and `progress` with or after them. Then call `accepted`."""
+    """An action: store the plan's roster and policy, store `progress` no earlier than those, then call `accepted`."""
 
     plan: CheckedPlan
     progress: Progress
@@ -122,7 +123,7 @@ class Accept:
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """The pairing is complete. `message` tells the server so; it may have shut down and need not reply."""
+    """The pairing is complete. Send `message` to tell the server, which may have shut down and need not reply."""
 
     plan: CheckedPlan
     message: bytes
@@ -130,7 +131,7 @@ class Done:
 
 @dataclass(frozen=True, slots=True)
 class Abort:
-    """The pairing has failed for good. Raise `error`."""
+    """An action: raise `error`, because the pairing has failed and cannot be resumed."""
 
     error: ClusterError
 
@@ -148,7 +149,7 @@ class Pairing:
     """One device's pairing, from its first message until it has stored the plan that all owners approved."""
 
     def __init__(self, participant: Participant, progress: Progress, *, is_revealed: bool = False) -> None:
-        """Continue with a participant. `is_revealed` means that an earlier run already counted its opening."""
+        """Wrap a participant. `is_revealed` means that this attempt is already counted in `progress.unanswered`."""
         self.participant = participant
         self.progress = progress
         participant.kept = progress.accepted
@@ -172,7 +173,8 @@ class Pairing:
     ) -> Pairing:
         """Join the pairing of `progress.invitation`, or resume it if the owner has approved its plan.
 
-        `opening` is 32 fresh random bytes. `setup` is the requested wallet, on the first device only.
+        `opening` is 32 fresh random bytes, from which the confirmation codes are derived. `setup` is the
+        requested wallet, given only on the device that ran `assent start`.
         """
         pairing_id = Invitation.read(progress.invitation).meeting
         if progress.agreed is None:
@@ -184,7 +186,10 @@ class Pairing:
 
     @property
     def may_rename(self) -> bool:
-        """True until a plan arrives. After that, a server could use a name clash to obtain another opening."""
+        """True if the device may still retry under another name, which is only until the pairing plan arrives.
+
+        After that, a malicious server could fake a name clash to get another guess at the confirmation codes.
+        """
         return self.participant.read is None
 
     @property
@@ -193,7 +198,7 @@ class Pairing:
         return self.participant.refuses
 
     def step(self) -> Step:
-        """Return the next step. Its progress must be stored before its action is carried out."""
+        """Return the next step. Store `step.store`, if set, before carrying out `step.action`."""
         action = self._next_action()
         store, self._is_stored = None if self._is_stored else self.progress, True
         notices, self._notices = tuple(self._notices), []
@@ -231,9 +236,10 @@ class Pairing:
             self._notices.append(ServerSilent())
 
     def enter_code(self, name: str, typed: str) -> bool:
-        """Check the code typed for the device `name`, and return True if it is right.
+        """Return True if `typed` is the confirmation code of the device `name`.
 
-        The last right code approves the plan. A second wrong code for the same device rejects it.
+        The plan is approved once all required codes are right, and rejected at the second wrong code for one
+        device.
         """
         codes = dict(self.participant.asked)
         if self.is_rejected or self._error is not None:
@@ -254,7 +260,7 @@ class Pairing:
             self.participant.refuses = True
 
     def accepted(self) -> None:
-        """Note that the plan and progress of an `Accept` are stored."""
+        """Record that the caller has stored the plan and progress, as an `Accept` action asked."""
         self.progress = replace(self.progress, accepted=True)
         self.participant.kept = True
 
@@ -353,7 +359,7 @@ def check_network(network: str, requested: str | None = None) -> None:
 
 
 def check_name(name: str, max_length: int = MAX_NAME) -> str:
-    """Return `name`, or raise UsageError if a device in a pairing cannot have it."""
+    """Return `name`. Raise UsageError if it is not a valid device name or resembles a confirmation code."""
     if not NAME.fullmatch(name) or len(name) > max_length:
         raise UsageError(
             f"invalid device name; use up to {max_length} characters of a-z, 0-9 and -, not starting with -",
@@ -368,6 +374,6 @@ def check_name(name: str, max_length: int = MAX_NAME) -> str:
 
 
 def _is_code(typed: str, code: Sequence[str]) -> bool:
-    """Return True if `typed` is the confirmation code. Four characters identify a BIP 39 word."""
+    """Return True if `typed` matches `code`. Only four characters per word count, which identify a BIP 39 word."""
     words = typed.lower().replace(",", " ").replace("-", " ").split()
     return [word[:4] for word in words] == [word[:4] for word in code]

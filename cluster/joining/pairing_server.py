@@ -1,7 +1,8 @@
 """The pairing server, which collects each device's messages and replies with the state of the pairing.
 
-It runs in its own process on the first device and is untrusted. If it sends one device a different plan or
-opening, that device's codes change. If it stays silent, it only prevents the wallet from being made.
+The server runs in its own process on the device that ran `assent start`, and is untrusted. If it sends one
+device different data, that device's confirmation codes change and the owners notice. If it stays silent, it
+only prevents the wallet from being made.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from cluster.roster.roster import Roster, RosterError
 __all__ = ["DeviceState", "PairingServer", "PairingServerRecord", "ExpectedDevices"]
 
 PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes]], Plan]
-"""Builds the plan from the public parts, in order of arrival, and the commitments, in the plan's device order."""
+"""Builds the pairing plan from each device's public keys and name (by arrival) and commitment (in roster order)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,9 +37,9 @@ class ExpectedDevices:
     """How many nodes and approvers the server expects, and until when it admits new devices."""
 
     host: bytes
-    """The first device's identity key. No other device is admitted before it."""
+    """The identity key of the device that ran `assent start`. That device must join before any other."""
     beside: tuple[PublicPart, ...]
-    """The first device's coordinator and client, which are in the roster but do not take part in the pairing."""
+    """The coordinator and client of the device that ran `assent start`. They are in the roster but do not pair."""
     nodes: int
     people: int
     ends_at_ms: int
@@ -50,7 +51,7 @@ class ExpectedDevices:
 
 
 class DeviceState(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Everything that one device has sent so far. `file` is its encoded public part."""
+    """Everything that one device has sent to the pairing server. `file` is its encoded public keys, name and role."""
 
     file: bytes
     commitment: Bytes32
@@ -60,7 +61,7 @@ class DeviceState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class PairingServerRecord(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The server state that must survive a restart after the first approval, as a device may have stored the roster."""
+    """The pairing server's stored state. After the first approval a device may rely on it, so it survives restarts."""
 
     plan: bytes
     sitting: tuple[DeviceState, ...]
@@ -94,7 +95,7 @@ class PairingServer:
 
     @property
     def to_keep(self) -> PairingServerRecord | None:
-        """The record to store before the next reply is sent, or None before the first approval."""
+        """The server state to store before the next reply is sent, or None if no owner has approved yet."""
         has_approval = any(device.yes for device in self._devices.values())
         return PairingServerRecord(self.plan, tuple(self._devices.values())) if has_approval else None
 
@@ -109,8 +110,7 @@ class PairingServer:
         return bool(self.plan) and all(device.kept for device in self._devices.values())
 
     def receive(self, message: bytes, now_ms: int) -> bytes:
-        """Process a device's message and return the reply. An invalid message changes nothing and gets an error
-        code.
+        """Process a device's message and return the reply. An invalid message changes nothing and gets an error code.
 
         An empty message only asks which devices are present. A device sends one before it creates its keys.
         """
@@ -124,7 +124,7 @@ class PairingServer:
         return self._reply(error, part.name, is_participant=True)
 
     def _admission_error(self, now_ms: int) -> Trouble:
-        """Return the reason why no new device is admitted, or ""."""
+        """Return the error code ("full" or "expired") if no new device can be admitted, or else ""."""
         if self.plan or len(self._parts) == self.wanted.devices:
             return "full"
         return "expired" if now_ms >= self.wanted.ends_at_ms else ""
@@ -199,7 +199,7 @@ class PairingServer:
         return ""
 
     def _abort(self, trouble: Trouble, part: PublicPart) -> Trouble:
-        """Abort the pairing for all devices, unless every owner has approved and a device may have acted on that."""
+        """Abort the pairing for all devices, unless every owner has approved, as the plan may then be in use."""
         if not self.is_agreed and not self.trouble:
             self.trouble, self.who = trouble, part.name
         return trouble

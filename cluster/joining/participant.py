@@ -1,4 +1,4 @@
-"""The messages and checks of one device in a pairing, whether it is the first device or joins it."""
+"""Builds one device's pairing messages, and validates the pairing server's replies."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ _ERRORS: dict[str, Callable[[str], Refused]] = {
 
 @dataclass(frozen=True, slots=True)
 class OwnIdentity:
-    """This device's public part, its signed encoding (`file`) and its identity key."""
+    """This device's public keys and name (`part`), their signed encoding (`file`), and its secret identity key."""
 
     part: PublicPart
     file: bytes
@@ -70,7 +70,7 @@ class OwnIdentity:
 
 
 class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The owner's approval and the plan that it covers. It is stored before it is sent, so a restart can resume."""
+    """An owner's signed approval and the pairing plan that it covers. Stored before sending, so a restart resumes."""
 
     commitment: Bytes32
     wanted: int
@@ -80,13 +80,13 @@ class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 @dataclass(slots=True)
 class Participant:
-    """One device's view of a pairing. It reveals its opening for one plan only, and never stores the opening."""
+    """One device's state in a pairing. Its `opening` (random bytes) is revealed for one plan only, and never stored."""
 
     meeting: bytes
     me: OwnIdentity
     profile_of: ProfileOf
     opening: bytes = field(repr=False)
-    """32 random bytes, or b"" when resuming after the owner's approval."""
+    """The 32 random bytes that this device commits to and later reveals, or b"" when resuming after approval."""
     commitment: bytes = b""
     read: CheckedPlan | None = None
     words: Words | None = None
@@ -95,20 +95,20 @@ class Participant:
     refuses: bool = False
     kept: bool = False
     begun: PairingSetup | None = None
-    """The wallet that the owner requested, on the first device; None on the others."""
+    """The requested wallet if this device ran `assent start`, else None."""
 
     def __post_init__(self) -> None:
-        """Compute the commitment to the opening, unless one was given."""
+        """Compute `commitment` as the hash of this device's random `opening`, unless a commitment was given."""
         self.commitment = self.commitment or commitment(self.me.part.identity, self.opening)
 
     @classmethod
     def again(cls, pairing: bytes, me: OwnIdentity, profile_of: ProfileOf, agreed: Agreed) -> Participant:
-        """Restore a participant from its stored approval. It only has to collect the other approvals."""
+        """Restore a participant from its owner's stored approval, so that it can wait for the other approvals."""
         read = read_plan(agreed.plan, me.part, agreed.commitment, agreed.wanted, profile_of)
         return cls(pairing, me, profile_of, b"", agreed.commitment, read, yes=agreed.yes)
 
     def send(self) -> bytes:
-        """Return the next signed message for the server. It reveals the opening once a plan has been received."""
+        """Return the next signed message for the server. Once a plan has arrived, it reveals the random `opening`."""
         plan, opening = (b"", b"") if self.read is None else (self.read.digest, self.opening)
         said = DeviceMessage(
             JOINING_VERSION,
@@ -164,7 +164,7 @@ class Participant:
         return tuple((self.read.seats[index].name, self.words.own[index]) for index in self.read.asked)
 
     def agree(self) -> Agreed:
-        """Sign the owner's approval, and return the record to store before `send` includes the approval."""
+        """Sign the owner's approval of the plan, and return a record that must be stored before the next `send`."""
         assert self.read is not None
         assert self.heard is not None
         self.yes = self.me.identity.sign(approval_message(self.read.digest))

@@ -1,4 +1,4 @@
-"""Derive a party's public part from its seed."""
+"""Derives a party's public roster data (public keys, name and role) from its seed."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def part_of(
     listen: str = "",
     person: str = "",
 ) -> PublicPart:
-    """Return the public part of the party with this seed.
+    """Return the public roster data (public keys, name and role) of the party with this seed.
 
     `roles` are the policy roles of a node or approver. `person` names the approver who owns a client.
     """

@@ -1,10 +1,9 @@
-"""The plan that owners approve, its validation, and the codes that prove that all devices received the same
-plan.
+"""The pairing plan (roster, charter and policies), its validation, and the codes that prove all devices got the same.
 
 Each device commits to 32 random bytes (its opening), receives the plan, and then reveals the opening, once per
-command run. A man in the middle must fix all plans before the last honest device reveals, which gives one guess
-per run. It succeeds with probability 2^-33 if the owners compare the common words, and 2^-22 if they only type
-the codes.
+command run. The codes are derived from the plan and all openings. A man in the middle must therefore choose
+each device's plan before the codes are known, and gets one guess per run. A guess succeeds with probability
+2^-33 if the owners also compare the three words shown on all devices, and 2^-22 if they only type the codes.
 """
 
 from __future__ import annotations
@@ -48,14 +47,14 @@ LEAST_THRESHOLD = 2
 """The lowest threshold that pairing accepts, so that no single device can spend."""
 
 COMMON, OWN = 3, 2
-"""The number of words common to all devices, and in each device's confirmation code. A word encodes 11 bits."""
+"""How many words all devices display alike, and how many form a device's confirmation code. A word has 11 bits."""
 
 ProfileOf = Callable[[str], Profile]
 """Parses a policy's text, and raises ValueError if it is invalid."""
 
 
 class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """Everything that the owners approve. `policies` has one entry per node, `commitments` one per device."""
+    """The pairing plan that owners approve: roster, charter, one policy per node and one commitment per device."""
 
     version: int
     set_up: Name
@@ -67,7 +66,7 @@ class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 @dataclass(frozen=True, slots=True)
 class CheckedPlan:
-    """A validated plan, decoded for one of its devices."""
+    """A pairing plan that this device has validated, with its decoded roster, charter and policies."""
 
     exact: bytes
     digest: bytes
@@ -90,7 +89,7 @@ class CheckedPlan:
 
     @property
     def asked(self) -> tuple[int, ...]:
-        """The indexes of the devices whose codes this owner types: the next one, or the next two if owners differ."""
+        """The indexes of the devices whose codes this owner types: the next one, or two with several owners."""
         count = 1 if self.plan.set_up == ONE_OWNER or len(self.seats) == 2 else 2
         return tuple((self.place + step) % len(self.seats) for step in range(1, count + 1))
 
@@ -101,19 +100,22 @@ def devices_of(roster: Roster) -> tuple[Entry, ...]:
 
 
 def commitment(identity: bytes, opening: bytes) -> bytes:
-    """Return the hash that binds a device to its 32-byte opening before it sees the plan."""
+    """Return a device's commitment: the hash of its identity key and the 32 random bytes that it reveals later."""
     return tagged_hash("assent/joining/commitment", identity + opening)
 
 
 def plan_digest(exact: bytes) -> bytes:
-    """Return the digest of an encoded plan, by which openings and approvals refer to it."""
+    """Return the hash of an encoded pairing plan, by which device messages and approvals refer to the plan."""
     return tagged_hash("assent/joining/plan", exact)
 
 
 def read_plan(
     exact: bytes, part: PublicPart, own_commitment: bytes, wanted: int, profile_of: ProfileOf
 ) -> CheckedPlan:
-    """Decode and validate a plan before the opening is revealed. Raise Misbehaviour if it is unacceptable."""
+    """Decode and validate a pairing plan for the device `part`. Raise Misbehaviour if it is unacceptable.
+
+    Call this before the device reveals the random bytes behind `own_commitment`.
+    """
     try:
         plan = decode(exact, Plan)
         roster, charter = decode(plan.roster, Roster), decode(plan.charter, Charter)
@@ -126,26 +128,26 @@ def read_plan(
             raise ValueError("a policy is for another network")
         index = [seat.identity for seat in devices_of(roster)].index(part.identity)
         if plan.commitments[index] != own_commitment:
-            raise ValueError("it lists a commitment that this device did not make")
+            raise ValueError("the plan lists a commitment that this device did not make")
     except ValueError as error:
         raise Misbehaviour(f"the first device sent an invalid plan: {error}", code="invalid-plan") from None
     return CheckedPlan(exact, plan_digest(exact), plan, roster, charter, profiles, index)
 
 
 def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> None:
-    """Raise ValueError if the plan contains anything that the summary would not show, or that needs manual set-up."""
+    """Raise ValueError if the plan has anything that its summary would not show, or that needs manual set-up."""
     devices = len(roster.nodes) + len(roster.people)
     if plan.version != PLAN_VERSION:
-        raise ValueError(f"it has version {plan.version}, expected {PLAN_VERSION}")
+        raise ValueError(f"the plan has version {plan.version}, expected {PLAN_VERSION}")
     if devices < 2 or devices != wanted:
-        raise ValueError(f"it is for {devices} devices, expected {wanted}")
+        raise ValueError(f"the plan is for {devices} devices, expected {wanted}")
     if (len(plan.policies), len(plan.commitments)) != (len(roster.nodes), devices):
-        raise ValueError("it has the wrong number of policies or commitments")
+        raise ValueError("the plan has the wrong number of policies or commitments")
     if (len(roster.coordinators), len(roster.clients)) != (1, 1) or roster.epoch != 1:
-        raise ValueError("its roster has parties that the summary would not show")
+        raise ValueError("the roster has parties that the summary would not show")
     if roster.clients[0].person or any(node.role != node.name for node in roster.nodes):
         # Policies refer to roles, and never count the approval of a person whose own client made the request.
-        raise ValueError("it assigns a role that the summary would not show")
+        raise ValueError("the roster assigns a role that the summary would not show")
     if any(could_be_words(seat.name) for seat in devices_of(roster)):
         raise ValueError("a device's name could be mistaken for a confirmation code")
     if [member.identity for member in charter.members] != [node.identity for node in roster.nodes]:
@@ -169,21 +171,28 @@ class Words:
 def could_be_words(name: str) -> bool:
     """Return True if a device name could be mistaken for a confirmation code.
 
-    An attacker knows which code another device expects, and could have it displayed as a name. The first four
-    characters of each word are enough.
+    An attacker could name a device after the code that an owner is about to be asked for, so that the owner
+    reads the name as the code. Only the first four characters of each word count, as in a typed code.
     """
     prefixes = {word[:4] for word in Mnemonic("english").wordlist}
     return sum(part[:4] in prefixes for part in name.split("-")) >= OWN
 
 
 def match_words(read: CheckedPlan, openings: Sequence[bytes]) -> Words:
-    """Derive the words to compare. Raise Misbehaviour if an opening is missing or does not match its commitment."""
+    """Derive the confirmation codes and common words from the plan and each device's revealed random bytes.
+
+    Raise Misbehaviour if a device's bytes are missing from `openings` or do not match its commitment.
+    """
     if len(openings) != len(read.seats):
-        raise Misbehaviour("the first device omitted a device's opening", code="opening-missing")
+        raise Misbehaviour(
+            "the pairing server omitted a device's random value, which the confirmation codes need",
+            code="opening-missing",
+        )
     for seat, committed, opening in zip(read.seats, read.plan.commitments, openings, strict=True):
         if len(opening) != 32 or commitment(seat.identity, opening) != committed:
             raise Misbehaviour(
-                f"the opening of {seat.name} does not match its commitment", code="opening-mismatch"
+                f"the random value that {seat.name} revealed does not match its earlier commitment",
+                code="opening-mismatch",
             )
     secret = tagged_hash("assent/joining/words", read.digest + b"".join(openings))
     return Words(_words(secret, COMMON), tuple(_words(secret + seat.identity, OWN) for seat in read.seats))

@@ -32,7 +32,7 @@ SET_UPS: Mapping[str, tuple[str, str]] = {
     "company": ("company", "company"),
     "shop": ("solo", "shop"),
 }
-"""For each set-up, the built-in policy of most nodes, and of the last node to join if there are three or more."""
+"""For each kind of set-up, two built-in policies: the default, and the one for the last of three or more nodes."""
 
 _DRAWER = "drawer"
 
@@ -40,7 +40,7 @@ COMPANY = "company"
 """The set-up in which approvers with their own devices also decide on payments."""
 
 TREASURER = "treasurer"
-"""The policy role of those approvers."""
+"""The policy role of the approvers in the company set-up."""
 
 LEAST_TREASURERS = 2
 """The number of treasurers that the company policy requires to approve."""
@@ -48,7 +48,7 @@ LEAST_TREASURERS = 2
 
 @dataclass(frozen=True, slots=True)
 class RequestedWallet:
-    """The wallet that the first device's owner requested."""
+    """The wallet that the user requested with `assent start`."""
 
     set_up: str
     wallet: str
@@ -59,11 +59,10 @@ class RequestedWallet:
 
 @dataclass(frozen=True, slots=True)
 class PairingSetup:
-    """What the first device expects of the plan: the requested wallet, the device counts and its own other
-    parties.
+    """What the device that ran `assent start` expects in the pairing plan: wallet, device counts, coordinator, client.
 
-    Unauthenticated peers can reach the process that builds the plan. If it sent the same wrong plan to all
-    devices, the codes would match, and only the first device could notice.
+    Unauthenticated peers can reach the server process that builds the plan. If that process sent the same wrong
+    plan to all devices, the confirmation codes would match, and only this comparison would reveal it.
     """
 
     wish: RequestedWallet
@@ -74,7 +73,7 @@ class PairingSetup:
     """The text of each built-in policy, by name."""
 
     def check(self, read: CheckedPlan) -> None:
-        """Raise Misbehaviour unless the plan has the requested wallet and policies, and this device's own parties."""
+        """Raise Misbehaviour unless the plan has the requested wallet, policies, coordinator and client."""
         planned = RequestedWallet(read.plan.set_up, read.charter.name, read.charter.t, self.wish.offline)
         if (planned, len(read.roster.nodes), len(read.roster.people)) != (self.wish, self.nodes, self.people):
             raise Misbehaviour(
@@ -105,11 +104,11 @@ def make_plan(
     cluster_id: bytes,
     wallet_id: bytes,
 ) -> Plan:
-    """Return the plan for these devices.
+    """Return the pairing plan (roster, charter and policies) for the devices that joined.
 
     Args:
-        parts: the devices' public parts, in order of arrival.
-        beside: the first device's coordinator and client.
+        parts: each device's public keys, name and role, in order of arrival.
+        beside: the coordinator and client of the device that ran `assent start`.
         commitments: one per device: the nodes sorted by name, then the approvers.
         profiles: the text of each built-in policy, by name.
         cluster_id: 32 random bytes.
@@ -125,7 +124,7 @@ def make_plan(
 def _policies(
     wish: RequestedWallet, latest: str, roster: Roster, profiles: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """Return each node's policy, given that `latest` joined last. Air-gapped signers get one that needs no clock."""
+    """Return each node's policy text. `latest` is the last node to join. Air-gapped signers get a clockless policy."""
     each, last = SET_UPS[wish.set_up]
     has_last = len(roster.nodes) > 2 and not (wish.offline and last == _DRAWER)
     kinds = ({latest: last} if has_last else {}) | dict.fromkeys(wish.offline, _DRAWER)
@@ -165,7 +164,7 @@ def ready_policy(profile: str, name: str, roster: Roster) -> str:
 def built_in_name(
     set_up: str, node: NodeEntry, text: str, roster: Roster, profiles: Mapping[str, str]
 ) -> str:
-    """Return the name of the built-in policy that `text` is for this node and set-up, or "" if it is none."""
+    """Return the name of the set-up's built-in policy that equals `text` once adapted to `node`, or "" if none does."""
     treasurers = sum(TREASURER in person.roles for person in roster.people)
     if set_up == COMPANY and treasurers < LEAST_TREASURERS:
         return ""  # there are too few treasurers to approve a payment

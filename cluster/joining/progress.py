@@ -20,7 +20,7 @@ class Progress(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     on_paper: bool = False
     """True once the owner has typed back two words of the seed phrase."""
     unanswered: int = 0
-    """How many openings this device has revealed since its owner last approved a plan."""
+    """How many pairing attempts have revealed this device's random bytes since its owner last approved a plan."""
     agreed: Agreed | None = None
     accepted: bool = False
     """True once the roster and the policy are stored and active on this device."""

@@ -1,7 +1,7 @@
-"""Describe the policies of a plan to an owner, in this program's own words.
+"""Describes the policies in a pairing plan to an owner, in text that this program generates.
 
-Names were validated when the plan was decoded. A policy that is not built in is untrusted text, which a front end must
-mark on every line: otherwise its author could display the confirmation code that another device expects.
+Names were validated when the plan was decoded. A policy that is not built in is untrusted text, which a front
+end must mark on every line. Otherwise the policy's author could embed a fake confirmation code in it.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ def policy_words(profile: Profile) -> tuple[str, ...]:
 
 
 def built_in_policies(plan: CheckedPlan, built_in: Mapping[str, str]) -> dict[str, str]:
-    """Return the name of each node's policy, for the nodes that have one of the `built_in` texts."""
+    """Map each node whose policy is one of the `built_in` policies to that policy's name."""
     names = {
         node.name: built_in_name(plan.plan.set_up, node, text, plan.roster, built_in)
         for node, text in zip(plan.roster.nodes, plan.plan.policies, strict=True)
@@ -33,7 +33,7 @@ def built_in_policies(plan: CheckedPlan, built_in: Mapping[str, str]) -> dict[st
 
 
 def custom_policies(plan: CheckedPlan, built_in: Mapping[str, str]) -> dict[str, str]:
-    """Return the text of each node's policy, for the nodes that have none of the `built_in` texts."""
+    """Map each node whose policy is not one of the `built_in` policies to its policy text."""
     known = built_in_policies(plan, built_in)
     return {
         node.name: text

@@ -1,6 +1,6 @@
-"""Carry bundles to an air-gapped signer and back. Bundles and answers are stored, so they survive a lock.
+"""Carries signing bundles from a phone to an air-gapped signer, and the signer's answers back.
 
-This module is imported on first use, to save memory on an idle phone.
+Both are stored, so they survive when the phone locks. This module is imported on first use, to save memory.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ Facts = dict[str, object]
 
 
 class RoundTripRecord(Struct, array_like=True, frozen=True):
-    """A bundle, the signer's answer once it is scanned, and the coordinator's last reply to that answer."""
+    """A bundle for the air-gapped signer, its answer once scanned, and the coordinator's last reply to that answer."""
 
     bundle: SignedMessage
     answer: SignedMessage | None = None
@@ -52,7 +52,9 @@ class Carrying:
         self._frames: dict[tuple[str, str, int], Series] = {}
 
     async def export(self, request: str, to: str) -> Facts:
-        """Fetch and store the bundle for the signer named `to`. If that is ambiguous, return the candidates as
+        """Fetch and store a request's bundle for the air-gapped signer named `to`.
+
+        If the coordinator cannot tell which signer is meant, return the candidates' names under the key
         `which`.
         """
         nodes = tuple(node.identity for node in self._roster.nodes if node.name == to)
@@ -76,7 +78,7 @@ class Carrying:
         return {}
 
     async def round_trip(self, request: str) -> Facts:
-        """Return the bundle to carry and the state of its round trip."""
+        """Return a request's bundle for the air-gapped signer, and whether its answer was scanned or submitted."""
         record = self._stored(request)
         brought, reply = self._read(record.bundle), record.told
         header, name_of = brought.header, self._roster.name_of
@@ -93,9 +95,7 @@ class Carrying:
         }
 
     async def frame(self, request: str, form: str, version: int, step: int) -> Facts:
-        """Return one QR frame and the number of frames that a scanner needs. The count is 0 if there would be
-        too many.
-        """
+        """Return QR frame `step` of a bundle, and `count`, the frames a scanner needs (0 if too many to show)."""
         key = request, form, version
         if key not in self._frames:
             with suppress(TooManyFrames):
@@ -110,7 +110,7 @@ class Carrying:
         return {"count": frames.count, "rows": ["".join(map(str, row)) for row in rows]}
 
     async def take(self, request: str, data: bytes, *, is_first: bool, is_all: bool) -> Facts:
-        """Add a file, pasted text or QR frame of the answer. Verify and store the answer once it is complete."""
+        """Add a file, pasted text or QR frame of the air-gapped signer's answer. Verify and store it once complete."""
         if is_first:
             self._collector = Collector()
         progress = self._collector.add(data)
@@ -120,7 +120,7 @@ class Carrying:
         return {"have": progress.have, "needed": progress.needed}
 
     async def hand_in(self, request: str) -> Facts:
-        """Submit the answer to the coordinator and store its reply. Submitting twice is harmless."""
+        """Submit the air-gapped signer's answer to the coordinator, and store the reply. Repeating this is harmless."""
         record = self._stored(request)
         if record.answer is None:
             raise StateError("this phone has no answer to submit; scan the air-gapped signer's answer first")
@@ -130,7 +130,7 @@ class Carrying:
         return {}
 
     async def forget(self, request: str) -> Facts:
-        """Delete the stored bundle and answer. The request itself is not affected."""
+        """Delete a request's bundle for the air-gapped signer and the answer. The request itself is not affected."""
         await self._store(request, None)
         return {}
 

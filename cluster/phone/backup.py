@@ -1,4 +1,4 @@
-"""The encrypted backup that a phone stores on the first device. Its passkey or seed phrase restores it."""
+"""The encrypted backup that a phone stores at the coordinator's gateway. Its passkey or seed phrase restores it."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ _CONTEXT = b"a phone's papers"
 
 
 class Papers(Struct, array_like=True, frozen=True):
-    """The encoded roster, the wallet backups and the active policies (wallet id, text and base).
+    """The data needed to restore a phone, except its seed: the roster, wallet backups and active policies.
 
-    `used` has each wallet's next receive and change index, because a node recognises its coins only within a
-    gap limit of those.
+    Each policy is (wallet id, text, base policy text). `used` has each wallet's next receive and change index,
+    because a node recognises its coins only within a gap limit of those indexes.
     """
 
     roster: bytes
@@ -31,9 +31,7 @@ class Papers(Struct, array_like=True, frozen=True):
 
 
 class PhoneBackup(Struct, array_like=True, frozen=True):
-    """A phone's backup: its identity with the seed encrypted under the passkey, and `Papers` encrypted under
-    the seed.
-    """
+    """An encrypted phone backup: the seed encrypted under the passkey, and `Papers` encrypted under the seed."""
 
     device: DeviceRecord
     papers: bytes
@@ -61,7 +59,7 @@ def read_parcel(data: bytes) -> PhoneBackup:
 
 
 def unpacked(parcel: PhoneBackup, seed: Seed) -> Papers:
-    """Decrypt the papers in a phone's backup. Raise ConfigError if they were not encrypted under this seed."""
+    """Decrypt the roster, wallets and policies in a phone's backup. Raise ConfigError if `seed` is the wrong one."""
     try:
         key = seed.keys(parcel.device.network).sealing_key()
         return decode(unseal_with_key(key, parcel.papers, context=_CONTEXT), Papers)

@@ -91,7 +91,7 @@ class BrowserPhone:
     """A wrapper around `Phone` that converts arguments from JavaScript and results to JSON."""
 
     def __init__(self, js: Any, records: Iterable[Any], things: Iterable[Any]) -> None:
-        """Run the known-answer tests first, because a browser may miscompute just after it starts."""
+        """Run the cryptographic self-test, as a browser may miscompute just after start-up, then load the phone."""
         require_c_backend()
         check_answers()
         ready = {path.stem: path.read_text(encoding="utf-8") for path in sorted(READY.glob("*.yaml"))}
@@ -111,9 +111,7 @@ class BrowserPhone:
         return await self.phone.tick()
 
     async def act(self, name: str, text: str, secret: Any = None, passkey: Any = None) -> str:
-        """Run the page's action `name` with the JSON arguments `text`. Return JSON with a `reply` or a one-line
-        `error`.
-        """
+        """Run the page's action `name` with the JSON arguments `text`. Return JSON with a `reply` or an `error`."""
         arguments = json.loads(text)
         try:
             reply = await self._act(

@@ -67,7 +67,7 @@ def device_of(journal: Journal) -> DeviceRecord | None:
 
 
 def keep_device(device: DeviceRecord) -> dict[str, bytes]:
-    """Return the journal entry that stores `device`."""
+    """Return the key and value under which the phone's storage holds `device`."""
     return {_DEVICE: encode(device)}
 
 

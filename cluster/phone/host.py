@@ -13,7 +13,7 @@ from cluster.records.log import Record
 __all__ = ["ROUND_TRIP", "Journal", "PhoneHost", "called"]
 
 ROUND_TRIP = "trip/"
-"""The journal key prefix, followed by a request id, of a round trip to an air-gapped signer."""
+"""The storage key prefix for a bundle for an air-gapped signer and its answer. The request id follows it."""
 
 
 class PhoneHost(Protocol):
@@ -35,7 +35,7 @@ class PhoneHost(Protocol):
         """Open a connection for protocol messages to the gateway at `where`, and keep it open."""
 
     def send(self, message: bytes) -> None:
-        """Send a message, prefixed with its signature, over that connection."""
+        """Send a message, prefixed with its signature, over the connection that `connect` opened."""
 
     def tell(self, event: str, facts: Mapping[str, object]) -> None:
         """Notify the page of an event."""

@@ -14,7 +14,7 @@ from cluster.wallets.wallet import Wallet
 __all__ = ["BACKUP", "generate_key"]
 
 BACKUP = "backup/"
-"""The journal key prefix, followed by a wallet's name, of its backup."""
+"""The storage key prefix for a wallet's backup. The wallet's name follows it."""
 
 POLL_MS = 100
 
@@ -59,7 +59,7 @@ def _view(node: PhoneNode, wall_ms: int) -> NodeView:
 
 
 async def _store_backup(node: PhoneNode, keygen: Keygen, journal: Journal) -> Wallet:
-    """Store the wallet's backup, and return the wallet as read back from the journal."""
+    """Store the wallet's backup, and return the wallet as read back from the phone's storage."""
     key = BACKUP + keygen.wallet_name
     backup = await node.call(GetBackup(keygen.wallet_name))
     await journal.commit(things={key: backup.file.encode()})

@@ -42,7 +42,7 @@ LENT_MS = 5 * 60_000
 """How long the share stays unlocked for an approved payment that the other nodes have not signed yet."""
 
 HELD_MS = 2 * 60_000
-"""How long the share stays unlocked for a drill."""
+"""How long the share stays unlocked for a drill (test signature)."""
 
 ADDRESSES_AT_ONCE = 5
 
@@ -52,7 +52,7 @@ _MAKING = frozenset({Stage.AGREED, Stage.RUNNING, Stage.UNDECIDED})
 
 
 class AnchorRecord(Struct, array_like=True, frozen=True):
-    """The last known log head. It lets a phone, which restarts often, sign without first asking its peers."""
+    """The record log's last known head, for rollback detection. With it, a restarted phone need not ask its peers."""
 
     lineage: int
     height: int
@@ -60,7 +60,7 @@ class AnchorRecord(Struct, array_like=True, frozen=True):
 
 
 def new_anchor() -> dict[str, bytes]:
-    """Return the journal entry for the anchor of an empty record log."""
+    """Return the storage entry for a new phone's rollback anchor, which holds the head of an empty record log."""
     return {ANCHOR: encode(AnchorRecord(0, 0, GENESIS))}
 
 
@@ -78,7 +78,7 @@ class PhoneNode:
     def __init__(
         self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: PhoneHost
     ) -> None:
-        """Replay the stored records. The caller still owns `seed`."""
+        """Rebuild the node from its stored records. The caller remains responsible for wiping `seed`."""
         blind(world.random(32))
         keys = seed.keys(roster.network)
         self.identity = keys.identity()
@@ -121,8 +121,8 @@ class PhoneNode:
     async def ask(self, request: Mapping[str, object], seed: Seed | None = None) -> dict[str, object]:
         """Handle an owner's request, in the format of the control socket.
 
-        With `seed`, the request is signed as the owner and the share is unlocked for it. This method takes
-        ownership of the seed.
+        With `seed`, the request is signed as the owner and the key share is unlocked. The node wipes `seed`
+        later, so the caller must not use it again.
         """
         if seed is None:
             if request.get("do") == "others":
@@ -153,7 +153,8 @@ class PhoneNode:
     async def approve_typed(self, request_id: bytes) -> None:
         """Approve a payment that was entered on this phone. The seed must be unlocked.
 
-        The request's number is filled in, because this phone is the device that displays it.
+        An owner normally types a number shown by the requesting device. That device is this phone, so the
+        number is filled in.
         """
         await self._proven(Decide(request_id, True, request_number(request_id)).to_json())
 
@@ -186,9 +187,9 @@ class PhoneNode:
 
     @contextmanager
     def lent(self, seed: Seed) -> Iterator[None]:
-        """Unlock the shares for this block and for the requests approved in it, taking ownership of `seed`.
+        """Unlock the shares during a `with` block, and until requests approved in it are signed or time out.
 
-        Raise AuthenticationError if the seed belongs to another device.
+        The node wipes `seed` afterwards. Raise AuthenticationError if the seed belongs to another device.
         """
         if seed.keys(self.roster.network).identity().public != self.identity.public:
             seed.wipe()
@@ -215,9 +216,7 @@ class PhoneNode:
         await self.running.do(self.node.on_vault_locked)
 
     async def tick(self) -> int:
-        """Lock the share if nothing needs it, run timers and derive addresses. Return the milliseconds to the
-        next call.
-        """
+        """Lock the share if it is not needed, run timers and derive addresses. Return the ms until the next call."""
         if self._lent is not None and not self._needs_share():
             await self.take_back()
         again_ms = await self.running.tick()
@@ -252,7 +251,7 @@ class PhoneNode:
         return reply
 
     def _anchor(self) -> dict[str, bytes]:
-        """Return the anchor to store with the next commit, or nothing while a rollback has not been ruled out."""
+        """Return the storage entry with the current log head, or {} while a rollback has not been ruled out."""
         if not self.node.heads.settled:
             return {}
         head = self.node.head

@@ -12,9 +12,7 @@ MOST = 4_096
 
 
 def is_verdict(message: bytes) -> bool:
-    """Return True if a message is a verdict. Verdicts are never addressed to a node, so it is a copy from the
-    gateway.
-    """
+    """Return True if `message` is a verdict. A phone's node receives verdicts only as copies for display."""
     try:
         return header_of(message).kind is Kind.VERDICT
     except BadMessage:
@@ -29,9 +27,7 @@ class Others:
         self._verdicts: dict[tuple[str, str], Verdict] = {}
 
     def receive(self, signed: SignedMessage) -> bool:
-        """Record a verdict if a node of this cluster signed it and none is newer. Return True if the decision
-        changed.
-        """
+        """Record a verdict that a cluster node signed, unless outdated. Return True if that node's decision changed."""
         try:
             message = open_inner(signed, Kind.VERDICT)
         except BadMessage:

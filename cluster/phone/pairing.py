@@ -1,4 +1,4 @@
-"""The phone's driver for the pairing state machine: it uses the gateway, the journal and the page."""
+"""Runs the pairing state machine on a phone: sends its messages, stores its progress and updates the page."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ from cluster.settings.files import profile_of_text, profile_of_texts
 __all__ = ["JOINING", "PhonePairing", "look", "progress_of"]
 
 JOINING = "joining"
-"""The journal key of the pairing progress."""
+"""The storage key of the pairing progress."""
 
 POLL_MS = 250
 
@@ -95,7 +95,7 @@ class PhonePairing:
         self._machine = Pairing.begin(me, progress, world.random(32), profile_of_text)
 
     async def join(self) -> dict[str, object]:
-        """Wait for all devices, and return the plan and codes to compare. After an approval, return only the plan."""
+        """Wait for all devices, and return the pairing plan's summary and, unless already approved, the codes."""
         plan = self._machine.participant.read
         if plan is not None and self._machine.progress.agreed is not None:
             return {"agreed": True, **self._describe(plan)}
@@ -112,7 +112,9 @@ class PhonePairing:
         }
 
     async def approve(self, codes: Mapping[str, str]) -> CheckedPlan | str:
-        """Check the typed codes and finish the pairing. Return the plan, or the name of a device to retype the code of.
+        """Check the typed confirmation codes and finish the pairing.
+
+        Return the approved plan or, if a code was wrong, the name of the device whose code must be typed again.
 
         Raises:
             PairingOver: a code was wrong twice, or another device aborted the pairing.
@@ -137,7 +139,7 @@ class PhonePairing:
         self._journal.check()
 
     async def _run(self) -> Compare | Done:
-        """Step the machine until it needs the owner or is done."""
+        """Run the pairing state machine until the owner must compare codes or the pairing is complete."""
         pause_ms = 0
         while True:
             step = self._machine.step()

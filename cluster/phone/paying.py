@@ -1,4 +1,4 @@
-"""Payments from a phone. The first device drafts the PSBT, and the phone approves only the PSBT that it displayed."""
+"""Payments from a phone. The home device's wallet service drafts the PSBT, and the phone verifies it."""
 
 from __future__ import annotations
 
@@ -45,16 +45,16 @@ from taproot import Spend, SpendOutput, payee_text
 __all__ = ["Paying"]
 
 HOLDINGS = "holdings/"
-"""The journal key prefix, followed by a wallet id, of the wallet's cached balance and history."""
+"""The storage key prefix for a wallet's cached balance and history. The wallet id follows it."""
 
 PATIENCE_MS = 30_000
-"""How long an approval waits for its signing request. A later request is shown to the owner like any other."""
+"""How long a phone waits for the signing request of a draft that its owner approved. A later one prompts again."""
 
 Facts = dict[str, object]
 
 
 class HoldingsRecord(Struct, array_like=True, frozen=True):
-    """The balance and history that the first device reported, and when, by this phone's clock."""
+    """The balance and history that the home device's wallet service reported, and when, by this phone's clock."""
 
     at_ms: int
     said: Holdings
@@ -62,7 +62,7 @@ class HoldingsRecord(Struct, array_like=True, frozen=True):
 
 @dataclass(slots=True)
 class Paying:
-    """A running phone's wallet operations. `carry` sends a request to the first device and returns the reply."""
+    """A running phone's wallet operations. `carry` sends a request to the home device's wallet service."""
 
     running: PhoneNode | PhonePerson
     journal: Journal
@@ -71,7 +71,7 @@ class Paying:
     _shown: tuple[Subject, bytes] | None = None
 
     async def holdings(self, name: str, *, fresh: bool) -> Facts:
-        """Return a wallet's balance and history, fetched now if `fresh` and else from the cache, which may be empty."""
+        """Return a wallet's cached balance and history, or {} if none is cached. With `fresh`, fetch them first."""
         wallet = called(name, self.running.wallets)
         key = HOLDINGS + wallet.wallet_id.hex()
         if fresh:
@@ -89,7 +89,7 @@ class Paying:
         }
 
     async def draft(self, name: str, to: str, amount: str, within: int) -> Facts:
-        """Have the first device draft a payment, verify the draft, and return the details for the owner to review."""
+        """Have the home device's wallet service draft a payment, verify the draft, and return it for review."""
         self._shown = None
         wallet = called(name, self.running.wallets)
         typed = Typed.read(to, amount, wallet.public.network)
@@ -116,10 +116,11 @@ class Paying:
         }
 
     def _signed_s(self, paid: SpendOutput, spend: Spend) -> int:
-        """Return when this phone last saw the same payment signed from other coins, or 0.
+        """Return the Unix time when this phone last recorded signing the same payment from other coins, or 0.
 
-        The first device could call that payment failed. An invoice is known by its payment hash, as the amount that is
-        locked for it depends on the provider.
+        A dishonest wallet service could report that earlier payment as failed, so that the owner pays twice.
+        Invoices are compared by payment hash, because the amount locked for an invoice depends on the swap
+        provider.
         """
         coins = {(coin.outpoint.txid, coin.outpoint.vout) for coin in spend.inputs}
         payment_hash = None if paid.swap is None else paid.swap.invoice.payment_hash
@@ -136,7 +137,7 @@ class Paying:
         return 0
 
     async def pay(self, draft_id: str, seed: Seed) -> Facts:
-        """Approve the displayed draft, and return its request id if the request arrived in time. Takes over `seed`."""
+        """Approve the displayed draft, and return its request id ("" if none arrived in time). `seed` gets wiped."""
         node, shown, self._shown = self.running, self._shown, None
         if shown is None or shown[0].psbt_id.hex() != draft_id or not isinstance(node, PhoneNode):
             seed.wipe()
@@ -163,9 +164,9 @@ class Paying:
     async def _request(self, node: PhoneNode, shown: Subject, since: int) -> bytes:
         """Wait for a request with exactly the displayed PSBT and leaf. Return its id, or b"" if none arrives.
 
-        A request matches if it is open, was recorded after the first `since` records, or was rejected by the
-        owner. A request for the same transaction in another PSBT does not match, and is shown to the owner like
-        any other.
+        The request must be open, be recorded after the first `since` records, or have been rejected by the
+        owner. A request for the same transaction in another PSBT does not match, and prompts the owner as
+        usual.
         """
         end_ms, wanted = self.world.now().monotonic_ms + PATIENCE_MS, shown.psbt_id
         while self.world.now().monotonic_ms < end_ms:

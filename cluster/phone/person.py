@@ -35,12 +35,12 @@ _ENDED = frozenset({"final", "expired", "closed", "rejected", "refused"})
 
 
 class PhonePerson:
-    """An approver's running device. An approval requires the seed, as on a node; a rejection does not."""
+    """The approver that runs on a phone. Approving a request requires the unlocked seed, but rejecting does not."""
 
     def __init__(
         self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: PhoneHost
     ) -> None:
-        """Replay the stored records. The caller still owns `seed`."""
+        """Rebuild the approver from its stored records. The caller remains responsible for wiping `seed`."""
         self.identity = seed.keys(roster.network).identity()
         self.roster = roster
         self._journal, self._world = journal, world
@@ -72,7 +72,7 @@ class PhonePerson:
         return await self.running.tick()
 
     async def receive(self, message: bytes) -> None:
-        """Process a signed message, and notify the page of changes, most of which are not stored as records."""
+        """Process a signed message, and notify the page if any request or wallet that it displays has changed."""
         before = self._shown()
         await self.running.receive(message)
         if self._shown() != before:
@@ -105,7 +105,7 @@ class PhonePerson:
         """Do nothing, because an approver has no share to lock."""
 
     async def ask(self, request: Mapping[str, object], seed: Seed | None = None) -> dict[str, object]:
-        """Handle the subset of a node's owner requests that applies to an approver. Takes ownership of `seed`."""
+        """Handle a control-socket request, such as `status` or `answer`. `seed` authorises an approval and is wiped."""
         is_proven = seed is not None and self._is_mine(seed)
         match request.get("do"):
             case "status":
@@ -178,7 +178,7 @@ class PhonePerson:
         }
 
     def _describe(self, view: RequestView) -> dict[str, object]:
-        """Describe a request in a node's format, adding the nodes that have stored this approver's reply."""
+        """Describe a request for the page as a node does, and add which nodes have stored this approver's reply."""
         subject, spend = view.subject, view.subject.spend
         unusual = Unusual.of(spend, approved_before(self._journal.records, self.person.wallets, spend))
         return {

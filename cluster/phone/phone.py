@@ -46,7 +46,7 @@ Facts = dict[str, object]
 
 
 class Phone:
-    """A phone and its storage. Its node or approver starts with `live` or `agree`."""
+    """The phone app's state and actions. Calling `live` or `agree` starts the phone's node or approver."""
 
     def __init__(
         self,
@@ -88,7 +88,7 @@ class Phone:
         }
 
     async def look(self, link: str) -> Facts:
-        """Return the network and the devices of the pairing that a link invites to. Nothing is stored."""
+        """Return the network and devices of the pairing that an invitation link refers to, without joining it."""
         heard = await look(self._world, _invitation_in(link))
         host = heard.names[0] if heard.names else ""
         return {"network": heard.network, "names": list(heard.names), "wanted": heard.wanted, "host": host}
@@ -113,12 +113,11 @@ class Phone:
         return {"name": device.name, "passkey": device.passkey}
 
     async def recover(self, link: str, file: str, words: str, passkey: bytes, secret: bytes) -> Facts:
-        """Restore a lost phone onto this one. Only one device may use a share, and its budgets start out
-        exhausted.
+        """Restore a lost phone onto this one. The restored node's spending budgets start out exhausted.
 
-        The wallet data comes from the backup `file`, or else from the first device through `link`. With
-        `words`, the seed comes from the seed phrase and is encrypted under a new passkey. Without, the passkey
-        must be the original one.
+        The lost phone must not be used again, as only one device may use a share. The wallet data comes from
+        the backup `file`, or else from the gateway that `link` names. With `words` (the seed phrase), the seed
+        is encrypted under a new passkey. Without `words`, the passkey must be the original one.
         """
         if device_of(self.journal) is not None:
             raise StateError(
@@ -165,9 +164,7 @@ class Phone:
         return await self._pairing.join()
 
     async def agree(self, typed: Mapping[str, str], secret: bytes) -> Facts:
-        """Approve the plan if the typed codes are right, then generate the wallet's key and return its first
-        address.
-        """
+        """Approve the pairing plan if the typed codes are right, generate the wallet, and return its first address."""
         if self._pairing is None:
             raise StateError("this phone is not in a pairing; continue joining first", code="not-pairing")
         seed = unsealed(self._device(), secret)  # approving requires the passkey, whatever was typed
@@ -192,9 +189,7 @@ class Phone:
         return result
 
     async def _upload_first_backup(self) -> None:
-        """Store the encrypted seed on the first device before an address is shown. Its gateway may still be
-        starting.
-        """
+        """Upload the encrypted phone backup before an address is shown, retrying while the gateway starts."""
         self._world.tell("progress", {"what": "storing an encrypted backup on the first device"})
         for _ in range(60):
             try:
@@ -228,19 +223,19 @@ class Phone:
         return {"needs_secret": False}
 
     async def ask(self, request: Mapping[str, object], secret: bytes | None) -> Facts:
-        """Handle an owner's request as any node does. With `secret`, the request is signed as the owner."""
+        """Handle a control-socket request. With the passkey's `secret`, the request is signed as the owner."""
         return await self._need_running().ask(request, None if secret is None else self._unsealed(secret))
 
     @property
     def paying(self) -> Paying:
-        """The wallet operations, which the first device carries out for this phone."""
+        """The balance and payment operations, which the home device's wallet service carries out for this phone."""
         if self._paying is None:
             raise AuthenticationError("this phone is locked", code="phone-locked")
         return self._paying
 
     @property
     def carrying(self) -> Carrying:
-        """The round trips to air-gapped signers."""
+        """The object that carries bundles to air-gapped signers and their answers back."""
         from cluster.phone.airgap import Carrying
 
         running = self._need_running()
@@ -255,9 +250,7 @@ class Phone:
         return await self.paying.pay(draft_id, self._unsealed(secret))
 
     async def keep(self) -> Facts:
-        """Store this phone's encrypted backup on the first device, once after each start and whenever it has
-        changed.
-        """
+        """Upload this phone's encrypted backup to the gateway, unless the same backup was uploaded since start-up."""
         running = self._need_running()
         parcel = packed(self._device(), await running.papers(), running.sealing_key)
         if parcel != self._uploaded:

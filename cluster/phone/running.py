@@ -48,7 +48,7 @@ class Running:
         world: PhoneHost,
         beside: Callable[[], dict[str, bytes]] = _nothing,
     ) -> None:
-        """Connect the machine. `beside` returns extra journal values to commit with each step's records."""
+        """Connect the state machine. `beside` returns extra named values to store with each step's records."""
         self._machine, self._coordinator = machine, coordinator
         self._journal, self._world, self._extra_values = journal, world, beside
         self._lock = asyncio.Lock()
@@ -64,7 +64,7 @@ class Running:
         return await self.answer(step)
 
     async def answer(self, act: Callable[[Now, bytes], tuple[Reply, Step | None]]) -> Reply:
-        """Call `act`, carry out the step that it returns, if any, and return its reply for the owner."""
+        """Call `act`, which returns (reply, step). Store and send the step, if there is one, and return the reply."""
         async with self._lock:
             self._journal.check()
             reply, step = act(self._world.now(), self._world.random(ENTROPY_BYTES))

@@ -1,8 +1,7 @@
-"""Known-answer tests that run at each start, because a browser may miscompute while it is still optimising
-code.
+"""Cryptographic known-answer tests that run at each start of the phone app.
 
-WebKit occasionally did so in the first seconds. Code that has run often enough is fully compiled and stays
-correct.
+WebKit occasionally computes wrong results in the first seconds, while it is still optimising code. The tests
+run the code often enough for it to be fully compiled, after which the results stay correct.
 """
 
 from __future__ import annotations

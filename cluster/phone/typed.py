@@ -16,7 +16,7 @@ __all__ = ["Typed"]
 
 @dataclass(frozen=True, slots=True)
 class Typed:
-    """A payee and the amount that it receives."""
+    """A payment as the owner entered it on the phone: the payee and the amount that the payee receives."""
 
     to: str
     script: bytes
@@ -24,8 +24,7 @@ class Typed:
 
     @classmethod
     def read(cls, to: str, amount: str, network: Network) -> Typed:
-        """Parse an invoice, address or `bitcoin:` URI and an amount with its unit. Raise UsageError if either
-        is invalid.
+        """Parse an invoice, address or `bitcoin:` URI, and an amount with unit. Raise UsageError if either is invalid.
 
         The amount is empty for an invoice, and may be empty for a URI that includes one.
         """
@@ -62,9 +61,7 @@ class Typed:
         return (paid.script_pubkey, paid.amount_sats) == (self.script, self.sats)
 
     def check(self, spend: Spend) -> SpendOutput:
-        """Return the output that makes this payment. Raise Misbehaviour unless all other outputs are the
-        wallet's change.
-        """
+        """Return the output that makes this payment. Raise Misbehaviour if it is missing or others are not change."""
         paid = [
             output
             for output in spend.outputs

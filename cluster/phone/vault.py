@@ -23,7 +23,7 @@ __all__ = ["AskingJudge", "LentVault", "locked"]
 
 
 def locked(index: int) -> Secrets:
-    """Raise KeygenError. This replaces the function that derives secrets while the vault is locked."""
+    """Always raise KeygenError. A locked vault uses this function in place of the one that derives secrets."""
     raise KeygenError("keygen-locked")
 
 
@@ -39,9 +39,7 @@ class LentVault(Vault):
         return self.secrets is not locked
 
     def recover(self, charter: Charter, recovery_data: bytes, known: Known) -> Wallet:
-        """Rebuild a wallet and verify it against its charter. If the vault is unlocked, also recover this
-        node's share.
-        """
+        """Rebuild a wallet and verify it against its charter. If the vault is unlocked, also recover the share."""
         if self.is_open:
             wallet = Vault.recover(self, charter, recovery_data, known)
         else:
@@ -65,14 +63,12 @@ class LentVault(Vault):
 
 
 class AskingJudge(PolicyJudge):
-    """A judge that applies the policy but always asks the owner, because a phone never signs unattended."""
+    """A policy evaluator that always asks the owner before approving, because a phone never signs unattended."""
 
     vault: LentVault
 
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
-        """Apply the policy, and turn an approval into a question unless the owner approved and the share is
-        unlocked.
-        """
+        """Apply the policy, but prompt instead of approving until the owner has approved and unlocked the share."""
         judgement = super().judge(subject, words, now)
         is_approved = words.owner is not None and words.owner.yes
         if not judgement.approves or (is_approved and self.vault.is_open):

@@ -29,7 +29,7 @@ def connect_backends(
     socks: str = "",
     reporter: Reporter = SILENT,
 ) -> Source:
-    """Connect to these backends and return a source that requires them to agree. Raise ChainFault if one is down."""
+    """Connect to the backends, and return one `Source` that cross-checks them. Raise ChainFault if one is down."""
     network, connector = Network(network_name), Connector(socks)
     connects: list[_Connect] = []
     if nodes := nodes_of(

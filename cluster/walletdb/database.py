@@ -78,9 +78,7 @@ class Utxo:
 
     @property
     def ripe(self) -> bool:
-        """True if the UTXO is spendable now: a mature coinbase output, a confirmed output, or our own
-        unconfirmed one.
-        """
+        """True if the UTXO is spendable now: a mature coinbase, a confirmed output, or our own unconfirmed output."""
         return self.confirmations >= (_COINBASE_MATURITY if self.minted else 1) or (
             self.own and not self.minted
         )
@@ -88,9 +86,7 @@ class Utxo:
 
 @dataclass(frozen=True, slots=True)
 class HistoryEntry:
-    """A history entry. `change_sats` is the net effect on the balance; `fee_sats` is None unless all inputs are
-    ours.
-    """
+    """A wallet transaction. `change_sats` is its effect on the balance; `fee_sats` is None if any input is foreign."""
 
     txid: bytes
     change_sats: int
@@ -173,14 +169,17 @@ class WalletDb:
         db.executemany("INSERT OR IGNORE INTO script VALUES (?, ?, ?)", rows)
 
     def _repair_scripts(self, db: sqlite3.Connection) -> None:
-        """Derive all stored scripts again, after one of them turned out to be wrong."""
+        """Derive and store all watched scripts again. Call this when a stored script has turned out to be wrong."""
         counts = {branch: self.watched(branch) for branch in BRANCHES}
         db.execute("DELETE FROM script")
         for branch, count in counts.items():
             self._store_scripts(db, branch, range(count))
 
     def _find_outputs(self, db: sqlite3.Connection, seen: ChainTx) -> dict[int, WalletPath]:
-        """Return the path of each output that is ours, by the stored scripts and confirmed by deriving it."""
+        """Return the derivation path of each output that pays this wallet, by output index.
+
+        Outputs are looked up in the stored scripts, and each match is verified by deriving its script again.
+        """
         query = "SELECT branch, place FROM script WHERE script = ?"
         paths = {
             vout: WalletPath(*row)
@@ -198,8 +197,7 @@ class WalletDb:
         return [script for (script,) in self._db.execute("SELECT script FROM script")]
 
     def prepare_payment(self, next_change: int) -> None:
-        """Pass the stored scripts to the wallet, so that it can recognise its outputs without deriving the
-        whole gap.
+        """Give the wallet the stored scripts as a cache, so that it need not derive every script within the gap limit.
 
         The next change script is verified first, because a wrong one would make the change go unnoticed.
         """

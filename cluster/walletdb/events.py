@@ -23,13 +23,11 @@ _UNDONE = """
 SELECT txid FROM told WHERE depth = ? AND NOT EXISTS
     (SELECT 1 FROM tx WHERE tx.txid = told.txid AND height IS NOT NULL) ORDER BY txid
 """
-"""Finds reported transactions that are no longer confirmed. One that a reorg only moved to a later block is not
-undone.
-"""
+"""A query for transactions that were reported as confirmed but no longer are, in any block."""
 
 
 class Events:
-    """A wallet's events at `depth` confirmations. Each depth has its own log."""
+    """A log of a wallet's transactions as they reach `depth` confirmations. Each depth has its own log."""
 
     def __init__(self, book: WalletDb, depth: int) -> None:
         self._database, self._depth = book, depth

@@ -18,7 +18,7 @@ class MempoolWatcher:
     """Listens for a wallet's unconfirmed payments, reconnecting after a failure. `trouble` holds the last error."""
 
     def __init__(self, book: WalletDb, places: Sequence[BackendConfig], socks: str) -> None:
-        """Raise ConfigError if backends are configured but none is a P2P node."""
+        """Prepare to listen. Raise ConfigError if chain backends are configured but none of them is a P2P node."""
         if places and not any(isinstance(backend, NodeBackend) for backend in places):
             raise ConfigError(
                 "only a Bitcoin node announces payments: add its HOST:PORT to `chain` in config.yaml"

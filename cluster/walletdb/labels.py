@@ -17,7 +17,7 @@ INSERT INTO label VALUES (?, ?, ?, ?) ON CONFLICT (kind, ref) DO UPDATE SET
     label = CASE WHEN excluded.label = '' AND excluded.spendable IS NOT NULL THEN label ELSE excluded.label END,
     spendable = coalesce(excluded.spendable, spendable);
 """
-"""Setting a label leaves `spendable` unchanged, and setting `spendable` leaves the label unchanged."""
+"""An upsert that sets either the label or `spendable` without clearing the other."""
 
 KINDS = ("tx", "addr", "pubkey", "input", "output", "xpub")
 """The record types of BIP 329."""

@@ -1,4 +1,4 @@
-"""Payment keys, which identify what a payment does. Two commands with equal keys make the same payment.
+"""Payment keys: identifiers made of a payment's payees and amounts, by which a repeated command finds its payment.
 
 The wallet database stores a key as the text `KIND [TERM ...] [leaf:NAME]`, which only this module parses. The
 user chooses the leaf name, so never search the text for a substring.
@@ -19,7 +19,7 @@ _LEAF, _ALL = " leaf:", "all"
 
 
 class Purpose(StrEnum):
-    """The kind of a payment. A fee bump inherits the key of the payment that it replaces, or uses BUMP if unknown."""
+    """The kind of a payment. A fee bump keeps the kind of the payment that it replaces, or is BUMP if unknown."""
 
     PAY = "pay"
     INVOICE = "invoice"
@@ -30,7 +30,7 @@ class Purpose(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PaymentKey:
-    """A payment's purpose, its terms, and the recovery leaf that it spends by ("" for the main route).
+    """An identifier for detecting repeats of a payment: its kind, its terms, and its recovery leaf ("" for none).
 
     `terms` holds `SCRIPT:SATS` or `SCRIPT:all` for each payee, an invoice's payment hash, or the replaced txid.
     """
@@ -41,13 +41,13 @@ class PaymentKey:
 
     @classmethod
     def to_pay(cls, payments: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> PaymentKey:
-        """Return the key of an on-chain payment, made of its output scripts and amounts."""
+        """Return the identifier of an on-chain payment, made of its output scripts and amounts."""
         terms = (f"{paid.script.hex()}:{_ALL if everything else paid.amount_sats}" for paid in payments)
         return cls(Purpose.PAY, tuple(sorted(terms)), leaf)
 
     @classmethod
     def to_pay_invoice(cls, invoice: Invoice) -> PaymentKey:
-        """Return the key of an invoice payment, which is the same for every swap provider."""
+        """Return the identifier of a Lightning invoice payment. It is the same for every swap provider."""
         return cls(Purpose.INVOICE, (invoice.payment_hash.hex(),))
 
     @classmethod

@@ -38,7 +38,7 @@ class State(StrEnum):
 
 
 NEVER_SENT = "no backend has been given it"
-"""The stored `why` of a signed payment that never left this machine. With any other, it may have been broadcast."""
+"""The `why` of a signed payment that never left this machine. Any other `why` means that it may have been broadcast."""
 
 ASKED_FOR_S = 24 * 3600
 """How long the nodes have to answer a request, and so how long its coins stay reserved."""
@@ -48,26 +48,26 @@ ROUND_TRIP_S = ROUND_TRIP_MS // 1000
 
 
 def onchain_key(paid: Iterable[Payment], *, everything: bool = False, leaf: str = "") -> str:
-    """Return the payment key of an on-chain payment, as stored text."""
+    """Return the text that identifies an on-chain payment by its outputs, so that a repeat can be detected."""
     return str(PaymentKey.to_pay(paid, everything=everything, leaf=leaf))
 
 
 def invoice_key(invoice: Invoice) -> str:
-    """Return the payment key of an invoice payment, as stored text."""
+    """Return the text that identifies a Lightning invoice payment by its hash, so that a repeat can be detected."""
     return str(PaymentKey.to_pay_invoice(invoice))
 
 
 def leaf_of(payment_key: str) -> str:
-    """Return the recovery leaf in a stored payment key, or "" for the main route."""
+    """Return the recovery leaf named in a stored payment identifier, or "" for the main spend path."""
     return PaymentKey.parse(payment_key).leaf
 
 
 @dataclass(frozen=True, slots=True)
 class PendingPayment:
-    """A stored payment: its payment key, the PSBT for the nodes to sign, and its txid.
+    """A stored payment: the PSBT for the nodes to sign, its txid and its state.
 
-    `replaces` is the txid that it replaces, or empty. `payment_key` is the stored text, for lookups only; use
-    `meant` to inspect it.
+    `replaces` is the txid that it replaces by RBF, or empty. `payment_key` identifies its payees and amounts as
+    text, for lookups only; `meant` is the parsed form.
     """
 
     number: int
@@ -81,12 +81,12 @@ class PendingPayment:
 
     @property
     def meant(self) -> PaymentKey:
-        """The parsed payment key."""
+        """The parsed `payment_key`: the payment's kind, payees and amounts."""
         return PaymentKey.parse(self.payment_key)
 
     @property
     def leaf(self) -> str:
-        """The recovery leaf that the payment spends by, or "" for the main route."""
+        """The recovery leaf that the payment spends by, or "" for the main spend path."""
         return self.meant.leaf
 
 
@@ -162,18 +162,16 @@ class Payments:
             )
 
     def open(self, payment_key: str) -> PendingPayment | None:
-        """Return the unfinished payment with this key, or None.
+        """Return the unfinished payment with this identifier, or None.
 
-        The chain overrides the stored state: a node may reject a transaction yet relay it, and a miner may
-        confirm a transaction that was replaced.
+        The chain overrides the stored state: a Bitcoin node may report a rejection yet relay the transaction,
+        and a miner may confirm a transaction that was replaced.
         """
         self._looked_at = self._newest()
         return next(filter(self._is_alive, self._unconfirmed(payment_key)), None)
 
     def _is_alive(self, payment: PendingPayment) -> bool:
-        """Return True if the payment is broadcast and not replaced, or still awaits signatures with its coins
-        unspent.
-        """
+        """Return True if the payment is broadcast and not replaced, or awaits signatures and its coins are unspent."""
         chain_state = self._database.state(payment.txid)
         if chain_state is OnChain.CONFIRMED:  # stays open until its command has reported the confirmation
             return self.has_command(payment)
@@ -183,11 +181,10 @@ class Payments:
         return payment.state is State.ASKED and conflicts in ({}, {payment.replaces: False})
 
     def shared(self, payment_key: str, coins: Iterable[OutPoint]) -> list[set[OutPoint]]:
-        """Return, for each earlier attempt with this key that could still confirm, the `coins` that it would
-        invalidate.
+        """Return a set of conflicting `coins` for each earlier attempt at this payment that could still confirm.
 
-        A new payment that spends a coin from each set conflicts with every attempt, so the payee is paid only
-        once.
+        A new payment that spends a coin from each set cannot confirm together with any earlier attempt, so the
+        payee is paid only once.
         """
         conflict_sets, held = [], set(coins)
         for attempt in self._unconfirmed(payment_key):
@@ -204,11 +201,11 @@ class Payments:
             db.execute("INSERT OR IGNORE INTO offline VALUES (?)", (payment.number,))
 
     def is_offline(self, payment: PendingPayment) -> bool:
-        """Return True if the payment was marked with `note_offline`."""
+        """Return True if the payment is recorded as needing an air-gapped signer."""
         return bool(self._database.rows("SELECT 1 FROM offline WHERE number = ?", payment.number))
 
     def note_remote(self, payment: PendingPayment, device: str, sats: int) -> None:
-        """Record that the payment was entered on another device."""
+        """Record that the payment was entered on `device`, such as a phone, rather than by a local command."""
         with self._database.writing() as db:
             db.execute(
                 "REPLACE INTO typed VALUES (?, ?, ?, ?)", (payment.number, device, sats, int(time.time()))
@@ -233,21 +230,20 @@ class Payments:
         ]
 
     def last_paid_s(self, payment_key: str) -> int:
-        """Return the Unix time of the latest confirmed payment with this key, or 0 if there is none."""
+        """Return the Unix time of the latest confirmed payment with this identifier, or 0 if there is none."""
         query = "SELECT max(t.at_s) FROM payment JOIN tx t USING (txid) WHERE intention = ? AND height IS NOT NULL"
         return int(self._database.rows(query, payment_key)[0][0] or 0)
 
     @property
     def looked_at(self) -> int:
-        """The number of the newest payment at the last `open` or `replacing` call, for detecting concurrent
-        payments.
-        """
+        """The newest payment's number when `open` or `replacing` was last called. It detects concurrent payments."""
         return self._looked_at
 
     def unfinished(self) -> list[PendingPayment]:
         """Return the payments that are not yet broadcast and can still be completed, oldest first.
 
-        A payment that the user started to cancel is excluded, as only its own command may still broadcast it.
+        A payment that the user began to cancel is left out, so that it is broadcast only if its own command is
+        rerun.
         """
         query = (
             "SELECT * FROM payment WHERE state = ? OR (state = ? AND made_s > iif(number IN offline, ?, ?))"
@@ -267,7 +263,10 @@ class Payments:
         return next(self._select("SELECT * FROM payment WHERE txid = ? ORDER BY number DESC", txid), None)
 
     def replacing(self, txid: bytes, *, cancels: bool) -> PendingPayment | None:
-        """Return the unbroadcast fee bump (or cancellation, if `cancels`) that replaces `txid` or has that txid."""
+        """Return a fee bump (a cancellation if `cancels`) that is not yet broadcast, or None.
+
+        It either awaits signatures and replaces `txid`, or is signed and itself has the id `txid`.
+        """
         self._looked_at = self._newest()
         candidates = self._select(
             "SELECT * FROM payment WHERE (replaces = ? AND state = ?) OR (txid = ? AND state = ? AND replaces <> x'')"
@@ -282,7 +281,7 @@ class Payments:
         return int(self._database.rows("SELECT coalesce(max(number), 0) FROM payment")[0][0])
 
     def _unconfirmed(self, payment_key: str) -> Iterator[PendingPayment]:
-        """Return the payments with this key that are not marked confirmed, newest first."""
+        """Return the payments with this identifier that are not marked confirmed, newest first."""
         query = "SELECT * FROM payment WHERE intention = ? AND state <> ? ORDER BY number DESC"
         return self._select(query, payment_key, State.CONFIRMED.value)
 
@@ -315,5 +314,5 @@ class Payments:
 
 
 def _live_request_params() -> tuple[str, int, int]:
-    """Return the query parameters for live requests: the state, then the earliest air-gapped and online timestamps."""
+    """Return the SQL parameters that select unexpired requests: state, air-gapped cutoff time, online cutoff time."""
     return State.ASKED.value, int(time.time()) - ROUND_TRIP_S, int(time.time()) - ASKED_FOR_S

@@ -146,7 +146,7 @@ def ask_provider(
             <= max(FEE_SATS, invoice.amount_sats * FEE_PERCENT // 100)
         ):
             raise ValueError(
-                f"it wants {sats(offer.expected_amount)} for an invoice of {sats(invoice.amount_sats)}"
+                f"the provider wants {sats(offer.expected_amount)} for an invoice of {sats(invoice.amount_sats)}"
             )
     except ValueError as wrong:
         raise Misbehaviour(
@@ -161,7 +161,7 @@ def ask_provider(
 
 
 def ask_status(url: str, last: Report, connector: Connector, timeout_s: float) -> Report:
-    """Return a swap's report with the provider's current status, or with the reason why there is none."""
+    """Query a swap's status, and return `last` updated with it, or with `error` set if the query failed."""
     try:
         with closing(_connection(url, connector, timeout_s)) as connection:
             code, body = connection.get(f"/v2/swap/{last.id}", MAX_STATUS_BYTES)

@@ -27,7 +27,7 @@ CREATE TABLE IF NOT EXISTS swap_coin
 CREATE TABLE IF NOT EXISTS swap_report (script BLOB PRIMARY KEY, id TEXT, status TEXT DEFAULT '',
     reason TEXT DEFAULT '', error TEXT DEFAULT '', asked_s INTEGER DEFAULT 0) STRICT;
 """
-"""`swap_coin` has the outputs of lockups that a pruned node reports without their transaction."""
+"""The SQL schema for swaps. `swap_coin` holds lockup outputs that a pruned node reported without their transaction."""
 
 _SLACK = 144
 """The scan for a swap starts this many blocks before its offer, in case of a reorg."""
@@ -64,9 +64,7 @@ class Swaps:
     def keep(
         self, swap: Swap, sats: int, provider: str = "", offered_at: int = 0, provider_id: str = ""
     ) -> StoredSwap:
-        """Store a swap unless it is already stored, and return it. Raise NotProven if the terms give no valid
-        lockup.
-        """
+        """Store a swap if it is new, and return it. Raise NotProven if its terms give no valid lockup script."""
         script = lockup_of(swap, self._database.wallet).script
         row = (script, swap.invoice.payment_hash, write_swap(swap), sats, provider, offered_at)
         with self._database.writing() as db:
@@ -86,9 +84,7 @@ class Swaps:
         return self.at(script)[0]
 
     def take(self, encoded_terms: Iterable[bytes]) -> list[StoredSwap]:
-        """Import swap terms from a node or backup, skipping those that are not for this wallet. Return the new
-        swaps.
-        """
+        """Import swap terms from a node or backup, skipping those of other wallets. Return the swaps that were new."""
         added, wallet = [], self._database.wallet
         for terms in encoded_terms:
             with suppress(NotProven):
@@ -148,12 +144,12 @@ class Swaps:
         ]
 
     def report(self, offered: StoredSwap) -> Report:
-        """Return the provider's id for a swap and its last answer; all empty if no id is stored."""
+        """Return the provider's id for a swap and its last reported status. All fields are empty if no id is stored."""
         query = "SELECT id, status, reason, error, asked_s FROM swap_report WHERE script = ?"
         return next((Report(*row) for row in self._database.rows(query, offered.script)), Report())
 
     def store_report(self, offered: StoredSwap, report: Report) -> None:
-        """Store the provider's last answer. It is only shown: `state` never reads it."""
+        """Store the provider's last reported status of a swap. The status is for display only."""
         with self._database.writing() as db:
             db.execute(
                 "UPDATE swap_report SET status = ?, reason = ?, error = ?, asked_s = ? WHERE script = ? AND id = ?",
@@ -196,7 +192,7 @@ class Swaps:
         return self.at(offered.script)[0]
 
     def _read_claims_again(self, offered: StoredSwap, source: Source, heights: range) -> None:
-        """Fetch claims again that were served without their preimage, in case the backend is now an honest one."""
+        """Refetch claim transactions that arrived without their preimage, in case the backend now includes it."""
         query = "SELECT height FROM swap_tx WHERE script = ? AND txid = ?"
         for txid in self.claims_without_receipt(offered):
             for (height,) in self._database.rows(query, offered.script, txid):
@@ -239,9 +235,10 @@ class Swaps:
         return SwapState.REFUNDED if self.coins(offered) else SwapState.OFFERED
 
     def claims_without_receipt(self, offered: StoredSwap) -> list[bytes]:
-        """Return the txids of spends that are not refunds, while no preimage is known.
+        """Return the txids of the provider's claim transactions if the swap's preimage is still unknown.
 
-        Only the preimage allows such a spend, so the backend removed or altered its witness, which no txid covers.
+        A claim must reveal the preimage, so the chain backend removed or altered its witness, which no txid
+        covers.
         """
         if offered.preimage:
             return []
@@ -257,7 +254,10 @@ class Swaps:
         return [seen for seen in self._transactions(offered) if not coins.isdisjoint(seen.spends)]
 
     def _is_refund(self, offered: StoredSwap, seen: ChainTx) -> bool:
-        """Identify a refund by its outputs, which the txid covers. A claim that pays us a token amount is not one."""
+        """Return True if `seen` pays only this wallet, and is our own refund PSBT or returns over half the value.
+
+        Only outputs are examined, because the txid covers them but not the witness.
+        """
         if len(self._database.own_outputs(seen.txid)) != len(seen.pays):
             return False
         coins = self.coins(offered)

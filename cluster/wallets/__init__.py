@@ -1,1 +1,1 @@
-"""Wallet definitions: charters, signature schemes, spending routes and backups."""
+"""Wallet definitions: charters, signature schemes, spend paths and backups."""

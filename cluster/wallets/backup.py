@@ -139,7 +139,7 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class _Acks(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The acknowledgements. They get separate QR codes because they arrive after the backup is first printed."""
+    """The members' signed backup confirmations. They have separate QR codes, as they arrive after the first print."""
 
     acks: Annotated[tuple[Ack, ...], Meta(max_length=128)]
 
@@ -148,10 +148,10 @@ T = TypeVar("T")
 
 
 class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The JSON form of a backup. `wallet`, `network` and `descriptor` are there to identify it to a reader.
+    """The JSON form of a backup. `wallet`, `network` and `descriptor` let a human reader identify the wallet.
 
-    `made` is the date of key generation, so no coin is older. A release that predates this field reads the file
-    only after the line is deleted.
+    `made` is the date of key generation, so no coin is older. Releases that predate `made` reject the file
+    until that field is deleted.
     """
 
     format: str
@@ -217,7 +217,10 @@ def every_wallet(read: Sequence[tuple[Backup, Wallet]]) -> list[tuple[Backup, Wa
 
 
 def in_order(wallets: Iterable[T], charter_of: Callable[[T], Charter]) -> list[T]:
-    """Sort wallets so that each follows those that its leaves refer to. Wallets with a missing one come last."""
+    """Sort wallets so that each comes after the wallets that its recovery leaves refer to.
+
+    A wallet that refers to a wallet not in `wallets` comes last.
+    """
     remaining, done, ordered = list(wallets), set[bytes](), list[T]()
     while remaining:
         ready = [

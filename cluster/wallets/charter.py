@@ -58,8 +58,7 @@ class Outsider(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class LeafPlan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A recovery leaf: its signers, its threshold and its timelock (`older` or `after`, not both; 0 means
-    none).
+    """The definition of a recovery leaf: signers, threshold and timelock (`older` or `after`; 0 means unset).
 
     `keys` lists participant indexes in ascending order: one for `pk`, several for `multi` (`needed` of them
     sign) and `musig` (all sign). A `frost` leaf instead refers to a finished FROST wallet of the same members,
@@ -105,7 +104,7 @@ class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def cosigners(self) -> tuple[int, ...]:
-        """The participant indexes of the main route: all members and the cosigning outsiders."""
+        """The participant indexes on the main spend path: all member nodes, and the outside keys that cosign."""
         outside = (self.n + i for i, outsider in enumerate(self.outsiders) if outsider.cosigns)
         return (*range(self.n), *outside)
 
@@ -176,7 +175,7 @@ def _descriptor_chars(charter: Charter) -> int:
 
 
 def outsider_keys(charter: Charter) -> tuple[ExtendedKey, ...]:
-    """Parse the outsiders' extended keys. Raise ValueError if one is invalid."""
+    """Parse the extended keys of the participants that are not nodes. Raise ValueError if one is invalid."""
     return tuple(_outsider_key(outsider, charter) for outsider in charter.outsiders)
 
 
@@ -216,7 +215,7 @@ def _check_main_route(charter: Charter) -> None:
         raise RosterError(f"a MuSig2 wallet needs 2 to {count} signers of {count}, not {charter.t}")
     if charter.t <= count - charter.n:
         raise RosterError(
-            f"the outsiders alone could sign; with threshold {charter.t}, at most {charter.t - 1} may cosign"
+            f"non-node signers could spend alone; with threshold {charter.t}, at most {charter.t - 1} may cosign"
         )
     if comb(count, charter.t) > MAX_QUORUMS:
         raise RosterError(
@@ -250,7 +249,9 @@ def _check_leaf(charter: Charter, leaf: LeafPlan) -> None:
         raise RosterError(f"leaf {leaf.name} has more than {MAX_QUORUMS} quorums")
     outside = sum(index >= charter.n for index in leaf.keys)
     if outside >= leaf.needed and not (leaf.older or leaf.after):
-        raise RosterError(f"leaf {leaf.name} lets outsiders alone spend at once: give it a lock time")
+        raise RosterError(
+            f"leaf {leaf.name} lets signers that are not nodes spend alone at any time; give it a lock time"
+        )
 
 
 def _is_sorted_subset(chosen: tuple[int, ...], known: Iterable[int]) -> bool:

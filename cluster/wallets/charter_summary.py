@@ -1,4 +1,4 @@
-"""Describes a charter for the user: its participants, its spending routes and their timelocks."""
+"""Describes a charter for the user: its participants, its spend paths and their timelocks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NONE_KNOWN: Mapping[bytes, int] = MappingProxyType({})
 
 
 def participant_names(charter: Charter, roster: Roster) -> tuple[str, ...]:
-    """Return the participants' names in index order: the nodes' roster names, then the outsiders."""
+    """Return the participants' names in index order: the member nodes, then the key holders that are not nodes."""
     nodes = (roster.name_of(member.identity) for member in charter.members)
     return (*nodes, *(outsider.name for outsider in charter.outsiders))
 
@@ -25,8 +25,7 @@ def participant_names(charter: Charter, roster: Roster) -> tuple[str, ...]:
 def charter_lines(
     charter: Charter, roster: Roster, thresholds: Mapping[bytes, int] = NONE_KNOWN
 ) -> tuple[str, ...]:
-    """Describe the outsiders, the favourite quorum and each recovery leaf, for an owner to review before
-    approving.
+    """Describe a wallet's non-node keys, key-path signers and recovery leaves, for an owner to review.
 
     `thresholds` maps the ids of known wallets, which a leaf may refer to, to their thresholds.
     """
@@ -47,8 +46,8 @@ def charter_lines(
 def leaf_warning(charter: Charter, leaf: LeafPlan, thresholds: Mapping[bytes, int]) -> str:
     """Return a warning if the leaf needs fewer signers than the wallet's threshold, or else "".
 
-    A timelock suppresses the warning, except on a leaf that refers to another wallet, because the charter does
-    not show that wallet's threshold.
+    A timelock suppresses this warning. The exception is a leaf that refers to another wallet, because the owner
+    cannot see that wallet's threshold in the charter.
     """
     if leaf.kind == "frost":
         needed = thresholds.get(leaf.wallet, charter.t)

@@ -69,7 +69,7 @@ class FrostNonces:
         self.pubnonces = tuple(session.pubnonce for session in self._sessions)
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """Return one partial signature per task and wipe the nonces. Each is verified first, against fault attacks."""
+        """Return one partial signature per task, each verified to catch fault attacks, and wipe the nonces."""
         try:
             if tuple(tasks) != self._tasks:
                 raise ValueError("the nonces were generated for different signing tasks")
@@ -210,7 +210,7 @@ class FrostKeygenCoordinator:
 
 @lru_cache(maxsize=4096)
 def _points(pubnonce: bytes) -> tuple[Point, Point]:
-    """Parse a public nonce. Valid ones are cached, because each is needed on receipt and again for aggregation."""
+    """Parse a public nonce. Results are cached, because a nonce is parsed on receipt and again for aggregation."""
     return read_pubnonce(pubnonce, 0)
 
 
@@ -222,7 +222,7 @@ def _read_once(pubnonce: bytes, signer_id: int) -> tuple[Point, Point]:
 
 
 class FrostGroup:
-    """The public side of FROST signing with one threshold key. `ids` maps participant indexes to FROST ids."""
+    """Verifies and aggregates FROST partial signatures for one key. `ids` maps participant indexes to FROST ids."""
 
     uses_nonces = True
 
@@ -257,7 +257,7 @@ class FrostGroup:
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """Return one verified signature per task. Partial signatures are checked individually only if that fails."""
+        """Return one verified signature per task. If one is invalid, raise Blame for the bad partial signatures."""
         signatures = []
         for i, session in enumerate(self._sessions(signers, tasks)):
             self._add(session, psigs, i)
@@ -326,7 +326,7 @@ class FrostKey:
         return FrostGroup(self._key, ids)
 
     def check(self, public: PublicWallet) -> None:
-        """Do nothing: the ChillDKG transcript determines the key, and the charter determines the rest."""
+        """Do nothing. A FROST key's recovery data holds no descriptor that could differ from `public`."""
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
         """Return True if `ack` is the participant's valid ChillDKG recovery acknowledgement."""
@@ -374,7 +374,7 @@ class Frost:
 
 
 FROST = Frost()
-"""The shared, stateless instance."""
+"""The shared, stateless instance of the FROST scheme."""
 
 
 def _params(charter: Charter) -> SessionParams:

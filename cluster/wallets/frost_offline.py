@@ -41,7 +41,7 @@ def sign_last(
 
 
 class PregeneratedNonce:
-    """A pregenerated nonce, bound to the share but not to a message."""
+    """A FROST nonce that an air-gapped signer generates before the message is known. It signs once."""
 
     def __init__(self, share: KeyShare, ids: Mapping[int, int], seed: bytes) -> None:
         self._share = share

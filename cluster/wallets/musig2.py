@@ -42,9 +42,7 @@ class Musig2Keys:
         return self.of([Signer(participant, ()) for participant in self._pubkeys])[0]
 
     def of(self, signers: Sequence[Signer]) -> tuple[AggregateKey, tuple[int, ...]]:
-        """Return the signers' aggregate key and their order in it. Raise ValueError for an unknown or repeated
-        signer.
-        """
+        """Return the signers' aggregate key and their key order. Raise ValueError for an unknown or repeated signer."""
         chosen = frozenset(signer.participant for signer in signers)
         if chosen not in self._known:
             unknown = chosen - self._pubkeys.keys()
@@ -65,8 +63,9 @@ def ordered_nonces(signers: Sequence[Signer], order: Sequence[int], i: int) -> l
 class Musig2Nonces:
     """A batch of secret nonces, held as one `SignerSession` per signing task.
 
-    The nonces are bound to the key and message if the tasks are known in advance, which is the case when
-    everyone must sign (n-of-n, or a leaf). In a quorum tree, both depend on who signs.
+    If all participants must sign, the aggregate key and message are known in advance and the nonces are bound
+    to them. In a t-of-n script tree, the key and message depend on who signs, so the nonces are not bound to
+    either.
     """
 
     def __init__(
@@ -142,7 +141,7 @@ class Musig2Share:
 
 
 class Musig2Group:
-    """The public side of MuSig2 signing. Each signer set that the wallet allows has its own aggregate key."""
+    """Verifies and aggregates MuSig2 partial signatures. Each allowed signer set has its own aggregate key."""
 
     uses_nonces = True
 
@@ -176,7 +175,7 @@ class Musig2Group:
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """Return one verified signature per task. Partial signatures are checked individually only if that fails."""
+        """Return one verified signature per task. If one is invalid, raise Blame for the bad partial signatures."""
         signatures = []
         for i, task in enumerate(tasks):
             session, order = self._session(signers, task, i)
@@ -301,9 +300,7 @@ class Musig2Key:
             raise KeygenError("recovery-data")
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
-        """Return True if `ack` is empty. The recovery data holds no encrypted secret, so MuSig2 adds no ack of
-        its own.
-        """
+        """Return True if `ack` is empty, because MuSig2 adds no scheme-specific part to a backup acknowledgement."""
         del participant
         return not ack
 
@@ -339,17 +336,17 @@ class Musig2:
         return share
 
     def acknowledge(self, charter: Charter, secrets: Secrets, recovery_data: bytes, entropy: bytes) -> bytes:
-        """Return no bytes: MuSig2 adds nothing to the acknowledgement that all schemes use."""
+        """Return b"", because MuSig2 adds no scheme-specific part to a backup acknowledgement."""
         del charter, secrets, recovery_data, entropy
         return b""
 
 
 MUSIG2 = Musig2()
-"""The shared, stateless instance."""
+"""The shared, stateless instance of the MuSig2 scheme."""
 
 
 def main_key(charter: Charter) -> WalletKey:
-    """Return the key-path key: the aggregate of all cosigners or, in a quorum tree, of the favourite quorum."""
+    """Return the key-path key: the aggregate of all cosigners or, for t-of-n, of the charter's preferred t signers."""
     keys = participant_keys(charter)
     return aggregate_key(tuple(keys[i] for i in sorted(quorums(charter)[0])))
 

@@ -18,7 +18,7 @@ OTHER_WALLETS_BRANCHES = (2, 3)
 
 
 def participant_keys(charter: Charter) -> tuple[ExtendedKey, ...]:
-    """Return each participant's extended key: the nodes' signing keys, then the outsiders' keys."""
+    """Return each participant's extended key: the member nodes' signing keys, then those of non-node key holders."""
     nodes = (member_key(member.signing_pubkey) for member in charter.members)
     return (*nodes, *outsider_keys(charter))
 
@@ -39,14 +39,14 @@ def aggregate_key(keys: tuple[ExtendedKey, ...]) -> WalletKey:
 
 
 def quorums(charter: Charter) -> tuple[frozenset[int], ...]:
-    """Return a MuSig2 wallet's quorums: the favourite first, then by ascending number of outsiders."""
+    """Return a MuSig2 wallet's signer sets: the key-path set first, then those with the fewest non-node signers."""
     sets = [frozenset(chosen) for chosen in combinations(charter.cosigners, charter.t)]
     favourite = frozenset(charter.favourite)
     return tuple(sorted(sets, key=lambda chosen: (chosen != favourite, _count_outsiders(charter, chosen))))
 
 
 def leaf_quorums(charter: Charter, plan: LeafPlan) -> tuple[frozenset[int], ...]:
-    """Return the signer sets that can spend by a leaf, by ascending number of outsiders."""
+    """Return the signer sets that can spend by a recovery leaf, those with the fewest non-node signers first."""
     sets = [frozenset(chosen) for chosen in combinations(plan.keys, plan.needed)]
     return tuple(sorted(sets, key=lambda chosen: _count_outsiders(charter, chosen)))
 

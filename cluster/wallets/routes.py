@@ -1,7 +1,8 @@
-"""A wallet's spending routes: who may sign together, by which leaf, and with which key.
+"""A wallet's spend paths (`Route`): who may sign together, by which leaf, and with which key.
 
-The main route, named "", uses the key path or, in a quorum tree, the signers' leaf. Each recovery leaf adds a
-route with that leaf's name. Participants are numbered as in the charter: nodes first, then outsiders.
+The main spend path, named "", uses the Taproot key path or, in a t-of-n MuSig2 wallet, the leaf of the set that
+signs. Each recovery leaf adds a spend path with that leaf's name. Participants are numbered as in the charter:
+nodes first, then key holders that are not nodes.
 """
 
 from __future__ import annotations
@@ -19,16 +20,16 @@ from taproot import Leaf, PublicWallet
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """One way to spend from a wallet.
+    """One spend path of a wallet: the main one or a recovery leaf, with who may sign.
 
     Attributes:
-        name: the recovery leaf's name, or "" for the main route.
-        group: the key that signs.
+        name: the recovery leaf's name, or "" for the main spend path.
+        group: verifies and aggregates the signatures.
         nodes: the nodes that can take part.
         least: the minimum number of signers.
         quorums: the allowed signer sets, preferred first. None allows any `least` or more nodes.
         leaf: the recovery leaf, if any.
-        tree: in a quorum tree, the leaf of each quorum except the favourite.
+        tree: in a t-of-n MuSig2 wallet, the leaf of each signer set that does not use the key path.
     """
 
     name: str
@@ -60,7 +61,7 @@ class Route:
 
     @property
     def outsiders(self) -> frozenset[int]:
-        """The participants of this route that are not nodes."""
+        """The indexes of this spend path's participants that are not nodes, such as hardware signers."""
         return frozenset().union(*(self.quorums or ())) - self.nodes
 
     def admits(self, participants: frozenset[int]) -> bool:
@@ -75,7 +76,7 @@ class Route:
 
 
 def routes_of(charter: Charter, key: Key, public: PublicWallet, known: Known) -> dict[str, Route]:
-    """Return all routes of a wallet by name. Raise ValueError if a leaf refers to an unknown wallet."""
+    """Return all spend paths of a wallet by name. Raise ValueError if a leaf refers to an unknown wallet."""
     main = _main(charter, key, public)
     return {"": main} | {plan.name: _recovery(charter, plan, public, known) for plan in charter.leaves}
 

@@ -100,9 +100,7 @@ def sign_at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Seque
 
 
 def session_binding(others: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
-    """Hash the last signer's session inputs, so that different sessions get different nonces even if entropy
-    repeats.
-    """
+    """Hash the other signers' nonces and the tasks, so that the last signer's nonce differs even if entropy repeats."""
     committed = (item.participant.to_bytes(4) + b"".join(item.pubnonces) for item in others)
     signed = (task.sighash + b"".join(item.tweak for item in task.tweaks) for task in tasks)
     return tagged_hash("assent/last", *(len(part).to_bytes(4) + part for part in (*committed, *signed)))
@@ -135,16 +133,14 @@ class KeygenCoordinator(Protocol):
         """Return the coordinator's first message for one participant."""
 
     def finish(self, messages: Sequence[bytes]) -> tuple[bytes, bytes]:
-        """Turn all second messages into the coordinator's final message and the recovery data, or raise
-        KeygenError.
-        """
+        """Return the final message and the recovery data, given all second messages, or raise KeygenError."""
 
     def investigation(self, participant: int) -> bytes:
         """Return the message that lets a participant identify the faulty party."""
 
 
 class Group(Protocol):
-    """The public side of a key that several participants sign with."""
+    """The operations on a shared key that need no secret: verifying and aggregating partial signatures."""
 
     @property
     def uses_nonces(self) -> bool:
@@ -154,9 +150,7 @@ class Group(Protocol):
         """Return the untweaked key that exactly these participants sign with. Raise ValueError if there is none."""
 
     def nonces_valid(self, pubnonces: Sequence[bytes]) -> bool:
-        """Return True if all the public nonces are well formed. A malformed one would abort any session that
-        used it.
-        """
+        """Return True if all the public nonces are well formed. A malformed nonce would abort its signing session."""
 
     def check(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
@@ -195,7 +189,7 @@ class Key(Protocol):
 
 
 class Scheme(Protocol):
-    """The public side of a multi-party signature scheme."""
+    """The operations of a multi-party signature scheme that need no secret, as coordinators and clients use them."""
 
     @property
     def name(self) -> str:
@@ -213,7 +207,7 @@ class Scheme(Protocol):
 
 
 class SecretScheme(Protocol):
-    """The secret side of a scheme, used only by the vault."""
+    """The operations of a signature scheme that handle secrets. Only a node's key vault uses them."""
 
     def deal(self, charter: Charter, secrets: Secrets, entropy: bytes, known: Known) -> KeygenParticipant:
         """Start a participant's side of key generation, or raise KeygenError. `entropy` is 32 fresh random bytes."""

@@ -12,7 +12,9 @@ from cluster.wallets.scheme import KeygenCoordinator, Known, Scheme, SecretSchem
 __all__ = ["SCHEMES", "check_new", "gather", "scheme_of", "secret_scheme_of", "spec_of"]
 
 SCHEMES = tuple(f"{scheme.name} {scheme.spec}" for scheme in (FROST, MUSIG2))
-"""The schemes for new wallets, announced in `Hello`. With different versions, honest signers would blame each other."""
+"""The schemes and spec versions for new wallets. Parties compare them in `Hello`, because signers with
+different versions would reject each other's valid signatures.
+"""
 
 _IMPLEMENTATIONS: dict[str, Frost | Musig2] = {
     "frost BIP445/0.12.1 ChillDKG/0.3.0": FROST,
@@ -35,7 +37,7 @@ def scheme_of(charter: Charter) -> Scheme:
 
 
 def secret_scheme_of(charter: Charter) -> SecretScheme:
-    """Return the secret side of a charter's scheme, for the vault only. Raise ValueError if it is unsupported."""
+    """Return a charter's scheme for operations on secrets, in the vault only. Raise ValueError if unsupported."""
     return _implementation(charter)
 
 

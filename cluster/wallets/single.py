@@ -56,7 +56,7 @@ class SingleShare:
     def nonces(
         self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes
     ) -> SingleNonces:
-        """Derive the auxiliary randomness for one signing order. No nonce is committed to."""
+        """Derive the BIP 340 auxiliary randomness for one batch of signatures. Plain keys exchange no nonces."""
         del count, tasks
         return SingleNonces(self._secret, self._key, tagged_hash("assent/single", extra, entropy))
 

@@ -13,9 +13,8 @@ def vouched_indexes(
 ) -> tuple[int, int] | None:
     """Return the next unused (receive, change) indexes that t members confirm, or None if fewer have reported.
 
-    At most t-1 nodes lie, so the t-th highest report is no higher than some honest node's.
-
-    The second argument holds the latest reports, by node identity key and then by wallet id.
+    At most t-1 nodes lie, so the t-th highest report is no higher than some honest node's. `reports` holds the
+    latest reports, by node identity key and then by wallet id.
     """
     needed = min(charter.t, charter.n)
     latest = [reports.get(member.identity, {}).get(charter.wallet_id) for member in charter.members]

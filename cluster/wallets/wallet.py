@@ -54,10 +54,10 @@ class Wallet:
 
     @property
     def may_sign(self) -> bool:
-        """True if the wallet may be spent from, because a party that this machine trusts has acknowledged it.
+        """True if the wallet may be spent from, because at least one backup acknowledgement has been recorded.
 
-        A node needs its own owner's acknowledgement, a coordinator those of a signing quorum, and a device all
-        of them.
+        A node records its own owner's acknowledgement. A coordinator waits for a signing quorum's, and a client
+        device for those of all members.
         """
         return bool(self.acked)
 
@@ -67,7 +67,7 @@ class Wallet:
         return len(self.acked) == self.charter.n
 
     def with_acks(self, *participants: int) -> Wallet:
-        """Return a copy that these participants have also acknowledged. With no arguments, all members have."""
+        """Return a copy with these participants' backup acknowledgements added, or all members' if none is given."""
         return replace(self, acked=self.acked.union(participants or range(self.charter.n)))
 
     @property
@@ -86,7 +86,7 @@ class Wallet:
         )
 
     def with_claimed_use(self, next_receive: int, next_change: int) -> Wallet:
-        """Mark addresses as used on a user's claim. Raise ValueError for a jump large enough to be a typo."""
+        """Return a copy with the user-supplied next indexes. Raise ValueError for a jump large enough to be a typo."""
         for known, claimed in zip(self.next_indexes, (next_receive, next_change), strict=True):
             if claimed > known + FURTHER:
                 raise ValueError(
@@ -117,7 +117,7 @@ class Wallet:
 
     @property
     def acknowledgement(self) -> bytes:
-        """The hash of charter, recovery data, descriptor and first addresses that members sign once backed up."""
+        """The hash of charter, recovery data, descriptor and addresses that a member signs to confirm its backup."""
         paths = [WalletPath(branch, i) for branch in (0, 1) for i in range(FIRST_ADDRESSES)]
         return tagged_hash(
             "assent/wallet-ack",

@@ -123,7 +123,7 @@ def test_known_headers_in_place_of_those_asked_for_are_no_progress(rpc, tmp_path
     with closing(connect_backends(tmp_path / "headers.sqlite3", "regtest", [rpc])) as source:
         source.follow()
         known = source._headers(0, has + 1)
-        with pytest.raises(ChainFault, match="not the headers asked for"):
+        with pytest.raises(ChainFault, match="other headers than were requested"):
             source._catch_up(lambda: claimed, lambda first, count: [known[min(first, has)]])
 
 

@@ -232,5 +232,5 @@ def test_bitcoin_takes_claim_and_refund_and_nothing_else(swap):
 
 
 def test_a_coin_of_the_wallet_does_not_pass_for_a_lockup():
-    with pytest.raises(PsbtRefused, match="not locked in the swap"):
+    with pytest.raises(PsbtRefused, match="does not match the swap terms"):
         read_spend(field.with_terms(locking(WALLET, SWAP), SWAP), WALLET)

@@ -73,7 +73,7 @@ def test_a_psbt_is_read_as_it_was_saved(name: str, tmp_path: Path) -> None:
         (b'{"hex": "0200", "complete": true}', "JSON without a PSBT"),
         (b"{" * 9_000, "JSON without a PSBT"),
         (TEXT[:40].encode(), "ends in the middle"),
-        (PSBT + b"\x00", "bytes follow its end"),
+        (PSBT + b"\x00", "bytes follow the end of the PSBT"),
     ],
     ids=["nothing", "a text", "another JSON", "no JSON", "half", "more"],
 )

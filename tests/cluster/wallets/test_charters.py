@@ -82,7 +82,7 @@ SENSELESS = [
     ("frost", 2, 3, {"outsiders": (cosigner(),)}, "neither"),
     ("frost", 4, 3, {"outsiders": (cosigner(),)}, "neither"),
     ("frost", 4, 3, {}, "threshold 4 of 3"),
-    ("musig2", 2, 1, {"outsiders": (cosigner(), cosigner(1, "b"))}, "outsiders alone could sign"),
+    ("musig2", 2, 1, {"outsiders": (cosigner(), cosigner(1, "b"))}, "non-node signers could spend"),
     ("musig2", 3, 3, {"outsiders": (cosigner(), cosigner(0, "b"))}, "key of a participant"),
     ("musig2", 3, 3, {"outsiders": (cosigner(0, "node1"),)}, "participant"),
     ("musig2", 3, 3, {"outsiders": (Outsider("x", "xpub", True),)}, "invalid key for x"),
@@ -107,12 +107,12 @@ SENSELESS = [
     (
         "frost", 2, 3,
         {"outsiders": (cosigner(cosigns=False),), "leaves": (LeafPlan("a", "pk", (3,), 1),)},
-        "outsiders alone spend at once",
+        "spend alone at any time",
     ),
     (
         "frost", 2, 3,
         {"outsiders": (cosigner(cosigns=False),), "leaves": (LeafPlan("a", "multi", (0, 3), 1),)},
-        "outsiders alone spend at once",
+        "spend alone at any time",
     ),
 ]  # fmt: skip
 
