@@ -11,7 +11,7 @@ from cluster.records.journal import CosigningRecord, SignedRecord
 
 def every_record(run: Run) -> Result:
     """Check rule N2: every partial signature that a node sent is in its record log."""
-    result = Result("N2", "partial signatures that left")
+    result = Result("N2", "partial signatures sent")
     signed_records: dict[bytes, list[SignedRecord]] = {}
     for chain in run.of_role("node"):
         signed_records.setdefault(chain.identity, []).extend(body for _, body in chain.of(SignedRecord))
@@ -20,7 +20,7 @@ def every_record(run: Run) -> Result:
     drills.check_records(run, result)
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
     if not run.transcripts:
-        result.gaps.append("no transcript, so nobody knows what left")
+        result.gaps.append("no transcript was given, so it is unknown which partial signatures were sent")
     return result
 
 
@@ -38,13 +38,13 @@ def _messages(run: Run, signed_records: dict[bytes, list[SignedRecord]], result:
         mine = by_session.get((header.sender, header.session_id), [])
         text = ""
         if not mine:
-            text = "sent partial signatures without a record of them"
+            text = "sent partial signatures that are not in its record log"
         elif not any(
             (candidate.request_id, candidate.psigs, candidate.policy_digest)
             == (header.request_id, body.psigs, body.policy_digest)
             for candidate in mine
         ):
-            text = "sent other partial signatures than its record holds"
+            text = "sent partial signatures that differ from those in its record log"
         if text:
             name = run.roster.name_of(header.sender)
             result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
@@ -82,5 +82,5 @@ def _parts(run: Run, signed_records: dict[bytes, list[SignedRecord]], result: Re
                 and (identity, request_id, part.pubnonces, part.psigs) not in recorded
             ):
                 name = run.roster.name_of(identity)
-                text = "its part of a partly signed request stands in no record of it"
+                text = "its partial signatures for an external cosigner are not in its record log"
                 result.findings.append(Finding(name, where, text, request_id=request_id))

@@ -60,7 +60,7 @@ def every_approval(run: Run) -> Result:
     _check_finals(run, signed, result)
     _check_verdicts(run, result)
     if unseen:
-        result.gaps.append(f"{unseen:_} records of sessions whose order stands in no transcript here")
+        result.gaps.append(f"{unseen:_} signing records cite a signing order that is in no transcript")
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
     return result
 
@@ -70,9 +70,9 @@ def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result
         case RequestRecord(request=request):
             request_id, fault = _request_fault(run, request)
             if fault and run.lacks_wallet(request_id):
-                result.gaps.append(f"{chain.name}: a request whose wallet no file here proves")
+                result.gaps.append(f"{chain.name}: a request's wallet cannot be verified from these files")
             elif fault:
-                text = f"keeps a request that no client signed: {fault}"
+                text = f"stored a request that no client signed: {fault}"
                 result.findings.append(Finding(chain.name, chain.file, text, entry.height, request_id))
             else:
                 state.requests.add(request_id)
@@ -96,7 +96,7 @@ def _request_fault(run: Run, request: SignedMessage) -> tuple[bytes, str]:
     if isinstance(subject, str):
         return message.header.request_id, subject
     wrong_sender = message.header.sender != subject.client
-    return subject.request_id, "it is not from the client of that request" if wrong_sender else ""
+    return subject.request_id, "the sender is not the request's client" if wrong_sender else ""
 
 
 def _check_reply(
@@ -120,7 +120,7 @@ def _check_reply(
             spend_id=subject.spend_id,
         )
     except BadMessage as bad:
-        text = f"keeps a person's word that proves nothing: {bad}"
+        text = f"stored an invalid reply from an approver: {bad}"
         result.findings.append(Finding(chain.name, chain.file, text, entry.height, request_id))
 
 
@@ -139,16 +139,16 @@ def _check_signing_record(
     active_digest = state.policies.get(entry.wallet_id, state.policies.get(NO_WALLET, b""))
     subject = run.subject(record.request_id)
     if record.request_id not in state.requests or isinstance(subject, str):
-        broken("signed a request that it never wrote down")
+        broken("signed without first storing a valid request")
         return True
     if (subject.spend_id, subject.wallet.wallet_id) != (record.spend_id, entry.wallet_id):
-        broken("signed another spend than the request is for")
+        broken("signed a spend that differs from the request")
     if judged is None or judged.decision != Decision.APPROVE:
-        broken("signed what it had not approved")
+        broken("signed a request that it had not approved")
     elif (judged.spend_id, judged.policy_digest) != (record.spend_id, record.policy_digest):
-        broken("approved another spend, or under another policy, than it signed")
+        broken("signed for a different spend or policy than it had approved")
     elif record.policy_digest != active_digest:
-        broken("signed under a policy that was not in force")
+        broken("signed under a policy that was not active")
     order = run.letters.orders.get(record.order_digest)
     if order is None:
         return False
@@ -168,17 +168,17 @@ def _order_fault(run: Run, chain: RecordLog, order: Order, record: SignedRecord,
                 entry, charter, record.request_id, record.spend_id, subject.nonce_count, record.at_ms
             )
         except BadMessage as bad:
-            return f"answered an order without a genuine approval of every signer: {bad}"
+            return f"signed although the signing order lacks a valid approval from a signer: {bad}"
         node = run.roster.node(approval.identity)
         ids.append(approval.participant)
         seats.append(Seat("" if node is None else node.role, approval.verdict.policy_digest))
         mine = approval if approval.identity == chain.identity else mine
     if ids != sorted(set(ids)) or not subject.admits(frozenset(ids), frozenset(order.outsiders)):
-        return "answered an order of signers who make no quorum"
+        return "signed although the signing order's signers are not a valid quorum"
     if mine is None:
-        return "answered an order in which it has no part"
+        return "signed although the signing order does not list it as a signer"
     lacks = [text for _, text in conditions_of(mine.verdict).faults(tuple(seats))]
-    return f"answered an order that lacks what it demanded: {lacks[0]}" if lacks else ""
+    return f"signed although the signers do not meet its policy: {lacks[0]}" if lacks else ""
 
 
 def _check_finals(run: Run, signed: Signers, result: Result) -> None:
@@ -202,18 +202,18 @@ def _check_finals(run: Run, signed: Signers, result: Result) -> None:
 def _final_fault(run: Run, record: FinalRecord, signed: Signers, here: set[bytes]) -> str:
     subject = run.subject(record.request_id)
     if isinstance(subject, str):
-        return f"keeps a transaction of a request that cannot be read: {subject}"
+        return f"stored a transaction whose request is missing or invalid: {subject}"
     try:
         transaction = subject.finalise(Signed(record.signatures, record.signers))
     except BadRequest as bad:
-        return f"keeps a transaction that does not verify: {bad}"
+        return f"stored a transaction that does not verify: {bad}"
     if transaction != record.transaction:
-        return "keeps another transaction than its signatures finish"
+        return "stored a transaction that does not match the signatures stored with it"
     members = subject.wallet.charter.members
     nodes = {members[i].identity for i in record.signers if i < len(members)} & here
     if not any(nodes <= who for who in signed.get(record.request_id, {}).values()):
         names = ", ".join(sorted(run.roster.name_of(node) for node in nodes))
-        return f"keeps a transaction whose signers ({names}) have no record of signing it together"
+        return f"stored a transaction whose signers ({names}) have no record of signing it together"
     return ""
 
 
@@ -235,7 +235,7 @@ def _check_verdicts(run: Run, result: Result) -> None:
             _is_recorded(chain, judged.get(header.request_id, ()), verdict)
             for chain, judged in approved[header.sender]
         ):
-            text = "said an approval that it has no record of"
+            text = "sent an approval that is not in its record log"
             name = run.roster.name_of(header.sender)
             result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
 

@@ -59,7 +59,7 @@ def check_records(run: Run, result: Result) -> None:
             continue
         result.checked += 1
         if (header.request_id, body.round, body.psigs) not in recorded[header.sender]:
-            text = "sent a partial signature of a drill without a record of it"
+            text = "sent a partial signature for a drill that is not in its record log"
             name = run.roster.name_of(header.sender)
             result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
 
@@ -72,9 +72,9 @@ def check_orders(run: Run, result: Result) -> None:
         for entry, record in chain.of(DrillSigned):
             given = orders.get((record.drill_id, record.round, record.session_id))
             if given is None and (record.drill_id, record.round) not in rounds:
-                result.gaps.append(f"{chain.name}: a drill whose order stands in no transcript here")
+                result.gaps.append(f"{chain.name}: a drill's signing order is in no transcript")
             elif given is None or not given.answers(chain.identity, record):
-                text = "the record of a drill answers no order of it: another session, other nonces, or no signature"
+                text = "a drill record does not match its signing order: wrong session, nonces or signature"
                 result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.drill_id))
 
 

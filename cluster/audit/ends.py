@@ -48,7 +48,7 @@ def every_end(run: Run) -> Result:
         f"no database of {name}" for role in ("coordinator", "node") for name in run.missing(role)
     ]
     if not run.transcripts:
-        result.gaps.append("no transcript, so nobody knows what clients were told")
+        result.gaps.append("no transcript was given, so it is unknown what was reported to clients")
     return result
 
 
@@ -86,14 +86,14 @@ def _ends(run: Run, chain: RecordLog, result: Result) -> None:
             continue
         if request_id in waiting:
             result.notes.append(
-                f"{chain.name}: request {request_id.hex()} waits for whoever is no node to sign"
+                f"{chain.name}: request {request_id.hex()} is waiting for an external cosigner"
             )
         elif until_ms + GRACE_MS >= now_ms:
             result.notes.append(
-                f"{chain.name}: request {request_id.hex()} is open, within its life ({chain.file})"
+                f"{chain.name}: request {request_id.hex()} is open and not yet overdue ({chain.file})"
             )
         else:
-            text = "an acknowledged request expired and never reached an end"
+            text = "an acknowledged request expired but was never completed or closed"
             result.findings.append(Finding(chain.name, chain.file, text, height, request_id))
 
 
@@ -122,9 +122,9 @@ class _Written:
             isinstance(body, Status) and body.state != StatusState.REJECTED and not _relays_wallet_lists(body)
         )
         if isinstance(body, Status) and is_told and request_id not in self.requests:
-            return f"told a client that a request is {body.state}, and has no record of it"
+            return f"reported a request as {body.state}, but the request is not in its record log"
         if isinstance(body, Final) and (request_id, body.transaction) not in self.finals:
-            return "told of a final transaction, and has no record of it"
+            return "announced a final transaction that is not in its record log"
         return ""
 
 
@@ -151,7 +151,7 @@ def _acknowledged(run: Run, result: Result) -> None:
                 reported.add(header.request_id)
                 result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
         if unseen:
-            text = "acknowledged or ended before its database was lost, and stand in no other"
+            text = "acknowledged or completed before its database was lost, and are in no other database"
             result.gaps.append(f"{name}: {len(unseen):_} requests were {text}")
 
 

@@ -20,7 +20,7 @@ from cluster.records.log import Head, record_hash
 
 def every_head(run: Run) -> Result:
     """Check rule N5: every record log is intact and contains each log head that its machine published."""
-    result = Result("N5", "records and stated heads")
+    result = Result("N5", "records and published log heads")
     for chain in run.chains:
         result.checked += len(chain.source.rows)
         _check_log(chain, result)
@@ -32,7 +32,7 @@ def every_head(run: Run) -> Result:
         f"no database of {name}" for role in ("node", "coordinator") for name in run.missing(role)
     ]
     if not run.transcripts:
-        result.gaps.append("no transcript, so few heads are known to others")
+        result.gaps.append("no transcript was given, so few published log heads can be checked")
     return result
 
 
@@ -44,20 +44,20 @@ def _check_log(chain: RecordLog, result: Result) -> None:
     for row in chain.source.rows:
         expected = record_hash(head.hash, head.height, row.record)
         if (row.height, row.prev, row.hash) != (head.height, head.hash, expected):
-            text = "a record does not follow the one before it"
+            text = "the record log's hash chain is broken"
             result.findings.append(Finding(chain.name, chain.file, text, row.height))
             break
         head = Head(head.height + 1, expected)
     for height, why in chain.senseless:
-        result.findings.append(Finding(chain.name, chain.file, f"a record makes no sense ({why})", height))
+        result.findings.append(Finding(chain.name, chain.file, f"a record is malformed ({why})", height))
     for _, record in chain.of(QuarantineRecord):
         result.notes.append(
-            f"{chain.name}: its chain ended at {record.height:_} records and had been at {record.seen_height:_}; "
-            f"it stopped until its owner let it go on ({chain.file})"
+            f"{chain.name}: quarantined at {record.height:_} records (highest seen: {record.seen_height:_}); "
+            f"signing stopped until its owner released it ({chain.file})"
         )
     noted = chain.source.noted
     if chain.heads.get(noted.hash) != noted.height:
-        text = f"its own note saw {noted.height:_} records, and this is another or older chain"
+        text = f"its record log lacks the log head saved at {noted.height:_} records: rolled back or replaced"
         result.findings.append(Finding(chain.name, chain.file, text))
 
 
@@ -68,15 +68,15 @@ def _check_copies(run: Run, result: Result) -> None:
             continue
         if one.begins(other) or other.begins(one):
             older = one if len(one.entries) < len(other.entries) else other
-            result.notes.append(f"{older.file} is an older copy of {older.name}'s chain")
+            result.notes.append(f"{older.file} is an older copy of {older.name}'s record log")
         elif one.succeeds(other) or other.succeeds(one):
             result.notes.append(
-                f"{one.file} and {other.file} are {one.name}'s, before and after it was rebuilt"
+                f"{one.file} and {other.file} are {one.name}'s databases from before and after a rebuild"
             )
         else:
             pairs = zip(one.source.rows, other.source.rows, strict=False)
             height = next((a.height for a, b in pairs if a.hash != b.hash), 0)
-            text = f"its chain forked: {one.file} goes on otherwise"
+            text = f"its record log forked: {one.file} has different records from this height on"
             result.findings.append(Finding(other.name, other.file, text, height))
 
 
@@ -92,7 +92,7 @@ def _check_stated_heads(run: Run, result: Result) -> None:
             continue
         if stated.sender not in reported:  # report once: all later heads are off the log too
             reported.add(stated.sender)
-            text = "stated a head that does not lie on its chain"
+            text = "published a log head that is not in its record log"
             request_id = stated.letter.header.request_id.strip(b"\0") and stated.letter.header.request_id
             result.findings.append(
                 Finding(chains[0].name, stated.where, text, stated.height, request_id or b"")
@@ -106,5 +106,5 @@ def _check_boots(run: Run, result: Result) -> None:
         explained.setdefault(chain.identity, set()).update(chain.boots, lost_boots(run, chain.identity))
     for (sender, boot_id), where in run.letters.boot_messages.items():
         if sender in explained and boot_id not in explained[sender]:
-            text = "spoke in a life that its chain knows nothing of"
+            text = "sent messages during a run whose start is not in its record log"
             result.findings.append(Finding(run.roster.name_of(sender), where, text))

@@ -64,10 +64,10 @@ def every_nonce(run: Run) -> Result:
     for (identity, _), challenges in uses.challenges.items():
         if len(challenges) > 1:
             file, height = list(challenges.values())[-1]
-            text = f"one nonce met {len(challenges)} challenges: its share must count as stolen"
+            text = f"one nonce was used for {len(challenges)} signatures: treat its key share as stolen"
             result.findings.append(Finding(run.roster.name_of(identity), file, text, height))
     if unseen:
-        result.gaps.append(f"{unseen:_} records of sessions whose order stands in no transcript here")
+        result.gaps.append(f"{unseen:_} signing records cite a signing order that is in no transcript")
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
     return result
 
@@ -86,7 +86,7 @@ def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tupl
         participant = subject.wallet.charter.participant(message.header.sender)
         assert isinstance(message.body, Nonces)
         if participant is None:
-            return "it names a signer who is no member"
+            return "the signing order lists a signer that is not a member of the wallet"
         inside.append(Signer(participant, message.body.pubnonces))
     quorum = frozenset((*(signer.participant for signer in inside), *order.outsiders))
     signers = (*inside, *subject.outside(quorum))
@@ -107,11 +107,11 @@ def _check(run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, resul
     mine = next((signer for signer in signers if signer.participant == me), None)
     text = ""
     if session_id != record.session_id:
-        text = "the record names another session than the order that it answered"
+        text = "the recorded session id does not match the signing order"
     elif mine is None or mine.pubnonces != record.pubnonces:
-        text = "the record names other nonces than the order that it answered"
+        text = "the recorded nonces do not match the signing order"
     elif not _verifies(subject, signers, mine.participant, record.psigs):
-        text = "its partial signatures were not made for the challenge of the order that it answered"
+        text = "the recorded partial signatures are invalid for the signing order"
     if text:
         result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.request_id))
 

@@ -31,11 +31,11 @@ def report_rebuilds(run: Run, result: Result) -> None:
             continue
         began_ms = next(entry.body.at_ms for entry in chain.entries if entry.height == height)
         lives = lost_boots(run, chain.identity)
-        text = f"{chain.name}: its database was lost, and begins anew ({chain.file} record {height})"
+        text = f"{chain.name}: its database was lost and rebuilt ({chain.file} record {height})"
         if not lives:
             result.notes.append(text)
             continue
-        result.gaps.append(f"{text}: no record is at hand of what it said in {len(lives):_} lives before")
+        result.gaps.append(f"{text}: no records exist for the messages of {len(lives):_} earlier runs")
         late = [
             spoken
             for spoken in run.letters.of(Kind.HELLO)
@@ -46,6 +46,6 @@ def report_rebuilds(run: Run, result: Result) -> None:
         ]
         if late:
             result.gaps.append(
-                f"{chain.name}: one of them says that it spoke later ({late[0].where}): "
-                "a clock was wrong, or the old machine still runs, or somebody else has its key"
+                f"{chain.name}: a message from an earlier run is dated after the rebuild ({late[0].where}): "
+                "a clock was wrong, the old machine is still running, or someone else has its key"
             )

@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 RULES = {
-    "N1": "every acknowledged request reached an end",
-    "N2": "no partial signature left without its record",
-    "N3": "no nonce met two challenges",
-    "N4": "no more was spent than the policies allow",
-    "N5": "every chain holds, and all heads lie on it",
-    "N6": "every signature has its approvals",
+    "N1": "every acknowledged request was completed or closed",
+    "N2": "every partial signature sent was recorded",
+    "N3": "no nonce was reused",
+    "N4": "spending stayed within the policy limits",
+    "N5": "every record log is intact and matches its published heads",
+    "N6": "every signature has valid approvals",
 }
 """The statement of each rule, by rule id."""
 

@@ -125,7 +125,7 @@ class Run:
         """
         signed = self._messages_of.get(request_id)
         if signed is None:
-            return "no request of that id stands in any of these databases"
+            return "the request is in none of these databases"
         wallet_id = header_of(signed[0].letter).wallet_id
         indexes = self._used.get(wallet_id, (0, 0)) if used is None else used
         key = (request_id, *indexes)
@@ -196,7 +196,7 @@ def _roster(bodies: list[tuple[str, Body]]) -> Roster:
         if roster.cluster_id != first.cluster_id:
             raise Unreadable(f"{file} and {other_file} belong to two clusters; audit one at a time")
         if roster != first:
-            text = "hold two rosters of one cluster, and at most one is the roster that its members verified"
+            text = "contain different rosters for the same cluster, so at least one is false"
             raise Unreadable(f"{file} and {other_file} {text}; leave out the database with the false one")
     return first
 

@@ -109,7 +109,7 @@ def _node(run: Run, chain: RecordLog, profiles: _Profiles, result: Result) -> _B
                 book.policies[entry.wallet_id] = kept
                 profile = profiles.of(kept)
                 if profile is None or profile.digest != kept.digest:
-                    text = "a profile on record is not the one of its digest"
+                    text = "a stored profile is invalid or does not match its digest"
                     result.findings.append(Finding(chain.name, chain.file, text, entry.height))
             case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
                 book.exhausted_ms = at_ms if confirmed else max(book.exhausted_ms or 0, at_ms)
@@ -150,7 +150,7 @@ def _check_signed(
     if (entry.wallet_id, record.spend_id) in book.booked:
         return  # another session of the same spend, which counts once
     if run.lacks_wallet(record.request_id):
-        result.gaps.append(f"{chain.name}: a spend whose wallet no file here proves")
+        result.gaps.append(f"{chain.name}: a spend's wallet cannot be verified from these files")
         return
     result.checked += 1
 
@@ -160,20 +160,22 @@ def _check_signed(
     if record.height is not None and record.height != book.heights.get(
         record.request_id, _lock_of(run, record)
     ):
-        broken("counts another height of the chain than it was judged by")
+        broken("the recorded block height differs from the one used in the policy check")
     spend = _spend(run, record, book.used.get(entry.wallet_id, (0, 0)))
     if isinstance(spend, str):
         broken(spend)
         spend = _from_record(record)
     if spends and spend.at_ms < spends[-1].at_ms:
-        broken("its budget's clock ran backwards")
+        broken("a spend is dated before the previous one: the policy clock ran backwards")
     book.add(entry.wallet_id, spend)
     policy = book.policies.get(entry.wallet_id) or book.policies.get(NO_WALLET)
     wallet = run.wallets.get(entry.wallet_id)
     profile = None if policy is None else profiles.of(policy)
     if profile is None or wallet is None:
         broken(
-            "signed with no policy in force" if policy is None else "signed for a wallet that is not proven"
+            "signed without an active policy"
+            if policy is None
+            else "signed with an invalid profile or for an unverified wallet"
         )
         return
     if book.yes.get(record.spend_id) and (_is_rescue(run, record, profile) or _is_refund(run, record)):
@@ -184,10 +186,10 @@ def _check_signed(
         if book.exhausted_ms is not None and (
             start_ms is None or start_ms <= book.exhausted_ms - book.ahead_ms
         ):
-            broken(f"signed after a recovery, before {rule.window} had passed")
+            broken(f"signed after a recovery, before the limit's window ({rule.window}) had passed")
         part = {key: _part(limit, layer, wallet) for key, limit in limits(rule).items()}
         for breach in book.breaches(entry.wallet_id, rule, part):
-            broken(f"signed beyond its part of a limit: {breach}")
+            broken(f"exceeded its share of a spending limit: {breach}")
 
 
 def _is_rescue(run: Run, record: SignedRecord, profile: Profile) -> bool:
@@ -229,14 +231,14 @@ def _spend(run: Run, record: SignedRecord, used: tuple[int, int]) -> Spend | str
     for indexes in (None, used):
         subject = run.subject(record.request_id, indexes)
         if isinstance(subject, str):
-            return f"its request cannot be read: {subject}"
+            return f"the signed spend's request is missing or invalid: {subject}"
         for reads_proofs in (True, False):  # release 1 recorded a swap under its address
             spend = _from_request(
                 subject, record.budget_ms, run.roster.name_of(subject.client), reads_proofs=reads_proofs
             )
             if spend == _from_record(record):
                 return spend
-    return "the record counts another amount, coin or payee than the request that its client signed"
+    return "the recorded amounts, coins or recipients differ from the client's signed request"
 
 
 def _from_request(subject: Subject, at_ms: int, initiator: str, *, reads_proofs: bool) -> Spend:
@@ -286,7 +288,7 @@ def _check_wallet_limits(
     signed = _complete(wallet, {identity: books[identity] for identity in members})
     for rule in common:
         if over := _first_excess(rule, signed):
-            text = f"its nodes together signed beyond the wallet's limit: {'; '.join(over)}"
+            text = f"its nodes together exceeded the wallet's spending limit: {'; '.join(over)}"
             result.findings.append(Finding(f"wallet {wallet.charter.name}", "all databases", text))
 
 

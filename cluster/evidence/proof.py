@@ -142,7 +142,7 @@ def _read(evidence: Evidence) -> _Case:
     if not is_ours or roster.role_of(header.sender) not in {"client", "node"}:  # a node may request a rescue
         raise NotProven("the request is not from a client of this roster")
     if header.wallet_id != wallet.wallet_id:
-        raise NotProven("the request is about another wallet")
+        raise NotProven("the request is for a different wallet")
     used = wallet.with_acks().with_used(evidence.next_receive, evidence.next_change)
     try:
         subject = parse_request(used, request)
@@ -170,13 +170,13 @@ def _psig_invalid(case: _Case) -> Finding:
     signers = _session_of(case, message)
     participants = frozenset(signer.participant for signer in signers)
     if me not in participants or len(body.psigs) != case.subject.count:
-        raise NotProven("the partial signatures are not one per input, or not from a signer of this session")
+        raise NotProven("the partial signatures have the wrong count, or their sender is not in this session")
     try:
         case.subject.route.group.check(signers, {me: body.psigs}, case.subject.tasks(participants))
     except Blame as blame:
         if me in blame.culprits:
             return case.found(
-                message, "its partial signatures are not valid for the session it signed them for"
+                message, "its partial signatures are invalid for the session that it sent them for"
             )
     except ValueError as error:
         raise NotProven(f"the session is invalid ({error})") from None
@@ -224,7 +224,7 @@ def _psig_count(case: _Case) -> Finding:
     if len(message.body.psigs) == case.subject.count:
         raise NotProven("there is one partial signature per input")
     return case.found(
-        message, f"it gave {len(message.body.psigs)} signatures for {case.subject.count} inputs"
+        message, f"it sent {len(message.body.psigs)} partial signatures for {case.subject.count} inputs"
     )
 
 
@@ -240,7 +240,9 @@ def _psig_twice(case: _Case) -> Finding:
     assert isinstance(second.body, PartialSignatures)
     if origins[0] != origins[1] or first.body.psigs == second.body.psigs:
         raise NotProven("the replies are identical, or differ in signer or session")
-    return case.found(first, "it answered one session in two ways, and at most one of them can be right")
+    return case.found(
+        first, "it sent conflicting partial signatures for one session; at most one set is valid"
+    )
 
 
 def _nonces_invalid(case: _Case) -> Finding:
@@ -251,7 +253,7 @@ def _nonces_invalid(case: _Case) -> Finding:
     group = case.subject.route.group
     if not group.uses_nonces or group.nonces_valid(message.body.pubnonces):
         raise NotProven("the nonces are valid curve points")
-    return case.found(message, "its public nonces are no points of the curve")
+    return case.found(message, "its public nonces are not valid curve points")
 
 
 def _order_false(case: _Case) -> Finding:
@@ -276,12 +278,12 @@ def _order_false(case: _Case) -> Finding:
                 participant = subject.wallet.charter.participant(signed.header.sender)
                 ids += [] if participant is None else [participant]
                 continue
-            return case.found(message, f"entry {number} of its order proves no approval ({bad})")
+            return case.found(message, f"entry {number} of its signing order is not a valid approval ({bad})")
     if any(a >= b for a, b in pairwise(ids)):
-        return case.found(message, "the signers of its order are not in order, or one stands twice")
+        return case.found(message, "its signing order lists signers out of order or more than once")
     if not subject.admits(frozenset(ids), frozenset(order.outsiders)):
-        return case.found(message, "the signers of its order make no quorum")
-    raise NotProven("every entry of the order is genuine")
+        return case.found(message, "the signers in its signing order are not a quorum")
+    raise NotProven("every entry of the signing order is valid")
 
 
 def _final_false(case: _Case) -> Finding:
@@ -292,9 +294,13 @@ def _final_false(case: _Case) -> Finding:
     try:
         transaction = case.subject.finalise(Signed(final.signatures, final.signers))
     except BadRequest as bad:
-        return case.found(message, f"the end that it said finishes nothing ({bad})")
+        return case.found(
+            message, f"the signatures that it announced do not finalise the transaction ({bad})"
+        )
     if transaction != final.transaction:
-        return case.found(message, "the transaction that it said is not what these signatures finish")
+        return case.found(
+            message, "the transaction that it announced does not match the announced signatures"
+        )
     raise NotProven("the signatures finalise the transaction correctly")
 
 
@@ -311,11 +317,11 @@ def _records_forked(evidence: Evidence) -> Finding:
         raise NotProven("the two messages are not from the same node of this roster")
     name = roster.name_of(one.node)
     if one.place == two.place and one.head != two.head:
-        why = f"its {one.height}. record is said to be two: it speaks from two copies of its disk"
+        why = f"it signed two different log heads at height {one.height}: it ran from two copies of its disk"
         return Finding(one.node, name, "node", why)
     first, second = sorted((one, two), key=lambda statement: statement.sequence)
     if one.boot_id == two.boot_id and first.sequence < second.sequence and first.place > second.place:
-        why = "one process said that its record chain became shorter: it runs twice"
+        why = "it reported within one run that its record log got shorter: two copies are running"
         return Finding(one.node, name, "node", why)
     raise NotProven("the two log heads are consistent: one may follow the other")
 

@@ -286,14 +286,14 @@ class Losses:
     def explains(self, rule: str, finding: Finding) -> bool:
         """Return True if a finding is due only to a removed disk, whose log forks and whose requests never end."""
         files = [str(file) for file in self.world.left]
-        forked = rule == "N5" and finding.text.startswith("its chain forked")
+        forked = rule == "N5" and finding.text.startswith("its record log forked")
         if forked:
             return any(file in finding.line for file in files)
-        return rule == "N1" and finding.file in files and finding.text.endswith("never reached an end")
+        return rule == "N1" and finding.file in files and finding.text.endswith("never completed or closed")
 
     def expects(self, gap: str) -> bool:
         """Return True if a finding is due to a coordinator's lost database, or to an attacker with its key."""
         name = gap.partition(": ")[0]
         puppet = name in self.coordinators and self.faults["evil coordinator"] > 0
         lost = puppet or not self.coordinators.get(name, True)
-        return lost and ("its database was lost" in gap or "one of them says that it spoke later" in gap)
+        return lost and ("its database was lost" in gap or "is dated after the rebuild" in gap)

@@ -49,7 +49,7 @@ class Outcome:
 
     def _by_puppet(self, rule: str, finding: Finding) -> bool:
         """Return True for findings caused by the attacker with the coordinator's key, who sends false outcomes."""
-        lies = {"N5": "spoke in a life", "N1": "told of a final transaction"}
+        lies = {"N5": "sent messages during a run", "N1": "announced a final transaction"}
         known = rule in lies and finding.text.startswith(lies[rule])
         return finding.party == "coord" and known and self.faults["evil coordinator"] > 0
 

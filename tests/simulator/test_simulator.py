@@ -128,12 +128,12 @@ def test_a_violation_ends_it_with_the_way_to_replay_it(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     good = Told(7, "", 20, 9, Counter(kill=6), 0.5)
-    bad = Told(8, "N3: node1: one nonce met 2 challenges", 20, 9, Counter(kill=6), 0.5)
+    bad = Told(8, "N3: node1: one nonce was used for 2 signatures", 20, 9, Counter(kill=6), 0.5)
     monkeypatch.setattr(sys, "argv", ["simulate", "7-9"])
     monkeypatch.setattr(command, "told_of", told(good, bad, good))
     assert command.main() == 1
     assert capsys.readouterr().out.splitlines() == [
-        "seed 8 violates: N3: node1: one nonce met 2 challenges",
+        "seed 8 violates: N3: node1: one nonce was used for 2 signatures",
         "replay it with: make simulate SEEDS=8",
     ]
     monkeypatch.setattr(command, "told_of", told(good))

@@ -137,7 +137,7 @@ def test_nobody_brings_a_roster_of_their_own(
     rewritten(place, "node0", newer)
     assert run(["audit", *files(place)]) == 3
     assert last_error() == "audit-unreadable"
-    assert "two rosters" in capsys.readouterr().err
+    assert "different rosters" in capsys.readouterr().err
 
 
 def test_a_nonce_of_a_drill_under_the_record_of_another(
@@ -181,7 +181,7 @@ def test_a_nonce_of_a_drill_under_the_record_of_another(
     rewritten(place, "node0", lied)
     code, outcomes, said = audited(files(place), capsys)
     assert (code, outcomes["N3"]) == (8, "violated"), said
-    assert "answers no order of it" in said
+    assert "a drill record does not match its signing order" in said
 
 
 def parts(place: Path) -> tuple[list[ChainFile], list[SpokenFile]]:
@@ -233,7 +233,7 @@ def test_one_nodes_word_makes_no_rescue_of_what_the_wallet_spent() -> None:
     disk = world.seats["node0"].disk
     disk[:] = [note(one, wallet.wallet_id) for one in yes] + disk
     said = [finding.text for finding in budgets(world, wallet).findings]
-    assert any("its nodes together signed beyond" in text for text in said), said
+    assert any("its nodes together exceeded" in text for text in said), said
 
 
 # A clock that was wrong when a node first started.

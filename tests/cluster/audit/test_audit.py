@@ -74,7 +74,7 @@ def test_altered_without_a_new_hash_is_found(place: Path, capsys: pytest.Capture
     raw.close()
     code, outcomes, said = audited(files(place), capsys)
     assert (code, outcomes["N5"]) == (8, "violated")
-    assert "does not follow the one before it" in said
+    assert "hash chain is broken" in said
     assert "its tables do not match its schema" in said
 
 
@@ -125,7 +125,7 @@ def test_what_peers_wrote_down_shows_a_chain_cut_off(place: Path, capsys: pytest
     rewritten(place, "node0", before_the_last_signed)
     code, outcomes, said = audited(datadirs(place), capsys)
     assert (code, outcomes["N5"]) == (8, "violated"), said
-    assert "node0" in said and "does not lie on its chain" in said
+    assert "node0" in said and "published a log head that is not in its record log" in said
 
 
 def test_two_chains_of_one_node_are_a_fork(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -133,7 +133,7 @@ def test_two_chains_of_one_node_are_a_fork(place: Path, capsys: pytest.CaptureFi
     rewritten(place, "other", lambda records: [*records[:-30], records[-1]])
     code, _, said = audited(files(place), capsys)
     assert code == 8
-    assert "its chain forked" in said
+    assert "its record log forked" in said
 
 
 def test_what_is_missing_is_not_proven(place: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -30,7 +30,7 @@ COORD = TestIdentity("coord")
 SEED, LOST_IN_TURN = 3, 11
 OPEN_WHEN_LOST = (12, 24)
 """Random seeds with requests open at the disk failure. They end after the restart, or are never recorded as expired."""
-ANEW = "coord: its database was lost, and begins anew"
+REBUILT_TEXT = "coord: its database was lost and rebuilt"
 
 
 def lived(place: Path, *, found: bool, seed: int = SEED) -> None:
@@ -74,8 +74,8 @@ def test_an_honest_recovery_is_not_proven_and_no_violation(
         "N5": "not proven",
     }
     assert outcomes["N1"] in {"holds", "not proven"}
-    assert said.count(ANEW) == 1
-    assert "(coord" not in said.partition(ANEW)[0]
+    assert said.count(REBUILT_TEXT) == 1
+    assert "(coord" not in said.partition(REBUILT_TEXT)[0]
 
 
 @pytest.mark.parametrize("seed", [SEED, *OPEN_WHEN_LOST])
@@ -85,8 +85,8 @@ def test_with_the_old_disk_everything_is_proven(
     lived(tmp_path, found=True, seed=seed)
     code, outcomes, said = audited(files(tmp_path), capsys)
     assert (code, set(outcomes.values())) == (0, {"holds"}), said
-    assert "before and after it was rebuilt" in said
-    assert ANEW in said
+    assert "before and after a rebuild" in said
+    assert REBUILT_TEXT in said
 
 
 def test_nothing_is_forgiven_to_nodes(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -117,7 +117,7 @@ def test_who_does_not_say_that_it_was_rebuilt_is_accused(
     rewritten(place, "coord", without(RecoveredRecord))
     code, outcomes, said = audited(files(place), capsys)
     assert (code, outcomes["N5"]) == (8, "violated")
-    assert ANEW not in said
+    assert REBUILT_TEXT not in said
 
 
 def after(kind: type[BootRecord] | None) -> Edit:
@@ -152,7 +152,7 @@ def test_who_throws_everything_away_and_claims_to_be_rebuilt_is_never_cleared(
     code, outcomes, said = audited([*datadirs(tmp_path), *files(tmp_path, ".transcript")], capsys)
     if name == "coord":
         assert (code, outcomes["N5"]) == (3, "not proven"), said
-        assert "one of them says that it spoke later" in said  # it kept running after the loss that it claims
+        assert "is dated after the rebuild" in said  # it kept running after the loss that it claims
     else:
         assert (code, outcomes["N2"], outcomes["N5"]) == (8, "violated", "violated")
 
@@ -178,7 +178,7 @@ def test_a_lie_needs_no_records(place: Path, capsys: pytest.CaptureFixture[str])
     file.write_bytes(file.read_bytes() + more)
     code, outcomes, said = audited(files(place), capsys)
     assert (code, outcomes["N1"]) == (8, "violated")
-    assert "told of a final transaction, and has no record of it" in said
+    assert "announced a final transaction that is not in its record log" in said
 
 
 def test_an_end_that_no_database_holds_is_named(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -203,8 +203,10 @@ def test_a_clients_question_about_wallets_is_no_request() -> None:
         return _Written.of([]).lacks(open_message(said.letter, said.signature, COORD.public))
 
     assert told("running", held) == ""
-    assert "running, and has no record of it" in told("running", None)  # a wallet that nobody proposed
-    assert "signing, and has no record of it" in told("signing", held)
+    assert "running, but the request is not in its record log" in told(
+        "running", None
+    )  # a wallet that nobody proposed
+    assert "signing, but the request is not in its record log" in told("signing", held)
 
 
 def is_final_of(record: Record, request_id: bytes) -> bool:
@@ -213,5 +215,7 @@ def is_final_of(record: Record, request_id: bytes) -> bool:
 
 
 def unseen(said: str) -> int:
-    found = re.search(r"coord: (\d+) requests were acknowledged or ended before its database was lost", said)
+    found = re.search(
+        r"coord: (\d+) requests were acknowledged or completed before its database was lost", said
+    )
     return int(found[1]) if found else 0

@@ -313,7 +313,7 @@ def test_an_audit_finds_the_same(place: Place, tmp_path: Path, capsys: pytest.Ca
             rmtree(folder)
     _, rules, said = audited(datadirs(tmp_path), capsys)
     assert rules["N4"] == "violated"
-    assert "another height of the chain" in said
+    assert "recorded block height differs" in said
 
 
 def test_a_new_block_is_said_only_where_it_changes_something(place: Place) -> None:

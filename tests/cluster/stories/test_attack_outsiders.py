@@ -61,7 +61,7 @@ def test_a_client_that_signs_two_psbts_under_one_id_convicts_no_coordinator_of_i
     making = next(iter(world.coordinator.keygen.makings.values()))
     acks = tuple(making.acks[i] for i in range(making.charter.n))
     backup = backup_of(encode(world.roster), wallet, making.exact, acks)
-    for request, why in ((view.request, "is genuine"), (other, "request id does not match")):
+    for request, why in ((view.request, "signing order is valid"), (other, "request id does not match")):
         with pytest.raises(NotProven, match=why):
             prove(Evidence("order-false", backup, 0, 0, (request, orders[0])))
     with pytest.raises(BadRequest, match="request id"):
