@@ -38,27 +38,27 @@ class Plant:
     planted: Callable[[], AbstractContextManager[Any]]
 
 
-def _not_noting(who: bytes, *kinds: type) -> AbstractContextManager[Any]:
+def _not_storing(who: bytes, *kinds: type) -> AbstractContextManager[Any]:
     """Make a machine act on these records without storing them."""
-    honest = Turn.note
+    honest = Turn.store
 
-    def note(self: Turn, body: Any, wallet_id: bytes = NO_WALLET) -> None:
+    def store(self: Turn, body: Any, wallet_id: bytes = NO_WALLET) -> None:
         if self._message_signer.public == who and isinstance(body, kinds):
             self._apply(body, wallet_id)
         else:
             honest(self, body, wallet_id)
 
-    return patch.object(Turn, "note", note)
+    return patch.object(Turn, "store", store)
 
 
 def forgets_requests() -> AbstractContextManager[Any]:
     """Make the coordinator acknowledge requests without storing them."""
-    return _not_noting(_COORDINATOR, RequestRecord, FinalRecord, ClosedRecord, CosigningRecord)
+    return _not_storing(_COORDINATOR, RequestRecord, FinalRecord, ClosedRecord, CosigningRecord)
 
 
 def keeps_no_psigs() -> AbstractContextManager[Any]:
     """Make a node send partial signatures without storing them."""
-    return _not_noting(_ME, SignedRecord)
+    return _not_storing(_ME, SignedRecord)
 
 
 @contextmanager
