@@ -228,18 +228,18 @@ def _tags() -> Iterable[str]:
 
 
 _CODE = {
-    "people": "deciding",
-    "wait": "deciding",
-    "grants": "granting",
+    "people": "judging/deciding",
+    "wait": "judging/deciding",
+    "grants": "judging/granting",
     "quorum": "quorum",
-    "conditions": "conditions",
+    "conditions": "judging/conditions",
 }
-"""The module that assigns the tags of each group, for tags without their own rule function. The default is `judge`."""
+"""The module that assigns the tags of each group, for tags without their own rule function."""
 
 
 def _tag(tag: Tag) -> tuple[str, ...]:
     keys = [*(setting.key for setting in tag.settings), *tag.keys]
-    code = f"`policy/{_CODE.get(tag.group, 'judge')}.py`"
+    code = f"`policy/{_CODE.get(tag.group, 'judging/judge')}.py`"
     if tag.check is not None:
         code = f"`{tag.check.__module__.replace('.', '/')}.py` {getattr(tag.check, '__name__', '')}"
     return (f"`{tag.name}`", tag.checks, ", ".join(f"`{key}`" for key in keys) or "nothing", tag.source, code)

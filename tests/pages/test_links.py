@@ -24,3 +24,10 @@ def test_every_link_leads_somewhere(page: Path) -> None:
         target = page.parent / link if link else page
         assert "://" in link or target.exists(), link
         assert not heading or "://" in link or heading in headings(target), (link, heading)
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
+def test_every_source_file_that_a_page_names_exists(page: Path) -> None:
+    packages = "assent|cluster|policy|chain|taproot|frost|musig2|curve|tests|tools|bench|phone"
+    paths = re.findall(rf"`((?:{packages})/[\w/]+\.(?:py|mjs))`", page.read_text(encoding="utf-8"))
+    assert [path for path in paths if not (ROOT / path).exists()] == []
