@@ -6,6 +6,7 @@ import time
 from contextlib import closing
 from dataclasses import dataclass
 
+from assent._client.backend_advice import explain_fault
 from assent._client.sync_progress import SyncProgress
 from assent.events import Progress
 from chain.source import ChainFault, Tip
@@ -38,7 +39,7 @@ def check_backend(progress: Progress, datadir: DataDir, config: Config) -> Backe
         ) as source:
             tip, rate, where, warnings = source.follow(), source.rate(), source.where, source.warnings()
     except ChainFault as fault:
-        raise ChainError(str(fault), code="backend-unreachable") from None
+        raise ChainError(explain_fault(datadir, config, fault), code="backend-unreachable") from None
     return BackendReport(where, tip, rate, tuple(warnings), time.monotonic() - started)
 
 

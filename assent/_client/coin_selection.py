@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 
+from assent._client.reservations import reservation_advice
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError, UsageError
 from policy.profile.wording import sats
@@ -39,7 +40,8 @@ def draft_payment(
     required = set(coins)
     if missing := required - available.keys():
         raise UsageError(
-            f"coin {min(missing)} cannot be spent now; see `assent coins`", code="coin-unavailable"
+            f"coin {min(missing)} cannot be spent now; see `assent coins`{reservation_advice(wallet)}",
+            code="coin-unavailable",
         )
     available = {outpoint: available[outpoint] for outpoint in required} or available
     for conflicting in wallet.payments.shared(payment_key, available) if payment_key else ():
@@ -71,7 +73,7 @@ def explaining_shortfall(wallet: SyncedWallet, coins: Sequence[Coin]) -> Iterato
             text += f"; another {sats(pending_sats)} is waiting for confirmations"
         if len(coins) > MAX_INPUTS:
             text += f"; a payment can spend at most {MAX_INPUTS} coins, so merge small ones with `assent consolidate`"
-        raise ChainError(text, code="insufficient-funds") from None
+        raise ChainError(text + reservation_advice(wallet), code="insufficient-funds") from None
 
 
 def _unlocked_coins(wallet: SyncedWallet, leaf: Leaf | None) -> list[Coin]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from assent._client.coin_selection import explaining_shortfall
 from assent._client.fees import Fee, choose_rate, terms_of
 from assent._client.payment import begin, resume_or_draft
+from assent._client.reservations import reservation_advice
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
@@ -29,7 +30,8 @@ def _draft(wallet: SyncedWallet, fee: Fee, max_coins: int) -> Draft:
     coins = sorted(economical, key=lambda coin: coin.amount_sats)[:max_coins]
     if len(coins) < 2:
         raise UsageError(
-            "nothing to consolidate: fewer than two spendable coins are worth more than the fee to spend them",
+            "nothing to consolidate: fewer than two spendable coins are worth more than the fee to spend them"
+            + reservation_advice(wallet),
             code="nothing-to-consolidate",
         )
     with explaining_shortfall(wallet, coins):

@@ -25,7 +25,7 @@ _ANSWER_S = 3.0
 class Forecast(Struct, frozen=True):
     """The verdict that one node would give in a dry run of a payment. `decision` is None if it did not answer.
 
-    `room_for_another` is True if the node's budget would allow a second payment of the same size.
+    `room_for_another` is True if the node would judge a second, equal payment no more strictly than this one.
     """
 
     node: str

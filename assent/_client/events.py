@@ -11,6 +11,13 @@ from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, 
 from policy.profile.wording import fee_words, place, rate, remaining, sats
 from taproot import Spend
 
+_STEPS = {
+    Step.HEADERS: "downloading block headers",
+    Step.FILTER_HEADERS: "downloading block filter headers",
+    Step.ADDRESSES: "checking the wallet's addresses for payments",
+    Step.BLOCKS: "scanning blocks",
+}
+
 
 class SyncAdvanced(Event, frozen=True):
     """Progress of one step of a sync with the chain. `left_s` is an estimate."""
@@ -22,7 +29,7 @@ class SyncAdvanced(Event, frozen=True):
 
     def describe(self) -> str:
         """Return the counts and the time left."""
-        counts = f"  {self.step}: {self.done:_} of {self.total:_}"
+        counts = f"  {_STEPS[self.step]}: {self.done:,} of {self.total:,}"
         if self.done >= self.total:
             return f"{counts}, done"
         if self.left_s >= 60:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from assent._client.broadcast import broadcast_leftovers
+from assent._client.reservations import summarise
 from assent._client.state import SyncedWallet
 
 __all__ = [
@@ -80,6 +81,8 @@ class History(Struct, frozen=True):
     entries: tuple[HistoryEntry, ...]
     unfinished: tuple[UnfinishedPayment, ...]
     unsent: frozenset[str]
+    summaries: dict[str, str]
+    """The payee and amount of each unfinished payment, by txid."""
 
 
 def freshness(wallet: SyncedWallet) -> Freshness:
@@ -127,8 +130,10 @@ def history(wallet: SyncedWallet) -> History:
         )
         for tx in wallet.book.history()
     )
-    unfinished = tuple(
-        UnfinishedPayment(pending.txid[::-1].hex(), pending.state.value)
-        for pending in wallet.payments.unfinished()
+    payments = {pending.txid[::-1].hex(): pending for pending in wallet.payments.unfinished()}
+    return History(
+        entries,
+        tuple(UnfinishedPayment(txid, pending.state.value) for txid, pending in payments.items()),
+        frozenset(unsent[::-1].hex() for unsent in wallet.payments.unsent()),
+        {txid: summarise(wallet, pending) for txid, pending in payments.items()},
     )
-    return History(entries, unfinished, frozenset(unsent[::-1].hex() for unsent in wallet.payments.unsent()))

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from assent._client.values import amount_sats, script_of
+from assent._client.values import AMOUNT_UNIT, amount_sats, script_of
 from cluster.errors import UsageError
 from cluster.settings.user_files import read_user_file
 from cluster.walletdb.labels import Labels
@@ -20,7 +20,7 @@ __all__ = ["parse_payees", "read_batch"]
 
 _MAX_BYTES = 16 * 1024 * 1024
 _NUMBER = re.compile(r"[0-9][0-9_,.' ]*")
-_UNIT = re.compile(r"btc|sats?|satoshis?", re.IGNORECASE)
+_LIKE_ADDRESS = re.compile(r"(bitcoin:|(bc|tb|bcrt)1).*|[0-9a-z]{26,}", re.IGNORECASE)
 
 
 def parse_payees(
@@ -47,7 +47,7 @@ def parse_payees(
                 f"no amount for {shown(payee, 80)}; add one such as 0.005 BTC or 5,000 sat",
                 code="invalid-amount",
             )
-        length = length or 1  # an invalid amount: let its parser say why
+        length = length or _invalid_amount_length(rest, labels)  # `amount_sats` then says what is wrong
         outputs.append(
             Payment(script, amount_sats(" ".join(rest[:length]), f"the amount for {shown(payee, 80)}"))
         )
@@ -61,13 +61,19 @@ def _amount_length(arguments: Sequence[str]) -> int:
     An amount needs a unit, so `btc` after a number is always read as that unit, even if a payee is labelled
     `btc`.
     """
-    if len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and _UNIT.fullmatch(arguments[1]):
+    if len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and AMOUNT_UNIT.fullmatch(arguments[1]):
         return 2
     try:
         SATS.parse(arguments[0] if arguments else "")
     except NotAQuantity:
         return 0
     return 1
+
+
+def _invalid_amount_length(arguments: Sequence[str], labels: Labels) -> int:
+    """Return 2 if a number is followed by a word that is not a payee, and so a mistyped unit. Otherwise return 1."""
+    has_word = len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and arguments[1].isalpha()
+    return 2 if has_word and not labels.addresses_named(arguments[1]) else 1
 
 
 def _script(payee: str, network: Network, labels: Labels) -> bytes:
@@ -83,8 +89,11 @@ def _script(payee: str, network: Network, labels: Labels) -> bytes:
                 f"{len(addresses)} addresses have the label {name}; pay to the address instead",
                 code="ambiguous-payee",
             ) from None
+        problem = (
+            f": {error}" if _LIKE_ADDRESS.fullmatch(payee.strip()) else " is not an address or a known label"
+        )
         raise UsageError(
-            f"{name}: {error}; to pay by name, first run `assent label ADDRESS NAME`", code="unknown-payee"
+            f"`{name}`{problem}; to pay by name, first run `assent label ADDRESS NAME`", code="unknown-payee"
         ) from None
 
 

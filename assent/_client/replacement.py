@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from assent._client.coin_selection import explaining_shortfall
 from assent._client.fees import Fee, choose_rate, terms_of
 from assent._client.payment import begin
+from assent._client.reservations import reservation_advice
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
@@ -98,7 +99,7 @@ def _find_original(wallet: SyncedWallet, txid_prefix: str) -> _Original:
     if not matches:
         which = f" whose txid starts with {shown(txid_prefix, 64)}" if txid_prefix else ""
         raise UsageError(
-            f"this wallet has no unconfirmed payment{which}; see `assent history`",
+            f"this wallet has no unconfirmed payment{which}; see `assent history`{reservation_advice(wallet)}",
             code="no-unconfirmed-payment",
         )
     return _read_original(wallet, matches[-1])

@@ -157,6 +157,19 @@ class ApprovalAwaited(Event, frozen=True):
         return f"waiting for {approval_advice(self.node, self.codes, self.request_id)}"
 
 
+class ApprovalsMissing(Event, frozen=True):
+    """A request has the approval of `given` nodes, and its signature needs that of `needed`."""
+
+    level: ClassVar[Level] = Level.WARNING
+    given: int
+    needed: int
+
+    def describe(self) -> str:
+        """Return how many more nodes must approve."""
+        missing = self.needed - self.given
+        return f"{missing} more node{'s' * (missing > 1)} must approve ({self.given} of {self.needed} so far)"
+
+
 class NodeDelays(Event, frozen=True):
     """A node will not approve yet, for example because its policy imposes a delay."""
 
@@ -248,7 +261,7 @@ class NumberNeeded(Event, frozen=True):
         number = request_number(self.request_id)
         if self.is_certain:
             return f"  the owner must type this number: `assent approve {_short(self.request_id)} --number {number}`"
-        return f"  if the owner is asked for a number, it is {number}"
+        return f"  verification number: {number} (needed only if `assent approve` asks for it)"
 
 
 class RemedyKnown(Event, frozen=True):

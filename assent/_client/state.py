@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
+from assent._client.backend_advice import explain_fault
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.swap_proofs import with_swap_proofs
@@ -67,6 +68,7 @@ class SyncedWallet:
     swaps: Swaps
     connect: Callable[[], Source]
     reporter: Reporter
+    explain: Callable[[ChainFault], str]
     source: Source | None = None
     trouble: str = ""
     tip: Tip | None = None
@@ -81,7 +83,7 @@ class SyncedWallet:
             self.trouble = ""
         except ChainFault as fault:
             self.disconnect()
-            self.trouble = str(fault)
+            self.trouble = self.explain(fault)
 
     def online(self) -> Source:
         """Return the connection to the chain backend. Raise ChainError if there is none."""
@@ -160,6 +162,7 @@ def synced_wallet(
         Swaps(book),
         lambda: connect_backends(datadir.headers_file, config.network, config.chain, config.socks, reporter),
         reporter,
+        partial(explain_fault, datadir, config),
     )
     try:
         if party is not None:

@@ -11,9 +11,11 @@ from datetime import UTC, datetime, timedelta
 from cluster.errors import UsageError, one_line
 from cluster.roster.roster import CoordinatorEntry, Roster
 from policy.profile.units import DURATION, RATE, SATS, NotAQuantity
+from policy.profile.wording import shown
 from taproot import Network, OutPoint, address_to_script, read_payee
 
 __all__ = [
+    "AMOUNT_UNIT",
     "amount_sats",
     "coin_of",
     "duration_s",
@@ -24,6 +26,9 @@ __all__ = [
     "until_ms",
 ]
 
+AMOUNT_UNIT = re.compile(r"btc|sats?|satoshis?", re.IGNORECASE)
+
+_AMOUNT = re.compile(r"(?P<number>[0-9][0-9_,.' ]*)(?P<unit>[A-Za-z]*)")
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _COIN = re.compile(r"([0-9a-fA-F]{64}):([0-9]{1,10})")
 _DURATION = re.compile(r"([0-9]{1,9})(s|m|h|d)")
@@ -38,9 +43,29 @@ def amount_sats(text: str, option: str) -> int:
         # A space before the unit selects the parser's strict mode, which rejects the ambiguous `500.000sat`.
         return SATS.parse(re.sub(r"(?<=[0-9])(?=[A-Za-z])", " ", text))
     except NotAQuantity as error:
+        problem = _amount_problem(text.strip()) or error
         raise UsageError(
-            f"{option}: {error}; write an amount such as 0.005 BTC or 5,000 sat", code="invalid-amount"
+            f"{option}: {problem}; write an amount such as `0.005 BTC` or `5,000 sat`", code="invalid-amount"
         ) from None
+
+
+def _amount_problem(text: str) -> str:
+    """Return what is wrong with an invalid amount, or "" if the policy parser's message fits a typed one too."""
+    match, quoted = _AMOUNT.fullmatch(text), f"`{shown(text, 40)}`"
+    if match is None:
+        return ""
+    number, unit = match["number"], match["unit"]
+    if not unit:
+        return f"{quoted} has no unit"
+    if not AMOUNT_UNIT.fullmatch(unit):
+        return f"unknown unit `{shown(unit, 40)}`"
+    if not re.search("[1-9]", number):
+        return "the amount must be more than zero"
+    if unit.lower() == "btc":
+        return f"{quoted} is ambiguous: in BTC, use a decimal point and no comma" if "," in number else ""
+    return (
+        f"{quoted} is not a whole number of sat with commas between thousands" if {*number} & {*".,"} else ""
+    )
 
 
 def rate_kvb(text: str, option: str) -> int:
@@ -49,7 +74,7 @@ def rate_kvb(text: str, option: str) -> int:
         return RATE.parse(text)
     except NotAQuantity as error:
         raise UsageError(
-            f"{option} {text[:40]}: {error}; write a fee rate such as 3sat/vB", code="invalid-fee-rate"
+            f"`{option} {text[:40]}`: {error}; write a fee rate such as 3sat/vB", code="invalid-fee-rate"
         ) from None
 
 

@@ -12,6 +12,7 @@ from assent._client.signing_events import (
     APPROVER_CODES,
     ApprovalAwaited,
     ApprovalGiven,
+    ApprovalsMissing,
     ClockWrong,
     NodeAbsent,
     NodeApproved,
@@ -23,7 +24,6 @@ from assent._client.signing_events import (
     NumberNeeded,
     RemedyKnown,
     RequestIdentified,
-    approval_advice,
     with_codes,
 )
 from assent.events import Event, Progress
@@ -127,6 +127,8 @@ class Verdicts:
         # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
         if ASK_NUMBER in codes or (ASK in codes and self.names(Decision.ASK)):
             after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
+        if view.open and self.names(*_HOLDING):
+            after[:0] = self.approvals_missing(view)
         return [*self._unreported(before), *events, *self._unreported(after)]
 
     def missing_nodes(self, view: SigningView) -> list[Event]:
@@ -145,9 +147,24 @@ class Verdicts:
         """Return `name (codes)` for each node that made one of these decisions."""
         return [with_codes(name, codes) for name, codes in self._deciding(decisions)]
 
-    def approval_advice(self, request_id: bytes) -> list[str]:
-        """Return, for each node that asks for an approval, who must run which command."""
-        return [approval_advice(name, codes, request_id) for name, codes in self._deciding([Decision.ASK])]
+    def approvals_missing(self, view: SigningView) -> list[ApprovalsMissing]:
+        """Return the count of approvals as an event, or nothing if they are enough for the threshold."""
+        given, needed = len(self.names(Decision.APPROVE)), view.subject.route.approvals
+        return [ApprovalsMissing(given, needed)] if given < needed else []
+
+    def approval_advice(self, view: SigningView) -> list[str]:
+        """Return where to run `assent approve`: one clause for the nodes' owners, and one for the approvers."""
+        asking, command = self._deciding([Decision.ASK]), f"run `assent approve {_short_id(view)}`"
+        by_owner = [name for name, codes in asking if not codes or not set(codes) <= APPROVER_CODES]
+        by_approvers = [name for name, codes in asking if APPROVER_CODES & set(codes)]
+        missing = view.subject.route.approvals - len(self.names(Decision.APPROVE))
+        some = f"{missing} of " if 0 < missing < len(by_owner) else ""
+        advice = [f"{command} on {some}{', '.join(by_owner)}"] if by_owner else []
+        if by_approvers:
+            advice.append(
+                f"waiting for the approvers in the policy of {', '.join(by_approvers)}: {command} on their devices"
+            )
+        return advice
 
     def remedies(self) -> list[str]:
         """Return advice for each verdict code that an owner's approval cannot clear, such as an exceeded gap limit."""
@@ -255,19 +272,28 @@ def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard:
         )
     if not heard and not view.nodes:
         return PeerError(silence, code="coordinator-unreachable")
-    asking = verdicts.named(Decision.ASK, Decision.WAIT)
-    approvals = verdicts.approval_advice(view.subject.request_id)
-    advice = "; ".join([*approvals, *verdicts.remedies(), "run the same command again to resume"])
+    asking = [*verdicts.names(Decision.ASK), *verdicts.named(Decision.WAIT)]
+    advice = "; ".join(
+        [*verdicts.approval_advice(view), *verdicts.remedies(), "run the same command again to resume"]
+    )
     if asking and verdicts.willing() >= view.subject.route.approvals:
-        return Waiting(f"waiting for {', '.join(asking)}; {advice}", code="awaiting-approval")
+        reasons = [count.describe() for count in verdicts.approvals_missing(view)]
+        reasons += (
+            [f"waiting for {', '.join(delaying)}"] if (delaying := verdicts.named(Decision.WAIT)) else []
+        )
+        return Waiting("; ".join([*reasons, advice]), code="awaiting-approval")
     groups = (
         ("refused by ", verdicts.named(Decision.REFUSE)),
         ("waiting for ", asking),
         ("cannot reach ", verdicts.reached("unreachable", "version-mismatch")),
         ("", verdicts.wrong_clocks()),
     )
-    reasons = "; ".join(lead + ", ".join(nodes) for lead, nodes in groups if nodes) or "no signature in time"
-    return NoQuorum(f"no quorum: {reasons}; {advice}")
+    causes = "; ".join(lead + ", ".join(nodes) for lead, nodes in groups if nodes) or "no signature in time"
+    return NoQuorum(f"no quorum for request {_short_id(view)}: {causes}; {advice}")
+
+
+def _short_id(view: SigningView) -> str:
+    return view.subject.request_id.hex()[:16]
 
 
 def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
@@ -315,9 +341,7 @@ def _policy_advice(view: SigningView) -> str:
     codes = {code for verdict in refusals for code in verdict.codes if code.startswith("policy-")}
     if not codes:
         return ""
-    explain = (
-        f"; for the reason, run `assent explain {view.subject.request_id.hex()[:16]}` on a node that refused"
-    )
+    explain = f"; for the reason, run `assent explain {_short_id(view)}` on a node that refused"
     payees = [place(output) for output in view.subject.spend.outputs_to_others if output.address]
     if "policy-destination" not in codes or not payees:
         return explain

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from assent._client.backend_advice import uses_private_chain
 from assent._client.backup_copies import has_copy_outside
 from assent._client.sync_progress import SyncProgress
 from assent._device.anchors import is_on_data_disk
@@ -175,8 +176,9 @@ def _check_backend(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
                 reporter.warn(f"warning: {warning}")
     except (ChainFault, ClusterError) as fault:
         command = "assent chain use URL --node" if config.role == "node" else "assent chain use URL"
+        start = "start it with `assent regtest`" if uses_private_chain(datadir, config) else "start it"
         yield Problem(
             ProblemCode.CHAIN_UNREACHABLE,
             f"the {config.role}'s chain backend does not work: {fault}",
-            f"start it, or choose another with `{command}`",
+            f"{start}, or choose another with `{command}`",
         )

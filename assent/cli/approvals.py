@@ -10,7 +10,7 @@ from assent._device.approvals import approve_matter, check_approval, only_match,
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Output, foreign, words_table
 from assent.cli.owner import confirm, hex_prefix, owner_signer
-from assent.cli.prompts import confirmed_by_user
+from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import DecisionResult, Matter, RequestShown, WalletProposed
@@ -83,6 +83,8 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
     )
     _print_result(call.output, reply, "approved", Level.APPROVAL)
     check_approval(reply)
+    if isinstance(matter, RequestShown):
+        call.output.talk(AFTER_APPROVAL)
 
 
 @click.command()

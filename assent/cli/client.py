@@ -5,14 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from assent._client.client_device import reject_node
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.cli.call import Call
 from cluster.keys.seed import ConnectionKeys
 from cluster.process.lending import lent_keys
 from cluster.process.party import Party, opened
+from cluster.storage.datadir import DataDir
 
-__all__ = ["as_client"]
+__all__ = ["as_client", "client_datadir"]
+
+
+def client_datadir(call: Call) -> DataDir:
+    """Return the data directory of this device's client. On a node without one, raise ConfigError naming the client."""
+    datadir = call.locate("client")
+    reject_node(datadir)
+    return datadir
 
 
 @contextmanager
@@ -25,7 +34,7 @@ def as_client(
     where `assent unlock` was run. `before_unlock` is called before the prompt, so that a command can fail
     early; for example, `require_coordinator` raises if no coordinator is running.
     """
-    with opened(call.locate("client"), "client") as party:
+    with opened(client_datadir(call), "client") as party:
         party.need_roster()
         if before_unlock is not None:
             before_unlock(party)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from io import TextIOWrapper
 
 import click
@@ -65,9 +65,32 @@ def _unknown_command(name: str) -> UsageError:
         if wanted in SYNONYMS
         else get_close_matches(wanted, [*COMMANDS, *SYNONYMS], n=2, cutoff=0.65)
     )
-    suggestions = dict.fromkeys(f"`assent {SYNONYMS.get(match, match)}`" for match in close)
-    advice = f"did you mean {' or '.join(suggestions)}?" if close else "`assent help` lists the commands"
+    advice = _did_you_mean(f"assent {SYNONYMS.get(match, match)}" for match in close) or _list_advice(
+        None, "commands"
+    )
     return UsageError(f"no such command '{name[:40]}'; {advice}", code="unknown-command")
+
+
+def _unknown_subcommand(error: click.NoSuchCommand) -> UsageError:
+    group = "assent" if error.ctx is None else error.ctx.command_path
+    suggestions = (f"{group} {match}" for match in error.possibilities or ())
+    advice = _did_you_mean(suggestions) or _list_advice(error.ctx, "commands")
+    return UsageError(f"no such command '{error.command_name[:40]}'; {advice}", code="unknown-command")
+
+
+def _unknown_option(error: click.NoSuchOption) -> UsageError:
+    advice = _did_you_mean(error.possibilities or ()) or _list_advice(error.ctx, "options")
+    return UsageError(f"no such option '{error.option_name[:40]}'; {advice}")
+
+
+def _did_you_mean(suggestions: Iterable[str]) -> str:
+    quoted = " or ".join(f"`{text}`" for text in dict.fromkeys(suggestions))
+    return f"did you mean {quoted}?" if quoted else ""
+
+
+def _list_advice(context: click.Context | None, items: str) -> str:
+    command = "" if context is None else context.command_path.removeprefix("assent")
+    return f"`assent help{command}` lists the {items}"
 
 
 @click.group(
@@ -103,11 +126,13 @@ def run(arguments: Sequence[str]) -> int:
         print(error.format_message(), file=sys.stderr)
         return UsageError.exit_code
     except click.NoSuchCommand as error:
-        return report_error(output, UsageError(error.format_message(), code="unknown-command"))
+        return report_error(output, _unknown_subcommand(error))
+    except click.NoSuchOption as error:
+        return report_error(output, _unknown_option(error))
     except click.ClickException as error:
         return report_error(output, UsageError(error.format_message()))
     except (click.Abort, KeyboardInterrupt):
-        print("assent: interrupted", file=sys.stderr)
+        print("; ".join(filter(None, ["assent: interrupted", output.interruption_advice])), file=sys.stderr)
         return 130
     except BrokenPipeError:
         # The reader closed the pipe. Redirect stdout, or the flush at exit fails too.

@@ -28,6 +28,7 @@ def device_run(call: Call) -> None:
 
     def report_ready(roles: list[str]) -> None:
         call.output.talk(f"running on this device: {', '.join(roles)}")
+        call.output.talk("leave it running so that this device can sign; Ctrl-C or `assent stop` stops it")
         call.output.give({"ready": True, "parties": roles, "network": datadir.network}, "")
 
     ended = run_device(datadir, lambda: _passphrase(call, datadir), report_ready)

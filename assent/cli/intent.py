@@ -10,7 +10,7 @@ import click
 from assent._client.intents import VerifiedIntent, make_intent, verify_intent_file, write_intent_file
 from assent._client.values import amount_sats, coin_of, duration_s, payee_of
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client
+from assent.cli.client import as_client, client_datadir
 from assent.cli.psbt_files import need_free
 from cluster.errors import UsageError
 from policy.judging.granting import until
@@ -92,7 +92,7 @@ def intent_make(
 @click.argument("file", type=click.Path(path_type=Path))
 def intent_show(call: Call, *, file: Path) -> None:
     """Verify the signed payment intent in FILE, and show the payment that it describes."""
-    verified = verify_intent_file(call.locate("client"), file)
+    verified = verify_intent_file(client_datadir(call), file)
     call.output.give(_facts(verified), call.output.amounts(_text(verified)))
 
 

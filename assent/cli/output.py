@@ -30,6 +30,7 @@ class Output:
         self.as_json = as_json
         self.verbose = verbose
         self.given = False
+        self.interruption_advice = ""
 
     def talk(self, text: str = "", level: Level = Level.INFO) -> None:
         """Print a message for the user on stderr."""

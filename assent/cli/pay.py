@@ -19,10 +19,10 @@ from assent._client.state import KnownWallet, client_wallet
 from assent._client.transfer import Transfer
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client
+from assent.cli.client import as_client, client_datadir
 from assent.cli.lightning.swap_view import swap_facts
 from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option
-from assent.cli.money.results import payment_printer, print_preview
+from assent.cli.money.results import advising_to_resume, payment_printer, print_preview
 from cluster.errors import UsageError
 from cluster.process.party import Party
 from cluster.walletdb.database import WalletDb
@@ -99,8 +99,8 @@ def pay(
     PAYEE is an address, a bitcoin: URI, or a name given with `assent label`. AMOUNT needs its unit, BTC or sat. Give a
     Lightning invoice alone, without an AMOUNT.
 
-    Each node checks the payment against its own policy. If the command is interrupted, run it again: it resumes the
-    same payment and does not pay twice.
+    Each node checks the payment against its own policy. If the command is interrupted or times out, run it again: it
+    resumes the same payment. Once it has reported that the payment is confirmed, running it again starts a new payment.
 
     \b
     Examples:
@@ -133,24 +133,26 @@ def pay(
 
 
 def _pay_on_chain(call: Call, name: str, read_transfer: _ReadTransfer, wait_s: int, *, dry_run: bool) -> None:
-    def check_coordinator(party: Party) -> None:
-        if dry_run or not is_hosted_coordinator_stopped(party):
+    def check_early(party: Party) -> None:
+        """Report invalid arguments or a stopped coordinator before the user types the passphrase."""
+        is_stopped = not dry_run and is_hosted_coordinator_stopped(party)
+        if not is_stopped and not call.passphrase.asks:
             return
         known = KnownWallet.of(wallet_of(wallets_of_client(party), name)).wallet
         with WalletDb.opened(party.datadir, known) as book:
-            if on_chain.is_first_attempt(
-                party, Payments(book), read_transfer(known.public.network, Labels(book))
-            ):
+            transfer = read_transfer(known.public.network, Labels(book))
+            if is_stopped and on_chain.is_first_attempt(party, Payments(book), transfer):
                 require_coordinator(party)
 
     with (
-        as_client(call, pays=True, before_unlock=check_coordinator) as client,
+        as_client(call, pays=True, before_unlock=check_early) as client,
         client_wallet(client, name) as wallet,
     ):
         transfer = read_transfer(wallet.known.wallet.public.network, wallet.labels)
         if dry_run:
             print_preview(call.output, on_chain.preview(client, wallet, transfer))
-        else:
+            return
+        with advising_to_resume(call.output, again=transfer.again):
             on_chain.pay(client, wallet, transfer, payment_printer(call.output), wait_s=wait_s)
 
 
@@ -165,10 +167,11 @@ def _pay_invoice(
     *,
     dry_run: bool,
 ) -> None:
+    order = InvoicePayment(parse_invoice(text, Network(client_datadir(call).network)), fee, provider, coins)
     with as_client(call, pays=True) as client, client_wallet(client, name) as wallet:
-        order = InvoicePayment(parse_invoice(text, wallet.known.wallet.public.network), fee, provider, coins)
         if dry_run:
             print_preview(call.output, preview_invoice(client, wallet, order))
             return
-        swap = pay_invoice(client, wallet, order, wait_s)
+        with advising_to_resume(call.output):
+            swap = pay_invoice(client, wallet, order, wait_s)
         call.output.give(swap_facts(swap), f"paid; the receipt (preimage): {swap.details.preimage}")

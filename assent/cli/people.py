@@ -13,7 +13,7 @@ from assent._client.approver import OpenRequest, WalletFirstSeen
 from assent._client.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Facts, Output, foreign, words_table
-from assent.cli.prompts import confirmed_by_user
+from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
 from assent.events import Event, Level
 from cluster.devices.person_requests import RequestView
 from cluster.errors import Refused, one_line
@@ -78,6 +78,8 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
             call.output.talk(f"  {verdict}")
     _print_reply(call.output, view, roster, verdicts, approve=yes)
     approver.check_delivered(view, roster, approve=yes)
+    if yes:
+        call.output.talk(AFTER_APPROVAL)
 
 
 def as_person(call: Call, gatherer: str = "") -> AbstractContextManager[tuple[PersonConnection, Roster]]:

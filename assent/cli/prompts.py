@@ -4,7 +4,12 @@ from __future__ import annotations
 
 import click
 
-__all__ = ["confirmed_by_user"]
+__all__ = ["AFTER_APPROVAL", "confirmed_by_user"]
+
+AFTER_APPROVAL = (
+    "once enough nodes approve, the command that requested this payment finishes it; "
+    "if that command has exited, run it again"
+)
 
 
 def confirmed_by_user(question: str) -> bool:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import click
 
 from assent._client.addresses import client_address
+from assent._client.backend_advice import private_chain_dir
 from assent._device.regtest import use_private_chain
 from assent.cli.call import Call, common
+from assent.cli.client import client_datadir
 from cluster.errors import ConfigError
 
 __all__ = ["regtest"]
@@ -33,7 +35,7 @@ def regtest(call: Call, *, wallet: str, port: int) -> None:
     """
     from assent.demo.play import play
 
-    datadir = call.locate("client")
+    datadir = client_datadir(call)
     if datadir.network != "regtest":
         raise ConfigError(
             f"this command funds only regtest wallets, and {datadir.path} is on {datadir.network}",
@@ -43,7 +45,7 @@ def regtest(call: Call, *, wallet: str, port: int) -> None:
     use_private_chain(datadir, port)
 
     def ready(url: str) -> None:
-        call.output.talk("In another terminal, try `assent balance` and `assent pay ADDRESS 0.001btc`.")
+        call.output.talk("In another terminal, try `assent balance` and `assent pay ADDRESS 0.001 BTC`.")
         call.output.give({"chain": url, "address": address}, "")
 
-    play(datadir.path / "chain-for-trying", port, address, call.output.talk, ready)
+    play(private_chain_dir(datadir), port, address, call.output.talk, ready)

@@ -60,6 +60,7 @@ def test_after_a_restart_it_pays_while_the_laptop_is_off(synced_wallet: SyncedWa
     again = devices.begin("home", "run")
     again.answer("Passphrase: ", "the passphrase of home")
     again.see("running on this device: coordinator, node")
+    again.see("leave it running.*`assent stop`")
     synced_wallet.pays(150_000)
     os.kill(again.pid, signal.SIGTERM)  # as a service manager stops it
     assert again.end() == 0

@@ -40,7 +40,7 @@ def test_the_pages_show_the_real_screens(three_devices: Devices) -> None:
     waiting = three_devices.people["home"].gives(*large)
     try:
         waiting.answer("Passphrase: ", "the passphrase of home")
-        waiting.see(r"(?s)(?=.*` on home)(?=.*` on phone)")
+        waiting.see(r"(?s)(?=.*` on home)(?=.*` on phone)(?=.*2 more nodes.*so far)")
     finally:
         waiting.kill()
 

@@ -181,7 +181,7 @@ def test_progress_has_an_estimate_and_a_short_sync_shows_none():
         now_s[0] = at_s
         progress.progress(step, done, 991_000)
     assert lines == [
-        "  scanning blocks: 962_000 of 991_000, about 5 minutes left",
-        "  scanning blocks: 990_000 of 991_000, about 10 s left",
-        "  scanning blocks: 991_000 of 991_000, done",
+        "  scanning blocks: 962,000 of 991,000, about 5 minutes left",
+        "  scanning blocks: 990,000 of 991,000, about 10 s left",
+        "  scanning blocks: 991,000 of 991,000, done",
     ]

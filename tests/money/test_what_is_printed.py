@@ -76,6 +76,7 @@ def test_a_signed_payment_is_broadcast_while_the_coordinator_is_stopped(pocket, 
 def test_a_terminal_gets_aligned_btc_and_a_pipe_gets_sats(pocket, monkeypatch, command):
     assert run([command, "--datadir", "client"]) == 0
     assert "1_250_000_000sat  " in pocket.capsys.readouterr().out
+    monkeypatch.setenv("COLUMNS", "160")
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     assert run([command, "--datadir", "client"]) == 0
     _, *rows = pocket.capsys.readouterr().out.splitlines()

@@ -15,7 +15,7 @@ from assent._client.holdings import Balance, History, HistoryEntry, Utxo
 from assent._client.state import SyncedWallet
 from assent.cli.call import Call, common
 from assent.cli.money.options import wallet_option, watching
-from assent.cli.money.table import amount_column, table
+from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import one_line
@@ -75,8 +75,9 @@ def history(call: Call, *, wallet: str) -> None:
                 if payment.state == "signed"
                 else "is not signed yet"
             )
+            what = f"the {result.summaries[payment.txid]} ({payment.txid})"
             call.output.talk(
-                f"{payment.txid} {state}; to resume it, repeat the command that started it", Level.WARNING
+                f"{what} {state}; to resume it, repeat the command that started it", Level.WARNING
             )
         facts = {"history": result.entries, "unfinished": result.unfinished, **sync_facts}
         call.output.give(facts, _history_text(result) if result.entries else "nothing yet")
@@ -89,11 +90,13 @@ def _report_freshness(output: Output, wallet: SyncedWallet) -> dict[str, object]
     facts = {"height": height, "online": state.tip_time is not None, "trouble": state.trouble}
     if state.tip_time is None:
         known = (
-            "never synced" if state.height is None else f"as of block {height:_}, which may be out of date"
+            "never synced, so the wallet's funds are not shown"
+            if state.height is None
+            else f"as of block {height:,}, which may be out of date"
         )
         output.talk(one_line(f"{known}; cannot reach the chain backend: {state.trouble}"), Level.WARNING)
         return facts
-    output.talk(f"as of block {height:_}, {remaining(max(0, int(time.time()) - state.tip_time) * 1000)} old")
+    output.talk(f"as of block {height:,}, {remaining(max(0, int(time.time()) - state.tip_time) * 1000)} old")
     return {**facts, "tip_time": state.tip_time}
 
 
@@ -118,11 +121,12 @@ def _coins_text(utxos: Sequence[Utxo]) -> str:
             )
             for utxo in utxos
         )
-    return table(
+    return fitted_table(
         ["COIN", *(utxo.coin for utxo in utxos)],
         ["AMOUNT", *amount_column([utxo.sats for utxo in utxos])],
         ["CONFIRMATIONS", *(f"{utxo.confirmations:>13,}" for utxo in utxos)],
         ["", *(_coin_notes(utxo, "reserved by a pending payment") for utxo in utxos)],
+        id_column=0,
     )
 
 
@@ -139,11 +143,12 @@ def _history_text(result: History) -> str:
     if not sys.stdout.isatty():
         rows = zip(times, entries, notes, strict=True)
         return "\n".join(_joined(when, f"{entry.sats:+_}sat", entry.txid, note) for when, entry, note in rows)
-    return table(
+    return fitted_table(
         ["TIME", *times],
         ["AMOUNT", *amount_column([entry.sats for entry in entries], signed=True)],
         ["TXID", *(entry.txid for entry in entries)],
         ["", *notes],
+        id_column=2,
     )
 
 

@@ -133,7 +133,7 @@ def _render(call: Call, report: BackendReport) -> tuple[dict[str, object], str]:
     """Print the newest block and any warnings, and return the result as JSON fields and as text."""
     tip = report.tip
     age = remaining(max(0, int(time.time()) - tip.time_s) * 1000)
-    call.output.talk(f"  newest block: {tip.height:_}, {age} old; fee rate {report.rate:.1f}sat/vB")
+    call.output.talk(f"  newest block: {tip.height:,}, {age} old; fee rate {report.rate:.1f}sat/vB")
     for warning in report.warnings:
         call.output.talk(f"  warning: {one_line(warning)}", Level.WARNING)
     facts = {

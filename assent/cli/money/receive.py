@@ -9,6 +9,7 @@ import click
 from assent._client.addresses import client_address
 from assent._client.labels import export_labels, import_labels, label_type, set_label
 from assent.cli.call import Call, common
+from assent.cli.client import client_datadir
 from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import wallet_option
 from cluster.errors import UsageError
@@ -31,7 +32,7 @@ def receive(call: Call, *, wallet: str, name: str, qr: bool) -> None:
       assent receive
       assent receive --label rent --qr
     """
-    datadir = call.locate("client")
+    datadir = client_datadir(call)
     address, index = client_address(datadir, wallet, new=True, index=None)
     if name:
         set_label(datadir, known_wallet(datadir, wallet).wallet, address, name)

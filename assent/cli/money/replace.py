@@ -16,7 +16,7 @@ from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option
-from assent.cli.money.results import payment_printer
+from assent.cli.money.results import advising_to_resume, payment_printer
 from cluster.walletdb.payments import PendingPayment
 
 __all__ = ["bump", "cancel", "consolidate"]
@@ -94,4 +94,12 @@ def _run(
 ) -> None:
     wait_s = duration_s(wait, "--wait")
     with as_client(call, pays=True) as client, client_wallet(client, name) as wallet:
-        settle(client, wallet, begin(client, wallet), payment_printer(call.output), wait_s=wait_s)
+        pending = begin(client, wallet)
+
+        def is_unfinished() -> (
+            bool
+        ):  # after the broadcast, a repeated bump or cancel would replace it in turn
+            return any(payment.number == pending.number for payment in wallet.payments.unfinished())
+
+        with advising_to_resume(call.output, is_resumable=is_unfinished):
+            settle(client, wallet, pending, payment_printer(call.output), wait_s=wait_s)

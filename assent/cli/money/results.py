@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 
 from assent._client.dry_run import Forecast, Preview
@@ -14,7 +16,7 @@ from cluster.messages.kinds import Decision
 from cluster.walletdb.states import OnChain
 from policy.profile.wording import sats
 
-__all__ = ["payment_printer", "print_preview"]
+__all__ = ["advising_to_resume", "payment_printer", "print_preview"]
 
 _STATES = {
     OnChain.CONFIRMED: "is confirmed",
@@ -29,6 +31,25 @@ _LEVELS = {Decision.APPROVE: Level.APPROVAL, Decision.REFUSE: Level.REFUSAL}
 def payment_printer(output: Output) -> Deliver:
     """Return the callback with which a payment workflow prints its result."""
     return partial(_print_payment, output)
+
+
+@contextmanager
+def advising_to_resume(
+    output: Output, *, again: bool = False, is_resumable: Callable[[], bool] = lambda: True
+) -> Iterator[None]:
+    """If Ctrl-C ends the block before its result is printed, have the last line say how to resume the payment.
+
+    `again` is the value of `--again`, with which a repeat could pay once more.
+    """
+    try:
+        yield
+    except KeyboardInterrupt:
+        if not output.given and is_resumable():
+            repeat = "without --again" if again else "again"
+            output.interruption_advice = (
+                f"the payment is not cancelled; run the same command {repeat} to resume it"
+            )
+        raise
 
 
 def _print_payment(output: Output, result: PaymentResult) -> None:
@@ -53,6 +74,14 @@ def _print_forecast(output: Output, forecast: Forecast) -> None:
         return
     decision = Decision[forecast.decision.upper()]
     text = with_codes(decided(decision, forecast.codes), forecast.codes)
-    if decision is not Decision.REFUSE:
-        text += f"; its budget {'allows' if forecast.room_for_another else 'does not allow'} another like it"
+    text += _second_payment(decision, is_no_stricter=bool(forecast.room_for_another))
     output.talk(f"  {forecast.node}: {text}", _LEVELS.get(decision, Level.WARNING))
+
+
+def _second_payment(decision: Decision, *, is_no_stricter: bool) -> str:
+    """Return a clause on a second, equal payment. A node reveals only whether it would judge that more strictly."""
+    if decision is Decision.APPROVE:
+        return f"; it would {'also' if is_no_stricter else 'not'} approve a second one like it right away"
+    if decision is Decision.ASK and not is_no_stricter:
+        return "; it would delay or refuse a second one like it"
+    return ""

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import shutil
+import textwrap
 from collections.abc import Sequence
 
 from assent.cli.terminal import btc_and_sat
 
-__all__ = ["amount_column", "table"]
+__all__ = ["amount_column", "fitted_table", "table"]
+
+_INDENT = "  "
 
 
 def amount_column(amounts_sats: Sequence[int], *, signed: bool = False) -> list[str]:
@@ -26,3 +30,22 @@ def table(*columns: Sequence[str]) -> str:
     widths = [max(map(len, column)) for column in columns]
     rows = zip(*columns, strict=True)
     return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+
+
+def fitted_table(*columns: Sequence[str], id_column: int) -> str:
+    """Return a table that fits the terminal's width. The last column holds notes of any length.
+
+    If a row is too wide, each cell of `id_column` gets a line of its own, so that it can be copied whole. The rest of
+    its row follows, indented.
+    """
+    width, wide = shutil.get_terminal_size().columns, table(*columns)
+    if max(map(len, wide.split("\n"))) <= width:
+        return wide
+    *details, notes = (column for number, column in enumerate(columns) if number != id_column)
+    lines = []
+    for row_id, detail, note in zip(columns[id_column], table(*details).split("\n"), notes, strict=True):
+        joined = f"{detail}  {note}".rstrip()
+        lines.append(row_id)
+        for text in [joined] if len(_INDENT + joined) <= width else [detail, note]:
+            lines += textwrap.wrap(text, width, initial_indent=_INDENT, subsequent_indent=_INDENT)
+    return "\n".join(lines)

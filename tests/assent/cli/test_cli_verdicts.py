@@ -48,9 +48,9 @@ YES, ASK, WAIT, NO = Decision.APPROVE, Decision.ASK, Decision.WAIT, Decision.REF
     ("state", "nodes", "code", "said"),
     [
         ("refused", [node(NO), node(NO), node(YES)], 4, "refused by node0 (policy-refuse), node1"),
-        ("asking", [node(YES), node(ASK), node(None, "unreachable")], 5, "waiting for node1 (policy-ask)"),
+        ("asking", [node(YES), node(ASK), node(None, "unreachable")], 5, "` on node1; run the same"),
         ("waiting", [node(YES), node(WAIT), node(NO)], 5, "waiting for node1 (policy-wait)"),
-        ("asking", [node(ASK), node(NO), node(None, "unreachable")], 6, "no quorum: refused by node1"),
+        ("asking", [node(ASK), node(NO), node(None, "unreachable")], 6, ": refused by node1"),
         (
             "asking",
             [node(ASK, "unreachable"), node(YES), node(None, "unreachable")],
@@ -155,7 +155,7 @@ def test_a_wait_names_who_must_run_which_command(world: World, asked: SigningVie
     shown = "\n".join(event.describe() for event in verdicts.events(view) if event.level is not Level.DETAIL)
     assert f"waiting for {advice}" in shown
     assert request_words(request_id) in shown
-    assert advice in str(outcome_error(view, verdicts, "relay", heard=True))
+    assert advice.partition(": ")[2] in str(outcome_error(view, verdicts, "relay", heard=True))
     assert verdicts.events(view) == verdicts.missing_nodes(view) == []
     view.nodes[keys[1]] = node(NO)
     assert [event.level for event in verdicts.events(view)] == [Level.REFUSAL]
@@ -176,3 +176,22 @@ def test_a_coin_further_ahead_than_somebody_looks_names_the_way(world: World, as
     said = str(outcome_error(view, Verdicts(world.roster), "relay", heard=True))
     assert "assent address --used N" in said
     assert "first release" in said
+
+
+def test_a_wait_counts_the_missing_approvals(world: World, asked: SigningView) -> None:
+    view, verdicts = SigningView(asked.asked, "asking"), Verdicts(world.roster)
+    keys = [world.seats[name].identity.public for name in world.node_names]
+    view.nodes = {key: node(ASK) for key in keys}
+    shown = [event.describe() for event in verdicts.events(view)]
+    assert "2 more nodes must approve (0 of 2 so far)" in shown
+    assert "only if `assent approve` asks" in shown[-1]
+    short_id = asked.subject.request_id.hex()[:16]
+    assert str(outcome_error(view, verdicts, "relay", heard=True)) == (
+        f"2 more nodes must approve (0 of 2 so far); run `assent approve {short_id}` on 2 of node0, node1, node2; "
+        "run the same command again to resume"
+    )
+    view.nodes[keys[0]] = node(YES)
+    assert verdicts.events(view)[-1].describe() == "1 more node must approve (1 of 2 so far)"
+    view.nodes = {key: node(None, "unreachable") for key in keys}
+    verdicts.events(view)
+    assert f"no quorum for request {short_id}: " in str(outcome_error(view, verdicts, "relay", heard=True))

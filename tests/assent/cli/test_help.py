@@ -55,7 +55,9 @@ def test_the_help_command_prints_what_the_option_prints(words, capsys):
         (["send"], "`assent pay`"),
         (["PAY"], "`assent pay`"),
         (["help", "histroy"], "`assent history`"),
-        (["policy", "alow"], "'allow'"),
+        (["policy", "alow"], "; did you mean `assent policy allow`"),
+        (["help", "policy", "alow"], "; did you mean `assent policy allow`"),
+        (["policy", "xyzzy"], "; `assent help policy` lists the commands"),
         (["xyzzy\x1b[2J"], "`assent help`"),
     ],
 )
@@ -64,6 +66,21 @@ def test_an_unknown_command_gets_a_suggestion(words, suggestion, capsys, last_er
     [line] = capsys.readouterr().err.splitlines()
     assert suggestion in line
     assert line.isprintable()
+
+
+@pytest.mark.parametrize(
+    ("option", "advice"),
+    [("--dry-rn", "did you mean `--dry-run`?"), ("-z", "`assent help pay` lists the options")],
+)
+def test_an_unknown_option_gets_a_suggestion(option, advice, capsys, last_error):
+    assert (run(["pay", option]), last_error()) == (2, "usage")
+    assert capsys.readouterr().err == f"assent: no such option '{option}'; {advice}\n"
+
+
+def test_the_help_of_pay_says_when_a_repeat_pays_again(capsys):
+    assert "confirmed, running it again starts a new payment" in " ".join(
+        printed(capsys, "help", "pay").split()
+    )
 
 
 def test_a_synonym_names_a_command_and_hides_none():

@@ -1,0 +1,36 @@
+"""Explain a failure of the chain backend, with the advice that fits this device."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from chain.source import ChainFault
+from cluster.process.config import Config
+from cluster.storage.datadir import DataDir
+from cluster.walletdb.backend_config import ElectrumBackend
+
+__all__ = ["explain_fault", "private_chain_dir", "uses_private_chain"]
+
+
+def private_chain_dir(datadir: DataDir) -> Path:
+    """Return the directory in which `assent regtest` keeps its chain."""
+    return datadir.path / "chain-for-trying"
+
+
+def uses_private_chain(datadir: DataDir, config: Config) -> bool:
+    """Return True if `assent regtest` has run in this data directory, and the backend is still a local Electrum one."""
+    is_local = any(
+        isinstance(backend, ElectrumBackend) and backend.host == "127.0.0.1" for backend in config.chain
+    )
+    return is_local and private_chain_dir(datadir).exists()
+
+
+def explain_fault(datadir: DataDir, config: Config, fault: ChainFault) -> str:
+    """Return why the backend failed, and what to do about that on regtest, which has no public backend."""
+    if uses_private_chain(datadir, config):
+        return f"{fault}; start the test chain with `assent regtest`, and leave it running"
+    if config.role == "node" and config.network == "regtest" and not config.chain:
+        from assent._client.client_device import client_device
+
+        return f"this device has none; use the wallet on {client_device(datadir)}, or run `assent chain use URL` here"
+    return str(fault)

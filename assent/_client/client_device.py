@@ -1,0 +1,43 @@
+"""Find out, on a signing node, which device has the wallet's client."""
+
+from __future__ import annotations
+
+from assent.node import Node
+from cluster.errors import ClusterError, ConfigError
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
+
+__all__ = ["client_device", "reject_node"]
+
+_UNNAMED = "the device that has the wallet's client"
+
+
+def reject_node(datadir: DataDir) -> None:
+    """Raise ConfigError, naming the client's device, if this is a node's data directory."""
+    if read_config(datadir).role == "node":
+        raise ConfigError(
+            f"{datadir.path}: this device is a signing node without a client; "
+            f"run this command on {client_device(datadir)}",
+            code="wrong-role",
+        )
+
+
+def client_device(datadir: DataDir) -> str:
+    """Return the devices of the clients in a node's roster, or a general description if the roster is unreadable."""
+    try:
+        roster = _roster(datadir)
+    except ClusterError:
+        return _UNNAMED
+    # Pairing names a client after the node whose device it shares.
+    devices = {f"{node.name}-client": node.name for node in roster.nodes}
+    return " or ".join(devices.get(client.name, client.name) for client in roster.clients) or _UNNAMED
+
+
+def _roster(datadir: DataDir) -> Roster:
+    node = Node(datadir)
+    if node.is_running():
+        return node.roster()
+    with opened(datadir, "node") as party:
+        return party.need_roster()

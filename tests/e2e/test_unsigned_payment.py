@@ -1,0 +1,39 @@
+"""On three real devices, the advice about an unsigned payment and about the client's device can be followed."""
+
+from __future__ import annotations
+
+import pytest
+from e2e.joined import FRIEND, Devices
+from e2e.terminals import Terminal
+from worlds.ports import free_port
+
+pytestmark = pytest.mark.slow
+
+
+def test_refusing_an_interrupted_payment_frees_its_coins(three_devices: Devices) -> None:
+    def pay(amount: str) -> Terminal:
+        terminal = three_devices.people["home"].gives("pay", FRIEND, amount, "BTC")
+        terminal.answer("Passphrase: ", "the passphrase of home")
+        return terminal
+
+    three_devices.all_the_way()
+    three_devices.begin("home", "regtest", "--port", str(free_port())).see("ADDRESS 0.001 BTC")
+    assert three_devices.run("phone", "receive").stderr.endswith("run this command on home\n")
+    assert "use the wallet on home," in three_devices.run("phone", "balance").stderr
+
+    waiting = pay("0.005")
+    request_id = waiting.see(r"(?s)assent approve (\w+)`.*2 more nodes must approve")[1]
+    waiting.type("\x03", end="")
+    waiting.see("run the same command again to resume it")
+    assert waiting.end() == 130
+
+    blocked = pay("0.001")
+    blocked.see(r"is reserved by the unsigned payment of 0.005 BTC")
+    assert blocked.end() == 9
+
+    for name in ("home", "phone"):
+        assert three_devices.run(name, "refuse", request_id).returncode == 0
+    repeated = pay("0.005")
+    assert repeated.end() == 4, repeated.screen
+    paid = pay("0.001")
+    assert paid.end() == 0, paid.screen
