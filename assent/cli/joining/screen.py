@@ -117,8 +117,8 @@ def _notes(review: PlanReview) -> list[str]:
 def table_lines(rows: Sequence[Row]) -> list[str]:
     """Return the table of who must approve which payments, as lines of at most `WIDTH` columns."""
     lines = _row_lines([[heading] for heading in _HEADINGS])
-    lines += _row_lines([["-" * width] for width in _COLUMN_WIDTHS])
     for row in rows:
+        lines += _row_lines([["-" * width] for width in _COLUMN_WIDTHS])
         who = ", or ".join(map(_approvers, row.alternatives)) or "always refused"
         lines += _row_lines([_limits(row.scope), _payees(row.scope), [who]])
     return lines
@@ -147,9 +147,9 @@ def _limits(scope: Scope) -> list[str]:
 def _payees(scope: Scope) -> list[str]:
     if scope.payees is None:
         return ["anyone"]
-    return [f'list "{name}"' for name in sorted(scope.payees - {"own"})] + ["this wallet"] * (
-        "own" in scope.payees
-    )
+    payees = [f'list "{name}"' for name in sorted(scope.payees - {"own"})]
+    payees += ["this wallet"] if "own" in scope.payees else []
+    return [*payees[:1], *(f"or {payee}" for payee in payees[1:])]
 
 
 def _approvers(approvers: Approvers) -> str:

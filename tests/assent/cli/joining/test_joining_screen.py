@@ -126,8 +126,10 @@ def test_the_summary_is_a_table_with_the_way_to_the_full_policies(met, monkeypat
   --------------------------------  ------------------  ------------------------
   0.002 BTC (200,000 sat) each      anyone              nobody
   0.01 BTC (1,000,000 sat) per 24h
+  --------------------------------  ------------------  ------------------------
   0.1 BTC (10,000,000 sat) each     list "friends"      nobody
-  1 BTC (100,000,000 sat) per 7d    this wallet
+  1 BTC (100,000,000 sat) per 7d    or this wallet
+  --------------------------------  ------------------  ------------------------
   any amount                        anyone              the owner, on 2 of home,
                                                         offline, phone
 """
