@@ -30,7 +30,7 @@ class CoordinatorHandler:
         self._roster_exact = roster_exact
 
     def handle(self, request: Json, now: Now, entropy: bytes) -> tuple[Struct, Step | None]:
-        """Return the reply to one request, and None in place of a `Step`, since there is never anything to commit."""
+        """Return `(reply, None)` for one control request. The None means that there are no records to commit."""
         request_type = COORDINATOR_VERBS.get(str(request.get("do")))
         match request_type and request_type.from_json(request):
             case GetCoordinatorStatus():

@@ -111,7 +111,7 @@ class EvidenceHandler:
 
 
 def _kind(complaint: ComplaintRecord) -> str:
-    """Return the code for an evidence file. The kind of the offending message overrides `complaint.code`."""
+    """Return an evidence file's misbehaviour code: `FORKED`, a code for the bad message's kind, or `complaint.code`."""
     if complaint.code == FORKED:
         return FORKED
     return _EVIDENCE_CODES.get(open_inner(complaint.evidence[-1], *Kind).header.kind, complaint.code)

@@ -66,7 +66,7 @@ def _everywhere(node: Node, issued: Issued) -> FrozenEverywhere:
 
 
 def replaced_here(judge: Judge, subject: Subject) -> tuple[Earlier, ...]:
-    """Return the spends that this node signed earlier and that share an input with `subject`, so conflict with it."""
+    """Return the earlier spends signed by this node that use a coin which the request `subject` also spends."""
     if not isinstance(judge, PolicyJudge):
         return ()
     coins = (coin.outpoint for coin in subject.spend.inputs)

@@ -1,9 +1,9 @@
 """Handle the control requests that a running node receives.
 
-There is no I/O here: a request is a JSON object, and the result is a reply and the `Step` that the caller must commit
-before sending it. A request that could release funds or loosen a rule needs the owner's proof, a signature by the
-node's identity key over a fresh challenge and the whole request. Only someone who can open the sealed seed can sign,
-so the passphrase is checked without being sent.
+There is no I/O here: a JSON request yields a reply and a `Step` (records to commit before replying). A request that
+could release funds or loosen a rule must be signed, together with a fresh challenge, by the node's identity key. That
+key comes from the passphrase-encrypted seed, so the signature shows that the sender knows the passphrase without
+revealing it.
 """
 
 from __future__ import annotations

@@ -97,7 +97,7 @@ class NodeQueries:
         return [plan for plan in self._node.keygen.plans.values() if plan.stage in stages]
 
     def matter(self, subject_id: bytes, policy_ms: int, lines: tuple[str, ...] = ()) -> Matter:
-        """Summarize the wallet proposal, request or policy change with this id. `lines` is its approval prompt."""
+        """Summarize the wallet proposal, request or policy change with this id. `lines` is its prompt to the owner."""
         plan, ticket = self._node.plan(subject_id), self._node.ticket(subject_id)
         if plan is not None:
             return self._plan(plan, lines)

@@ -1,8 +1,8 @@
-"""Control socket replies about what the owner must decide: signing requests, new wallets, backups and policy
-changes.
+"""Control socket replies about the signing requests, wallets, backups and policy changes that await the owner.
 
-Field names and order are those of the JSON. A field is omitted if it has its default value, for example because
-the item has ended or the running process is of release 1.
+Field names and order are those of the JSON. A field that has its default value is omitted. That happens, for
+example, when the request or change has ended, or when the running process is Assent release 1, which lacks the
+field.
 """
 
 from __future__ import annotations
@@ -43,10 +43,10 @@ class _Matter(Struct, frozen=True, omit_defaults=True, tag_field="kind"):
 
 
 class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
-    """A signing request.
+    """A signing request, as shown to the node's owner.
 
-    `number` is True if an approval must include the number that the requesting device shows. `unlocked` is True
-    if an unlocked terminal may approve without the passphrase.
+    `number` is True if the owner, to approve, must type the number displayed on the requesting device. `unlocked` is
+    True if a token from `assent unlock` may be used to approve instead of the passphrase.
     """
 
     expires_at_ms: int
@@ -103,10 +103,10 @@ class Difference(Struct, frozen=True):
 
 
 class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
-    """A proposed policy change, either by this node (`own` is True) or announced by another node.
+    """A policy change proposed by this node (`own` is True) or announced by another node.
 
-    This node's own change also lists the consents and time still needed. `version` is None once a change has
-    ended.
+    If `own` is True, it also lists whose consent is still needed and how long the change must still wait. `version` is
+    None once the change is no longer pending.
     """
 
     version: int | None = None
@@ -130,7 +130,7 @@ Matter = RequestShown | WalletProposed | CopyAwaited | ChangeShown
 
 
 class DecisionResult(Struct, frozen=True):
-    """The owner's decision (`answered` is True for an approval), and the new state of the item that was decided."""
+    """The owner's decision (`answered` is True if approved), and the request, wallet or policy change it concerned."""
 
     answered: bool
     about: Matter

@@ -112,12 +112,12 @@ def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
 
 
 def diff_facts(diff: Diff, *, first: bool = False) -> tuple[str, list[Difference]]:
-    """Return a policy change's direction (such as looser) and differences, or `("first", [])` for a first policy."""
+    """Return how a policy changes overall (e.g. looser) and in detail, or `("first", [])` if it is the first policy."""
     return ("first", []) if first else (diff.direction.value, Difference.all_of(diff))
 
 
 def changes_shown(node: Node, now_ms: int) -> list[ChangeShown]:
-    """Return this node's pending policy changes, then other nodes'. `now_ms` is on the clock used for budgets."""
+    """Return the pending policy changes, this node's first. `now_ms` is the time by the policy engine's clock."""
     own = [own_change(node, change, now_ms) for change in node.policies.own.pending.values()]
     return [*own, *(_heard_change(node, change) for change in node.policies.heard.heard.values())]
 

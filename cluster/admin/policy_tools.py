@@ -99,7 +99,7 @@ def _explain(node: Node, judge: PolicyJudge, prefix: str, now: Now) -> list[Verd
 
 
 def _verdict(node: Node, judge: PolicyJudge, ticket: Ticket, now: Now) -> VerdictShown:
-    """Evaluate a request again with the current facts, so that every amount and time in the explanation is current."""
+    """Evaluate a request against the policy again, so that the verdict's explanation has current amounts and times."""
     subject = ticket.subject
     profile = judge.profiles.profile_for(subject.wallet.wallet_id)
     facts = (

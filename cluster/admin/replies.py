@@ -50,7 +50,7 @@ class WalletShown(Struct, frozen=True):
 
 
 class AddressWindow(Struct, frozen=True):
-    """A wallet's next unused address indexes. `looked_for` has the receive and change indexes where scanning stops."""
+    """A wallet's next unused receive and change indexes, and the indexes where its gap limits end (`looked_for`)."""
 
     wallet: str
     next_receive: int
@@ -129,7 +129,7 @@ class PolicyShown(Struct, frozen=True):
 
 
 class Quarantined(Struct, frozen=True):
-    """The evidence of a rollback: `seen_by` has seen more of this node's records than the node now has."""
+    """Evidence that this node was restored from an old copy: `seen_by` saw more of its records than it now has."""
 
     since_ms: int
     records_here: int
@@ -162,7 +162,7 @@ class Alarm(Struct, frozen=True):
 
 
 class Heads(Struct, frozen=True):
-    """A node's rollback status, peers and alarms. `settled` is True once its record log is known to be the latest."""
+    """A node's rollback checks, peers and alarms. `settled` is True once its data is known not to be an old copy."""
 
     lineage: int
     settled: bool
@@ -222,12 +222,12 @@ class EvidenceShown(Struct, frozen=True):
 
 
 class NodeStatus(Struct, frozen=True):
-    """The status of a node. The serving loop fills in `links`, `state_store`, `machine_copies_heard`,
-    `chain_trouble`.
+    """The status of a node, as shown by `assent status`.
 
-    `clock_off_ms` is how far this node's clock is ahead of its peers', or 0 if the offset is too small to make
-    messages invalid. `wrong_clocks` has such offsets of other machines by name, and `clocks_say` describes all
-    offsets in a sentence.
+    `clock_off_ms` is how far this node's clock is ahead of its peers', or 0 if too little to invalidate messages.
+    `wrong_clocks` has the same offset for other machines, by name, and `clocks_say` describes all offsets in a
+    sentence. The running process adds `links`, `state_store`, `machine_copies_heard` and `chain_trouble` just before it
+    sends the reply.
     """
 
     role: str
@@ -392,10 +392,10 @@ class ClockConfirmation(Struct, frozen=True):
 
 
 class QuarantineEnd(Struct, frozen=True):
-    """The reply to ending a quarantine (the block on signing after a rollback). `peer` is "" if it was this
-    node's own.
+    """Confirmation that a node which was restored from an old copy of its data is trusted to sign again.
 
-    `lineage` is the generation number of this node's record log, which rises when the log resumes after a
+    `peer` is that node's name, or "" for the replying node. `lineage` is the generation
+    number of the replying node's record log, which rises each time that log resumes after a
     rollback.
     """
 
@@ -447,9 +447,9 @@ class EncodedRoster(Struct, frozen=True):
 
 
 class BundleJobStatus(Struct, frozen=True):
-    """The status of an export or import for an air-gapped signer.
+    """The status of a job that exports requests to, or imports replies from, an air-gapped signer.
 
-    `errand` is the job's id, and `told` is the coordinators' best `BundleReply` so far, in hex, or "".
+    `errand` is the job's id. `told` is the best `BundleReply` from any coordinator so far, in hex, or "" if none.
     """
 
     errand: str

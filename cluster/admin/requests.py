@@ -174,7 +174,7 @@ class ConfirmClock(Request[replies.ClockConfirmation], frozen=True, tag="confirm
 
 
 class EndQuarantine(Request[replies.QuarantineEnd], frozen=True, tag="end-quarantine"):
-    """End the distrust (quarantine) of `peer` after a detected rollback, or of this node itself if `peer` is empty."""
+    """Trust a node again after its data was found to be rolled back. `peer` names it, or is empty for this node."""
 
     needs_proof = True
     peer: Text
@@ -198,7 +198,7 @@ class Find(Request[pending.FoundMatters], frozen=True, tag="find"):
 
 
 class Decide(Request[pending.DecisionResult], frozen=True, tag="answer"):
-    """Approve or reject the pending item `id`. Approving needs the owner's signature or an `assent unlock` token."""
+    """Approve or reject the request, wallet or policy change `id`. Approval needs the passphrase or an unlock token."""
 
     id: Id
     yes: Flag

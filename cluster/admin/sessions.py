@@ -1,9 +1,9 @@
-"""Tracks the terminals that `assent unlock` lets request payments, and approve some, without the passphrase.
+"""Tracks the terminals in which `assent unlock` was run, which may then act for a while without the passphrase.
 
-The owner enters the passphrase once to register a fresh token. The terminal stores the token, and the node
-keeps the token's hash in memory until it expires. Neither stores the passphrase or the seed. A token can
-request payments as the device's client, which the policies judge as usual, and can approve payments whose
-policy tier says `unlocked: true`.
+The owner enters the passphrase once to register a fresh token. The terminal stores the token, and the node keeps the
+token's hash in memory until it expires. Neither stores the passphrase or the seed. With the token, a terminal can
+request payments as the device's client (the policies still apply), and can approve payments whose policy tier says
+`unlocked: true`.
 """
 
 from __future__ import annotations
@@ -113,7 +113,7 @@ class Sessions:
 
 
 def _check_signable(message: bytes, now: Now, client: bytes) -> None:
-    """Raise AuthenticationError unless this is a short-lived message from the client, of one of `SIGNABLE_KINDS`."""
+    """Raise AuthenticationError unless `message` is from `client`, expires soon and has a kind in `SIGNABLE_KINDS`."""
     try:
         header = header_of(message.removeprefix(SIGNATURE_DOMAIN))
     except BadMessage:

@@ -150,7 +150,7 @@ class Secrets:
 
 
 class ConnectionKeys(Protocol):
-    """The keys for talking to coordinators. They come from the seed, or are used through the device's running node."""
+    """A device's identity and transport keys, either derived from its seed or accessed through its running node."""
 
     def identity(self) -> Identity:
         """Return the key that signs the device's messages."""

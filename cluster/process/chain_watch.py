@@ -121,7 +121,7 @@ class ChainWatch:
         self._reported = state
 
     def _read(self, source: Source, wallet: Wallet, made_s: int) -> tuple[Tip, WalletOnChain] | None:
-        """Sync a wallet to the chain tip. Return None if this thread is stopping or another command is rescanning."""
+        """Sync a wallet. Return the chain tip and the wallet's coins and spends, or None if stopping or mid-rescan."""
         # Copy the public wallet, so that this thread and the node's loop do not share an address cache.
         wallet_db = WalletDb(self._datadir.coins_file(wallet.wallet_id), replace(wallet.public))
         try:

@@ -77,7 +77,7 @@ class CommitPipeline:
         self._unlogged += [record.kind for record in records]
 
     def tell(self) -> None:
-        """Check on the remote copy and log the new records' kinds. Runs after sending, to avoid delaying peers."""
+        """Check the remote copy for faults and log the kinds of the committed records. Call this after sending."""
         self._mirror.attend(self._store)
         if self._unlogged:
             kinds, self._unlogged = self._unlogged, []

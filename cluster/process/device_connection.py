@@ -155,7 +155,7 @@ class _Connection:
         return until()
 
     def _release_lock(self, after_s: float = 0) -> None:
-        """Release the data directory's lock if it was taken at least `after_s` ago. Only clients do so."""
+        """Release a client's data directory lock if held for at least `after_s` seconds. Do nothing for other roles."""
 
 
 class _SharedLog:
@@ -229,7 +229,7 @@ class PersonConnection(_Connection):
         super().__init__(self.person, party.store, keys, entries, party.config.socks)
 
     def rounds(self) -> Iterator[None]:
-        """Switch to each reachable coordinator and yield once, since one of them may hide requests that others show."""
+        """Switch to each reachable coordinator in turn and yield, because a single one could hide requests."""
         first = self.person.coordinator
         yield
         for identity, endpoint in self._endpoints.items():

@@ -49,7 +49,7 @@ NEEDED: dict[str, Needs] = {"client": _client_needs, "person": _person_needs}
 
 
 def snapshot_if_due(store: Store, needs: Needs) -> None:
-    """Snapshot the record log if it has grown enough. Raise StateError if an older record proves to be altered."""
+    """If the log has grown enough, store a snapshot to speed up start-up. Raise StateError if a record was altered."""
     snapshot = store.snapshot
     if store.height - snapshot.height >= max(EVERY, len(snapshot.standing)):
         store.rest.verify_next(store.height)

@@ -26,7 +26,7 @@ TOKEN_BYTES = 32
 def terminals(party: Party, keys: Keys) -> Sessions:
     """Return a node's registry of `assent unlock` tokens.
 
-    It can sign as the device's client if the roster has a client whose keys derive from the node's seed.
+    If the roster has a client derived from the node's seed, the registry gets its keys, to sign for token holders.
     """
     client = keys.beside("client")
     if party.need_roster().client(client.identity().public) is None:

@@ -90,7 +90,7 @@ class RescueConnection:
         return self.state != State.OPEN
 
     def tell(self, view: SigningView) -> None:
-        """Copy the signing state and signatures into `view`, which verifies the signatures as a client would."""
+        """Pass the emergency sweep's status and signatures to `view`, which verifies the signatures."""
         job, view.state = self.machine.job, self.state
         if job is not None and job.parts:
             view.receive_parts(job.parts)

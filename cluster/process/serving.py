@@ -139,7 +139,7 @@ def _tune_gc() -> None:
 
 
 def address_lookahead(wallets: Mapping[bytes, Wallet]) -> Callable[[], bool]:
-    """Return a background task that derives upcoming addresses in small batches, so that signing need not wait."""
+    """Return a function that precomputes a few wallet addresses per call, so that signing need not derive them."""
 
     def look() -> bool:
         return any(
@@ -153,5 +153,5 @@ def address_lookahead(wallets: Mapping[bytes, Wallet]) -> Callable[[], bool]:
 
 
 def first_of(*acts: Callable[[], bool]) -> Callable[[], bool]:
-    """Combine idle tasks into one that runs the first task with work to do."""
+    """Return a function that calls each of `acts` in order until one returns True, meaning that it did some work."""
     return lambda: any(act() for act in acts)

@@ -64,7 +64,7 @@ class PhoneLinks(Links, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class PhoneServices:
-    """A coordinator's optional services: the phone gateway, and `ring`, which notifies members yet to reply."""
+    """A coordinator's optional phone gateway, and a callback (`ring`) that notifies members whose reply is due."""
 
     phones: PhoneLinks | None
     ring: Callable[[Mapping[bytes, frozenset[bytes]]], None]
@@ -139,7 +139,7 @@ def serve_coordinator(
 
 
 def _notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], None]:
-    """Return a periodic task that notifies members yet to reply, and sends phones the other nodes' verdicts."""
+    """Return a callback that periodically notifies members whose reply is due, and sends nodes' verdicts to phones."""
     from cluster.coordinator.awaited import awaited, peer_verdicts
 
     due_ms = 0

@@ -151,7 +151,7 @@ def _polling_watches(
     node: Node,
     do: Callable[[Callable[[Now, bytes], Step]], object],
 ) -> Callable[[], None]:
-    """Return a task for every loop iteration that notifies the node of a cloned VM or a blockchain update."""
+    """Return a callback for the event loop that tells the node if its VM was cloned or the blockchain has changed."""
 
     def look() -> None:
         if watch.copied():

@@ -66,7 +66,7 @@ def open_store(location: StoreLocation, keys: Keys) -> StateStore:
 
 
 def marks_of(party: Party, location: StoreLocation, keys: Keys) -> MarkFile:
-    """Return the local file that records the last log head which this state store confirmed."""
+    """Return the local file that notes how much of the record log has been copied to the state store at `location`."""
     return MarkFile(party.datadir.path, sealer_of(location, keys).owner_tag)
 
 

@@ -50,7 +50,7 @@ class Batch(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class StoreHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A state store's table of contents: the cluster, batch count, last batch's version, and log height and hash."""
+    """The summary object of a remote copy of the record log: its cluster, batches, record count and last hash."""
 
     cluster_id: Bytes32
     epoch: Count
@@ -72,7 +72,7 @@ _START = Head()
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """Where the next write to a state store continues: the current object versions, the last batch and the log head."""
+    """The current end of a remote copy of the record log: the last batch and object versions that a write builds on."""
 
     head_version: int = 0
     last_version: int = 0

@@ -1,4 +1,4 @@
-"""Verifies a whole state store: its hash chain and its agreement with the local log. Also counts others' objects."""
+"""Verifies a remote copy of the record log by its hashes and against the local log, and counts unrelated objects."""
 
 from __future__ import annotations
 
@@ -60,10 +60,10 @@ def check_store(
 
 
 def check_against_mark(store: StateStore, sealer: Sealer, mark: Mark) -> Checked:
-    """Read and verify the whole store while a running node has the local record log locked.
+    """Verify the whole remote copy of the record log without the local log, which a running node keeps locked.
 
-    The store is compared with `mark` instead: the last log head that the store confirmed, which may lag
-    slightly.
+    The copy is compared with `mark`: the record count and hash of the last write that the store acknowledged, which may
+    lag slightly.
     """
     return _checked(store, sealer, mark.head, lambda seen: _compare_with_mark(seen, mark), lambda batch: None)
 

@@ -192,7 +192,7 @@ class DirectoryStore:
         journal = self.path.with_name(f"{FILE_NAME}-journal")
         if _end_of(journal, len(_SUPER_JOURNAL_MAGIC)) == _SUPER_JOURNAL_MAGIC:
             raise StoreDamaged(
-                f"{journal}: this journal was not written by a state store and names another file; move it away"
+                f"{journal}: unsafe journal: it names another file, which SQLite would delete; remove the journal"
             )
 
     def _check_layout(self) -> None:

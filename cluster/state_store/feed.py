@@ -53,7 +53,7 @@ class Feed:
             self._put(records)
 
     def fill(self, chain: RecordLog) -> bool:
-        """Read the next records that are not queued yet from disk and queue them. Return False if none or no space."""
+        """Queue the next records from disk for upload. Return False if none are left or the queue is full."""
         if self._next is None or self._next >= chain.head.height or not self._has_space:
             return False
         chunk: list[Record] = []

@@ -67,11 +67,11 @@ class Empty:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The observed state of a non-empty state store: its cluster, its log head, and the version of its head
-    object.
+    """What a node read from the non-empty remote copy of its record log, to compare with the local log.
 
-    If the stored log is longer than the node's local log, `through` is the stored log's hash at the local log's
-    height. Otherwise `through` is the local log's hash.
+    `head` is the copy's record count and last hash, and `head_version` the version of the object that stores them. If
+    the copy is longer than the local log, `through` is the copy's hash at the local log's length. Otherwise `through`
+    is the local log's hash.
     """
 
     cluster_id: bytes

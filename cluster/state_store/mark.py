@@ -1,8 +1,8 @@
-"""Encodes the "mark": a local note of the last log head that a state store confirmed, to detect the store's
-rollback.
+"""Encodes the "mark": a local note of how many records the remote state store has acknowledged, and their hash.
 
-The mark is written after each confirmation but not synced to disk. After a power failure it may lag behind the
-store, but it is never ahead.
+A store that later has fewer records was rolled back. The mark is written after each
+acknowledgement but not synced to disk. After a power failure it may lag behind the store, but it
+is never ahead.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _START = Head()
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """The log head that a store last confirmed, and the version of its head object (0 if nothing was confirmed)."""
+    """The last write that the remote state store acknowledged: record count, hash and version (0 if no write yet)."""
 
     head_version: int = 0
     head: Head = _START
@@ -35,7 +35,7 @@ class Mark:
 
 
 def encode_mark(mark: Mark, owner_tag: bytes) -> bytes:
-    """Serialize a state store's last confirmed log head. The 16-byte `owner_tag` identifies the node and the store."""
+    """Serialize the last write that a state store acknowledged. The 16-byte `owner_tag` names the node and store."""
     body = (
         owner_tag
         + mark.head_version.to_bytes(8, "big")
@@ -46,7 +46,7 @@ def encode_mark(mark: Mark, owner_tag: bytes) -> bytes:
 
 
 def decode_mark(data: bytes, owner_tag: bytes) -> Mark:
-    """Parse a state store's last confirmed log head. Return `Mark()` if the data is corrupt or for another store."""
+    """Parse the output of `encode_mark`. Return an empty `Mark()` if the data is corrupt or for another store."""
     body, check = data[:_BODY], data[_BODY:]
     if len(data) != MARK_BYTES or check != _checksum(body) or body[:16] != owner_tag:
         return Mark()

@@ -1,4 +1,4 @@
-"""Stores the last log head that a state store confirmed (the "mark") in a file next to the database."""
+"""Keeps a file next to the database that notes how much of the record log the remote state store has acknowledged."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ MARK_NAME = "state-store.mark"
 
 
 class MarkFile:
-    """The local file with the last log head that a state store confirmed. A 16-byte tag ties the file to that store."""
+    """The local file that notes the last write acknowledged by a remote state store, to detect the store's rollback."""
 
     def __init__(self, directory: Path, owner_tag: bytes) -> None:
         """Set the path inside the node's data directory. No file is accessed."""
@@ -22,7 +22,7 @@ class MarkFile:
         self._tag = owner_tag
 
     def read(self) -> Mark:
-        """Return the last confirmed log head, or `Mark()` if the file is missing, corrupt or for another store."""
+        """Return the last acknowledged write, or `Mark()` if the file is missing, corrupt or for another store."""
         try:
             with self.path.open("rb") as file:
                 return decode_mark(file.read(MARK_BYTES + 1), self._tag)
@@ -32,7 +32,7 @@ class MarkFile:
             raise StateError(f"{self.path}: {(error.strerror or '').lower()}") from None
 
     def write(self, mark: Mark) -> None:
-        """Store the log head that the state store has just confirmed. Raise OSError if the write fails."""
+        """Save the record count and hash that the remote state store just acknowledged. Raise OSError on failure."""
         flags = os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW
         descriptor = os.open(self.path, flags, 0o600)
         try:

@@ -131,7 +131,7 @@ class Mirror:
         self._feed.fill(chain)
 
     def fill(self, chain: RecordLog) -> bool:
-        """Read the next records that are not queued yet from disk and queue them. Return False if none or no space."""
+        """Queue the next records from disk for upload. Return False if none are left or the queue is full."""
         return self._feed.fill(chain)
 
     def facts(self, height: int) -> dict[str, object] | None:
@@ -265,10 +265,10 @@ class Mirror:
         self._halt(finding)
 
     def _diverges(self, seen: Seen, end: Head, expected: Position) -> bool:
-        """Return True if the store's log provably diverges from this node's, judging by the pending write.
+        """Return True if the remote log, which ends at `end`, provably differs from the records that this node wrote.
 
-        Divergence stops the node, so it needs proof. Otherwise a malicious store could stop the node just by
-        replaying the node's own earlier writes.
+        A True result stops the node, so only a hash mismatch counts. Otherwise a malicious store could stop the node
+        just by replaying the node's own earlier writes.
         """
         if end.height > expected.end.height:
             return seen.through != expected.end.hash
@@ -292,7 +292,7 @@ class Mirror:
         self._state = replace(self._state, trouble=text, trouble_ms=since_ms)
 
     def _report_finding(self, finding: Finding) -> None:
-        """Pass a problem with the store to the event loop: as the result of the first read, or later in the status."""
+        """Report a fault in the remote copy to the event loop, as the start-up check's result or a later status."""
         if self._looked.is_set():
             self._halt(finding)
         else:

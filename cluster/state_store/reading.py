@@ -68,7 +68,7 @@ def own_names(sealer: Sealer, listed: int) -> frozenset[str]:
 
 
 def _without_head(store: StateStore, sealer: Sealer) -> Empty:
-    """Return Empty if a store without a head object has no keys at all. Otherwise raise StoreFault."""
+    """Handle a store that lacks its table of contents: return `Empty` if it has no objects, else raise StoreFault."""
     keys = {item.key for item in list_all(store)}
     if not keys:
         return Empty()

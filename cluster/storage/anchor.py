@@ -63,7 +63,7 @@ class Anchor:
         self._key = key
 
     def read(self) -> Anchored:
-        """Return the log head in the anchor file, or a result with `fault` set if it is missing, damaged or foreign."""
+        """Return the anchor file's record count and hash, or a `fault` if it is missing, damaged or another node's."""
         if not self.path.exists():
             return Anchored(fault=f"{self.path} is missing")
         try:

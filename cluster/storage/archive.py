@@ -41,7 +41,7 @@ class Archive:
         return self._store.standing()
 
     def find(self, mark: bytes) -> Iterator[Record]:
-        """Yield the records before the newest snapshot that have the index key `mark`, newest first."""
+        """Yield the records older than the last snapshot that the index lists under the key `mark`, newest first."""
         below, retry = self._store.snapshot.height, True
         while retry and below:
             retry = False
@@ -54,7 +54,7 @@ class Archive:
                 retry = True
 
     def requests(self, start: bytes) -> Iterator[bytes]:
-        """Return the index keys of the requests before the newest snapshot whose ids begin with `start`."""
+        """Search the requests older than the last snapshot for ids that begin with `start`. Return their index keys."""
         below = self._store.snapshot.height
         try:
             return iter(list(self._index.starting(b"r" + start, below)))
@@ -81,7 +81,7 @@ class Archive:
 
     @property
     def is_due(self) -> bool:
-        """True if a snapshot is due: all records are indexed, and those since the last one double start-up time."""
+        """True if a new snapshot would speed up start-up enough to be worth taking, and all records are indexed."""
         snapshot, height = self._store.snapshot, self._store.height
         return (
             height - snapshot.height >= max(EVERY, len(snapshot.standing))

@@ -65,7 +65,7 @@ class Index:
 
     @property
     def upto(self) -> Head:
-        """The log head up to which the index is complete."""
+        """The end (record count and hash) of the part of the record log that has been indexed."""
         return self._upto
 
     def add(self, marked: Iterable[tuple[bytes, int]], upto: Head) -> None:

@@ -247,7 +247,7 @@ class Store:
             return hash_at(self._connection, height)
 
     def standing(self) -> Iterator[tuple[Record, Head]]:
-        """Yield the records to replay at start-up: those that the newest snapshot lists, then the snapshot onwards."""
+        """Yield the records to replay at start-up: older ones still needed, the last snapshot, and all later ones."""
         yield from (self.at(height) for height in self.snapshot.standing)
         yield from self.placed(self.snapshot.height)
 

@@ -33,10 +33,10 @@ class Snapshot(Struct, frozen=True):
 
 
 class Verified(Struct, frozen=True):
-    """The result of opening a log: its head, its newest snapshot, and the ranges not verified yet.
+    """The result of opening a record log: where it ends, its last snapshot, and the hash checks that were postponed.
 
-    `rest` covers the records before the snapshot. `known` covers later records that this process verified when
-    it last had the log open.
+    `rest` checks the records before the snapshot. `known` checks again the later records that this process already
+    verified when it last had the log open.
     """
 
     head: Head
@@ -46,11 +46,11 @@ class Verified(Struct, frozen=True):
 
 
 def verified(path: Path, connection: sqlite3.Connection, seen: Head, known: Head) -> Verified:
-    """Verify the log's hash chain from the newest snapshot on, or from the already verified head `known` if
-    later.
+    """Verify the record log's hash chain, skipping records before the last snapshot or already verified (`known`).
 
-    Raise StateError if the log is damaged or altered, or lacks `seen`, the head that was saved at the last
-    commit.
+    `known` and `seen` are each a record count and hash. `seen` was saved outside the database at the last commit. Raise
+    StateError if the log is damaged or altered, or does not contain `seen`, which means that the database is an older
+    or different copy.
     """
     newest, snapshot, before = _newest_snapshot(connection), Snapshot(), Head()
     if newest is None:
@@ -84,7 +84,7 @@ class PendingVerification:
     """Incrementally verifies a range of records that was skipped when the log was opened."""
 
     def __init__(self, path: Path, connection: sqlite3.Connection, head: Head, upto: Head) -> None:
-        """Prepare to verify that the records lead from the log head `head` to the log head `upto`."""
+        """Prepare to verify the record log's hash chain from the position `head` to the position `upto`."""
         self._path = path
         self._connection = connection
         self._upto = upto
@@ -140,7 +140,7 @@ def _newest_snapshot(connection: sqlite3.Connection) -> Row | None:
 
 
 def _check_standing(path: Path, connection: sqlite3.Connection, newest: Row) -> Snapshot:
-    """Verify the snapshot and every record that it lists for replay, and return the snapshot."""
+    """Verify the snapshot record `newest` and the older records that it says start-up still needs, and return it."""
     if not row_hash_matches(newest):
         raise _altered(path, newest[0])
     try:
