@@ -41,7 +41,7 @@ class Process:
         return self._call(requests.GetBackup(wallet))
 
     def evidence(self) -> list[EvidenceShown]:
-        """Return the complaints that are backed by signed messages."""
+        """Return the collected evidence that other members broke the protocol, based on messages they signed."""
         return self._call(requests.ListEvidence()).evidence
 
     def evidence_file(self, prefix: str) -> EvidenceFile:

@@ -118,8 +118,9 @@ class Node(Process):
         return self._call(requests.Find(prefix)).found
 
     def approve(self, subject_id: str, signer: Signer, *, number: str = "") -> DecisionResult:
-        """Approve a request or a proposed wallet. `number` is the requester's verification number, if a policy
-        wants it.
+        """Approve a request or a proposed wallet.
+
+        Some policies require `number`, the six-digit verification number that the requesting device shows.
         """
         return self._call_as_owner(requests.Decide(_id(subject_id), True, number), signer)
 
@@ -196,8 +197,9 @@ class Node(Process):
         )
 
     def set_shadow(self, draft: Texts, signer: Signer, *, wallet: str = "") -> reports.ShadowSet:
-        """Evaluate a draft profile beside the active policy on each request, without enforcing it. Empty text
-        stops this.
+        """Evaluate a draft profile beside the active policy on each request, without enforcing the draft.
+
+        Pass a draft with empty text to stop the evaluation.
         """
         return self._call_as_owner(requests.SetShadow(draft.text, draft.base, wallet, _payees(draft)), signer)
 

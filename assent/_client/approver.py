@@ -67,7 +67,7 @@ class WalletFirstSeen(Event, frozen=True):
     fingerprint: tuple[str, ...]
 
     def describe(self) -> str:
-        """Return the message for the user."""
+        """Return a request to compare the new wallet's fingerprint with a node owner's."""
         return f"{self.title} is new on this device. Compare its fingerprint with a node owner's:"
 
 
@@ -78,7 +78,7 @@ class ListIncomplete(Event, frozen=True):
     reason: str
 
     def describe(self) -> str:
-        """Return the message for the user."""
+        """Return a warning that the coordinator's list may be incomplete, with the reason."""
         return (
             f"the list may be incomplete: {self.reason or 'the coordinator did not send all of it in time'}"
         )
@@ -91,7 +91,7 @@ class ClocksDiffer(Event, frozen=True):
     seconds: int
 
     def describe(self) -> str:
-        """Return the message for the user."""
+        """Return a warning that says by how many seconds the two clocks differ."""
         return (
             f"  this machine's clock and the coordinator's differ by {self.seconds} s; "
             "the age of your approval is measured from your clock"
@@ -119,11 +119,11 @@ class Listing(Protocol[View_co]):
 
     @property
     def views(self) -> Mapping[bytes, View_co]:
-        """The parsed items, by id."""
+        """The signing requests or policy changes that were parsed successfully, by id."""
 
     @property
     def unread(self) -> Mapping[bytes, str]:
-        """The error code of each item that could not be parsed, by id."""
+        """The error code of each signing request or policy change that could not be parsed, by id."""
 
 
 @contextmanager
@@ -213,10 +213,10 @@ def find_shown(
 ) -> tuple[View_co | None, list[str]]:
     """Fetch the request or policy change whose id starts with the hex `prefix`, trying each coordinator.
 
-    `fetch` asks the current coordinator for its list and for the items with the given ids, and returns all
-    listed ids.
+    `fetch(ids)` downloads the entries with those ids from the current coordinator into `listing`, and returns the ids
+    of all entries that the coordinator lists.
 
-    Returns the item and an empty list if exactly one matches and can be read. Otherwise returns None and an
+    Returns `(entry, [])` if exactly one entry matches and can be parsed. Otherwise returns `(None, codes)`, with an
     error code for each id that matched.
     """
     codes: dict[bytes, str] = {}

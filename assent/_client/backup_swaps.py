@@ -31,7 +31,7 @@ class SwapsDamaged(Event, frozen=True):
     count: int
 
     def describe(self) -> str:
-        """Return the warning."""
+        """Return a warning with the backup file's name and its number of damaged swaps."""
         return (
             f"{self.file}: {self.count} of its swaps are DAMAGED; another copy or a node may still have them"
         )

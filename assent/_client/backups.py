@@ -60,9 +60,10 @@ class ExportedBackup:
 class VerifiedCopy:
     """A copy of a wallet's backup that passed verification.
 
-    `local_name` is the wallet's name on this device, which differs from the charter's if that name was taken.
-    `stage` is the wallet's key generation stage on a node, and `verified` on any other device. `is_confirmed`
-    is True if this device is a node, which has now signed a statement that its owner has a backup.
+    `local_name` is the wallet's name on this device, which differs from the name in the charter if another wallet here
+    already had that name. On a node, `stage` is how far key generation has got, and `is_confirmed` is True: the node
+    has signed a statement that its owner has a backup. On any other device, `stage` is `verified` and `is_confirmed` is
+    False.
     """
 
     wallet: Wallet

@@ -47,7 +47,7 @@ class DrillChecked(Event, frozen=True):
     passed: bool
 
     def describe(self) -> str:
-        """Return the outcome."""
+        """Return a line that says whether the signer's test signature for the wallet was valid."""
         outcome = "signs, and its copy of the wallet matches" if self.passed else "FAILED THE DRILL"
         return f"wallet {self.wallet}: {self.signer} {outcome}"
 
@@ -72,7 +72,7 @@ class ExportedBundle:
 
 @dataclass(frozen=True, slots=True)
 class SignedByOffline:
-    """A transaction that the coordinator reports as complete after an air-gapped signer's answer. It is unverified."""
+    """A transaction that an air-gapped signer completed, as the coordinator reports it (not verified here)."""
 
     wallet_id: bytes
     request_id: bytes

@@ -25,7 +25,10 @@ def reject_node(datadir: DataDir) -> None:
 
 
 def client_device(datadir: DataDir) -> str:
-    """Return the devices of the clients in a node's roster, or a general description if the roster is unreadable."""
+    """Return the names of the devices that have a client, such as "home or laptop", for an error message.
+
+    The names come from the roster of the node in `datadir`. If that is unreadable, a generic phrase is returned.
+    """
     try:
         roster = _roster(datadir)
     except ClusterError:

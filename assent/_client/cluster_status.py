@@ -103,7 +103,10 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
 
 
 def node_report(name: str, view: NodeView, wall_ms: int) -> NodeReport:
-    """Summarize a node's last heartbeat. If it is old, the node is off or the coordinator withholds newer ones."""
+    """Summarize a node's state from its last signed heartbeat.
+
+    An old heartbeat means either that the node is off or that the coordinator is withholding newer heartbeats.
+    """
     if view.beat is None:
         return NodeReport(name=name, reach=view.reach, heartbeat_s=None, hidden=True)
     age_ms = wall_ms - view.beat.clock_ms

@@ -50,7 +50,7 @@ def is_hosted_coordinator_stopped(party: Party) -> bool:
 
 
 def _refuses_connections(endpoint: str, socks: str) -> bool:
-    """Return True only if a TCP connection fails outright. A slow coordinator may still answer."""
+    """Return True if a TCP connection to `endpoint` fails. A timeout does not count: the peer may just be slow."""
     url = urlsplit(endpoint)
     if socks or url.scheme != "tcp" or not url.hostname or url.hostname.endswith(".onion"):
         return False  # a direct probe would bypass the proxy

@@ -25,7 +25,7 @@ class CopyIntact(Event, frozen=True):
     wallet: str
 
     def describe(self) -> str:
-        """Return a notice."""
+        """Return a message that the backup file is an intact copy."""
         return f"{self.file}: an intact copy of wallet {self.wallet}"
 
 

@@ -28,7 +28,7 @@ class SyncAdvanced(Event, frozen=True):
     left_s: float = 0
 
     def describe(self) -> str:
-        """Return the counts and the time left."""
+        """Return a line with the sync step, how much of it is done, and the time left."""
         counts = f"  {_STEPS[self.step]}: {self.done:,} of {self.total:,}"
         if self.done >= self.total:
             return f"{counts}, done"
@@ -55,7 +55,7 @@ class BackendLost(Event, frozen=True):
     reason: str
 
     def describe(self) -> str:
-        """Return the reason."""
+        """Return a message that the chain backend was lost, with the reason."""
         return f"  lost the chain backend, and will keep trying: {one_line(self.reason)}"
 
 
@@ -65,7 +65,7 @@ class SearchingAddresses(Event, frozen=True):
     count: int
 
     def describe(self) -> str:
-        """Return the size of the search."""
+        """Return a message that says how many more addresses are being searched."""
         return f"  searching {self.count:,} more addresses for the inputs of the PSBT..."
 
 
@@ -77,7 +77,7 @@ class FeeRateChosen(Event, frozen=True):
     is_minimum: bool
 
     def describe(self) -> str:
-        """Return the rate and where it comes from."""
+        """Return a line with the fee rate, and whether it is an estimate or the backend's minimum."""
         basis = "the minimum that the backend relays" if self.is_minimum else "estimated from recent blocks"
         return f"  fee rate {rate(self.rate_kvb)}, {basis}"
 
@@ -125,7 +125,7 @@ class PaymentTotals(Event, frozen=True):
     network: str
 
     def describe(self) -> str:
-        """Return both amounts and the network."""
+        """Return lines with the change amount, the total including the fee, and the network."""
         return f"  change: {sats(self.change_sats)}\n  total with the fee: {sats(self.total_sats)} ({self.network})"
 
 
@@ -136,7 +136,7 @@ class PaymentUnusual(Event, frozen=True):
     unusual: Unusual
 
     def describe(self) -> str:
-        """Return a line for each warning."""
+        """Return a warning line for each unusual property of the payment."""
         return "\n".join(self.unusual.lines())
 
 
@@ -155,7 +155,7 @@ class PaymentResumed(Event, frozen=True):
     is_broadcast: bool
 
     def describe(self) -> str:
-        """Return a notice, and how to pay twice on purpose."""
+        """Return a message that the payment is being resumed, or that it was already sent."""
         if self.is_broadcast:
             return f"this payment was already sent as {self.txid}; `assent pay --again` pays a second time"
         return "resuming the same payment"
@@ -165,7 +165,7 @@ class ConfirmationAwaited(Event, frozen=True):
     """The payment is on the network, and only a miner has to act now."""
 
     def describe(self) -> str:
-        """Return what the user can do meanwhile."""
+        """Return a message that it is safe to stop waiting for the confirmation, and how to raise the fee."""
         return (
             "waiting for a miner to confirm it; it is safe to stop waiting, and `assent bump` raises the fee"
         )
@@ -177,7 +177,7 @@ class Broadcast(Event, frozen=True):
     txid: str
 
     def describe(self) -> str:
-        """Return the txid."""
+        """Return a line that reports the broadcast, with the txid."""
         return f"broadcast: {self.txid}"
 
 
@@ -189,7 +189,7 @@ class BroadcastFailed(Event, frozen=True):
     reason: str
 
     def describe(self) -> str:
-        """Return the txid and the reason."""
+        """Return a line with the txid and the reason why its broadcast failed."""
         return self.reason if self.reason.startswith(self.txid) else f"{self.txid}: {self.reason}"
 
 
@@ -200,5 +200,5 @@ class RebroadcastFailed(Event, frozen=True):
     reason: str
 
     def describe(self) -> str:
-        """Return the reason."""
+        """Return a message that the rebroadcast failed, with the reason."""
         return f"  it was broadcast earlier, but the rebroadcast failed: {one_line(self.reason)}"

@@ -28,8 +28,8 @@ _POLL_S = 0.2
 class ApproverFreeze(Struct, frozen=True):
     """The result of an approver's request that all nodes freeze a wallet.
 
-    `stopped` is True if fewer than `threshold` nodes remain unfrozen, so nothing can be signed. `liars` is then
-    the number of nodes that would have to ignore the freeze they confirmed for a spend to be signed anyway.
+    `stopped` is True if fewer than `threshold` nodes remain unfrozen, so nothing can be signed. A dishonest node could
+    confirm the freeze and sign anyway. If `stopped`, `liars` is how many such nodes it would take to spend.
     """
 
     wallet: str

@@ -71,7 +71,10 @@ def _amount_length(arguments: Sequence[str]) -> int:
 
 
 def _invalid_amount_length(arguments: Sequence[str], labels: Labels) -> int:
-    """Return 2 if a number is followed by a word that is not a payee, and so a mistyped unit. Otherwise return 1."""
+    """Return how many of the leading arguments (1 or 2) belong to an amount that is invalid.
+
+    A word after a number counts as a mistyped unit, as in `5 stas`, unless that word is a payee's label.
+    """
     has_word = len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and arguments[1].isalpha()
     return 2 if has_word and not labels.addresses_named(arguments[1]) else 1
 

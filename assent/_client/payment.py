@@ -65,7 +65,10 @@ def resume_or_draft(
     *,
     resumes: Callable[[PendingPayment], bool] = lambda _: True,
 ) -> PendingPayment | Draft:
-    """Return the unfinished payment stored under `payment_key` if `resumes` accepts it, or else a new `draft()`."""
+    """Return an unfinished earlier attempt at this payment, or else the result of calling `draft`.
+
+    The attempt is looked up by `payment_key`, and is returned only if `resumes(attempt)` is True.
+    """
     earlier = wallet.payments.open(payment_key)
     return earlier if earlier is not None and resumes(earlier) else draft()
 
@@ -103,11 +106,10 @@ def settle(
     *,
     wait_s: float = 0,
 ) -> PaymentResult:
-    """Sign and broadcast a payment if needed, wait up to `wait_s` for confirmation, and call `deliver`.
+    """Sign and broadcast a payment if needed, wait up to `wait_s` for confirmation, and pass the result to `deliver`.
 
-    Raises Refused, Waiting or NoQuorum if there is no signature yet. Except after Refused, calling again
-    resumes the payment. Raises ChainError if the payment is signed, but the network rejects it or is
-    unreachable.
+    Raises Refused if the payment is refused. Raises Waiting or NoQuorum if it has no signature yet; calling again then
+    resumes it. Raises ChainError if the payment is signed, but the network rejects it or is unreachable.
     """
     deadline = time.monotonic() + wait_s
     subject = read_payment(client, wallet, pending.psbt, pending.leaf)

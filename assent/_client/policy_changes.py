@@ -38,7 +38,7 @@ RECEIPT_S = 15.0
 
 
 class UnreadableChange(Struct, frozen=True):
-    """A listed change that could not be parsed or verified, with an error code."""
+    """The id of a policy change that a coordinator lists but that is invalid, with an error code."""
 
     id: str
     code: str
@@ -98,7 +98,7 @@ def find_change(connection: PersonConnection, prefix: str, progress: Progress) -
 
 
 def describe_change(view: ChangeView, connection: PersonConnection, roster: Roster) -> ChangeShown:
-    """Convert an announced policy change for display, into the structure that nodes also use to list changes."""
+    """Return the details of an announced policy change that `assent policy changes` shows to an approver."""
     terms = view.terms
     wallet = connection.person.wallets.get(terms.wallet_id)
     name = terms.wallet_id.hex()[:16] if wallet is None else wallet.charter.name

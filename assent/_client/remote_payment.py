@@ -126,7 +126,7 @@ def stale_proposal() -> StateError:
 
 
 def finish(client: ClientSession, wallet: SyncedWallet, number: int, wait_s: float) -> None:
-    """Sign and broadcast the payment from a phone that has this number, if it is still unfinished."""
+    """Sign and broadcast the stored payment `number`, which was entered on a phone, if it is still unfinished."""
     for remote in wallet.payments.typed():
         if remote.begun.number == number and remote.begun in wallet.payments.unfinished():
             subject = read_payment(client, wallet, remote.begun.psbt, remote.begun.leaf)
@@ -135,10 +135,10 @@ def finish(client: ClientSession, wallet: SyncedWallet, number: int, wait_s: flo
 
 
 def sweep_unfinished(datadir: DataDir) -> list[tuple[bytes, int]]:
-    """Close confirmed payments from phones, and return the wallet id and number of each unfinished one.
+    """Return the wallet id and payment number of each payment from a phone that should be retried.
 
-    If `assent pay` on this device has resumed a payment, it is not closed until that command has shown its
-    result.
+    Payments from phones that have confirmed are marked as finished on the way. The exception is a payment that `assent
+    pay` has resumed on this device: it stays open until that command has shown its result.
     """
     with opened(datadir, "client") as party:
         wallets = [KnownWallet.of(proposed).wallet for proposed in wallets_of_client(party).wallets.values()]

@@ -25,7 +25,7 @@ class ChainScanned(Event, frozen=True):
     height: int
 
     def describe(self) -> str:
-        """Return the height of the scan."""
+        """Return a line with the block height up to which the chain was scanned."""
         return f"  scanned the chain up to block {self.height:_}"
 
 
@@ -36,7 +36,7 @@ class CoinsLeftOut(Event, frozen=True):
     reasons: dict[str, str]
 
     def describe(self) -> str:
-        """Return the first 20 coins with their reasons."""
+        """Return a line for each of the first 20 coins that cannot be swept, with the reason."""
         rows = [f"  left out: {outpoint} {reason}" for outpoint, reason in self.reasons.items()]
         rest = [f"  and {len(rows) - _MAX_LISTED} more are left out (--json lists all)"]
         return "\n".join(rows if len(rows) <= _MAX_LISTED else rows[:_MAX_LISTED] + rest)
@@ -49,7 +49,7 @@ class CoinsDeferred(Event, frozen=True):
     swept: int
 
     def describe(self) -> str:
-        """Return both counts."""
+        """Return a message that says how many of the wallet's coins are swept now."""
         return f"  {self.total} coins: sweeping the {self.swept} largest now; the rest need another rescue"
 
 
@@ -62,7 +62,7 @@ class RescueListening(Event, frozen=True):
     approvers: tuple[str, ...]
 
     def describe(self) -> str:
-        """Return the commands with which the owners and approvers connect."""
+        """Return the commands with which the nodes' owners and the approvers connect to this device."""
         option = f"--rescue {self.rescuer}=tcp://THIS-MACHINE:{self.endpoint.rpartition(':')[2]}"
         rows = [
             f"listening at {self.endpoint}; the owners of {', '.join(self.nodes)} must each start their node with:",
@@ -82,7 +82,7 @@ class ApprovalsNeeded(Event, frozen=True):
     nodes: tuple[str, ...]
 
     def describe(self) -> str:
-        """Return who must approve, and how."""
+        """Return a message that says which owners must approve the sweep, and with which commands."""
         owners = f"enough of the owners of {', '.join(self.nodes)}"
         return f"{owners} must review it with `assent pending`, then run `assent approve ID`"
 
@@ -93,7 +93,7 @@ class RescueBroadcast(Event, frozen=True):
     level: ClassVar[Level] = Level.APPROVAL
 
     def describe(self) -> str:
-        """Return a notice."""
+        """Return a message that the sweep was broadcast, and that the funds are safe once it confirms."""
         return "signed and broadcast; the funds are safe once `assent history` shows the transaction as confirmed"
 
 
@@ -105,6 +105,6 @@ class RescueNotBroadcast(Event, frozen=True):
     is_uncertain: bool
 
     def describe(self) -> str:
-        """Return the failure."""
+        """Return a message that the sweep's broadcast failed or may have failed, with the reason."""
         outcome = "may not have reached the network" if self.is_uncertain else "was not broadcast"
         return f"  the transaction {outcome}: {self.reason}"

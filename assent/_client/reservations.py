@@ -21,7 +21,7 @@ _NOUNS = {
 
 
 def summarise(wallet: SyncedWallet, pending: PendingPayment) -> str:
-    """Return a noun phrase without an article, such as "payment of 5_000sat to bc1q..."."""
+    """Describe a pending payment for use inside a sentence, such as "payment of 5_000sat to bc1q..."."""
     key = pending.meant
     if key.purpose is not Purpose.PAY:
         return _NOUNS[key.purpose]
@@ -33,7 +33,10 @@ def summarise(wallet: SyncedWallet, pending: PendingPayment) -> str:
 
 
 def reservation_advice(wallet: SyncedWallet) -> str:
-    """Return a clause to append to an error: what unsigned payments reserve, and how to free it. It may be empty."""
+    """Return text to append to an error: the amount reserved by unsigned payments, and how to release those coins.
+
+    Return "" if no coins are reserved.
+    """
     reserved = wallet.payments.promised()
     reserved_sats = sum(
         held.coin.amount_sats for held in wallet.book.coins() if held.coin.outpoint in reserved

@@ -44,10 +44,10 @@ def sign_psbt(
     life_s: int,
     before_asking: Callable[[], None] | None = None,
 ) -> SignedPsbt:
-    """Add derivation paths and swap proofs to the request's PSBT, and get it signed.
+    """Have the nodes sign the request's PSBT, after adding derivation paths and the terms of any swap that it funds.
 
-    `swap_id` names a swap that the PSBT must fund. `obtain_signature` documents the other arguments and the errors.
-    BadRequest is also raised for a PSBT that the nodes would reject.
+    `swap_id` names a Lightning swap that the PSBT must fund. `obtain_signature` documents the other arguments and the
+    errors. BadRequest is also raised for a PSBT that the nodes would reject.
     """
     subject = _prepare(client, wallet_name, request, swap_id)
     history = client.asked_before(subject.spend)

@@ -27,11 +27,11 @@ _QUIET_S = 5.0
 
 @dataclass(frozen=True, slots=True)
 class SigningResult:
-    """The outcome of a signing request that the nodes signed.
+    """The signatures that the nodes made for a signing request.
 
-    `subject` is the request that was signed, which is an earlier, identical one if that was reused or resumed.
-    `final` is the finished transaction and `signed` its signatures. While an external co-signer has yet to
-    sign, both are None and `parts` holds the nodes' partial signatures.
+    `subject` is the signed request. If an identical request had been made earlier, it may be that earlier request.
+    `final` is the finished transaction, and `signed` holds its signatures. While an external co-signer has yet to sign,
+    both are None and `parts` holds the nodes' partial signatures.
     """
 
     subject: Subject

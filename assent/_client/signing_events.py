@@ -48,7 +48,7 @@ class SignatureReused(Event, frozen=True):
     """The same request was signed earlier, so no node is asked."""
 
     def describe(self) -> str:
-        """Return a notice."""
+        """Return a message that an earlier signature is being reused."""
         return "this was signed before; reusing the signature"
 
 
@@ -58,7 +58,7 @@ class NoteAttached(Event, frozen=True):
     note: str
 
     def describe(self) -> str:
-        """Return the note as owners see it."""
+        """Return a line with the request's note, escaped and marked as unverified."""
         return f"  note “{one_line(self.note)}” (unverified)"
 
 
@@ -69,7 +69,7 @@ class SwapCheckSkipped(Event, frozen=True):
     reason: str
 
     def describe(self) -> str:
-        """Return the reason."""
+        """Return a warning that the PSBT was not checked for Lightning swaps, with the reason."""
         return f"cannot check whether this PSBT funds a swap: {self.reason}"
 
 
@@ -80,7 +80,7 @@ class RequestSent(Event, frozen=True):
     request_id: bytes
 
     def describe(self) -> str:
-        """Return the request's id."""
+        """Return a message that the request was sent, with its short id."""
         return f"sent request {_short(self.request_id)} to the coordinator"
 
 
@@ -90,7 +90,7 @@ class RequestResumed(Event, frozen=True):
     request_id: bytes
 
     def describe(self) -> str:
-        """Return the request's id."""
+        """Return a message that the same request is being sent again, with its short id."""
         return f"asking again for the same request, {_short(self.request_id)}"
 
 
@@ -122,7 +122,7 @@ class NodeApproved(Event, frozen=True):
     node: str
 
     def describe(self) -> str:
-        """Return the node's name."""
+        """Return a line that says which node approves."""
         return f"  {self.node}: approves"
 
 
@@ -140,7 +140,7 @@ class NodeRefused(Event, frozen=True):
     codes: tuple[str, ...]
 
     def describe(self) -> str:
-        """Return the node's name and codes."""
+        """Return a line that says which node refuses, with its verdict's reason codes."""
         return with_codes(f"  {self.node}: refuses", self.codes)
 
 
@@ -153,12 +153,12 @@ class ApprovalAwaited(Event, frozen=True):
     request_id: bytes
 
     def describe(self) -> str:
-        """Return who must run which command."""
+        """Return a message that says who must approve the request, and with which command."""
         return f"waiting for {approval_advice(self.node, self.codes, self.request_id)}"
 
 
 class ApprovalsMissing(Event, frozen=True):
-    """A request has the approval of `given` nodes, and its signature needs that of `needed`."""
+    """Too few nodes have approved a request so far: `given` have, and `needed` must."""
 
     level: ClassVar[Level] = Level.WARNING
     given: int
@@ -192,7 +192,7 @@ class NodeAbsent(Event, frozen=True):
     reach: str
 
     def describe(self) -> str:
-        """Return the node's name and the reason."""
+        """Return a line that names the node and says why it gave no verdict."""
         return f"  {self.node}: {ABSENCES.get(self.reach, 'has not answered')}"
 
 
@@ -203,7 +203,7 @@ class NodesAwaited(Event, frozen=True):
     nodes: tuple[str, ...]
 
     def describe(self) -> str:
-        """Return the nodes' names and how to start them."""
+        """Return a message that names the unreachable nodes and says how to start them."""
         return (
             f"waiting for {' or '.join(self.nodes)} to connect: run `assent run` there, "
             "or open Assent on a phone; an air-gapped signer needs `assent offline export` here"
@@ -223,7 +223,7 @@ class NodeMisbehaved(Event, frozen=True):
     node: str
 
     def describe(self) -> str:
-        """Return the node's name and the claim."""
+        """Return a warning that, according to the coordinator, the node's partial signature was invalid."""
         return f"  {self.node}: MISBEHAVED (an invalid partial signature), according to the coordinator"
 
 
@@ -235,7 +235,7 @@ class ClockWrong(Event, frozen=True):
     off_ms: int
 
     def describe(self) -> str:
-        """Return the node's name and the difference."""
+        """Return a line that names the node and says how far off its clock is."""
         return f"  {self.node}: its clock is {format_skew(self.off_ms)}; correct it on that device"
 
 
@@ -246,12 +246,15 @@ class NodeReported(Event, frozen=True):
     status: str
 
     def describe(self) -> str:
-        """Return the node's name and status."""
+        """Return a line with the node's name and its new verdict or reachability."""
         return f"  {self.node}: {self.status}"
 
 
 class NumberNeeded(Event, frozen=True):
-    """An owner may have to type the request's six-digit number to approve it. With `is_certain`, the owner must."""
+    """A node may ask its owner for the request's six-digit verification number, so the requester is shown it.
+
+    `is_certain` is True if a node is already known to require the number.
+    """
 
     request_id: bytes
     is_certain: bool
@@ -271,7 +274,7 @@ class RemedyKnown(Event, frozen=True):
     remedy: str
 
     def describe(self) -> str:
-        """Return the remedy."""
+        """Return a line that tells the user how to fix what keeps the node from signing."""
         return f"  {self.remedy}"
 
 

@@ -148,7 +148,7 @@ class Verdicts:
         return [with_codes(name, codes) for name, codes in self._deciding(decisions)]
 
     def approvals_missing(self, view: SigningView) -> list[ApprovalsMissing]:
-        """Return the count of approvals as an event, or nothing if they are enough for the threshold."""
+        """Return a list with one `ApprovalsMissing` event if too few nodes have approved, and else an empty list."""
         given, needed = len(self.names(Decision.APPROVE)), view.subject.route.approvals
         return [ApprovalsMissing(given, needed)] if given < needed else []
 
@@ -175,7 +175,7 @@ class Verdicts:
         return [remedy for code, remedy in remedies.items() if code in codes]
 
     def reached(self, *reaches: str) -> list[str]:
-        """Return the names of the nodes whose reachability is one of these."""
+        """Return the names of the nodes whose connection state, such as `unreachable`, is among `reaches`."""
         return [self._roster.name_of(key) for key, node in self._nodes.items() if node.reach in reaches]
 
     def wrong_clocks(self) -> list[str]:

@@ -43,7 +43,7 @@ class WalletInvalid(Event, frozen=True):
     reason: str
 
     def describe(self) -> str:
-        """Return the warning."""
+        """Return a warning that an invalid wallet from a coordinator is ignored, with the reason."""
         return f"ignoring an invalid wallet from a coordinator: {self.reason}"
 
 
@@ -166,7 +166,10 @@ def _choose(client: ClientSession, missing: list[Read], name: str) -> list[Read]
 def _store(
     client: ClientSession, chosen: list[Read], used: Mapping[bytes, tuple[int, int] | None]
 ) -> dict[bytes, str]:
-    """Store the wallets, rereading what other commands wrote meanwhile. Return all wallets' names, by id."""
+    """Store the `chosen` wallets in the client's records, and return the names of all its wallets, by id.
+
+    The records are read again first, because another command may have changed them while they were unlocked.
+    """
     client.party.enter()
     try:
         records = import_records(

@@ -49,7 +49,7 @@ class ReplacesPendingChange(Event, frozen=True):
     level: ClassVar[Level] = Level.WARNING
 
     def describe(self) -> str:
-        """Return the warning."""
+        """Return a warning that a pending policy change is replaced, so its waiting period starts again."""
         return "another change is pending here; a combined change replaces it, and the wait starts again"
 
 
@@ -60,7 +60,7 @@ class Consented(Event, frozen=True):
     node: str
 
     def describe(self) -> str:
-        """Return the name of the node whose change got the consent."""
+        """Return a message that names the node whose policy change this owner consented to."""
         return f"consented: {self.node} is adding the same payee"
 
 
@@ -91,7 +91,10 @@ class Payee:
     scripts: frozenset[bytes]
 
     def added_to(self, texts: Texts) -> dict[str, Texts]:
-        """Return, by payee list name, the profile with this payee added to that list, if that loosens the policy."""
+        """Try adding this payee to each payee list in the profile `texts`, and return the new profiles by list name.
+
+        A list is left out if adding the payee to it would allow no new payment, or if `list_name` names another list.
+        """
         old, by_list = profile_of_texts(texts.text, texts.base), dict[str, Texts]()
         for is_base, text in enumerate((texts.text, texts.base)):
             for name in payee_lists(text) if text else ():
@@ -118,7 +121,7 @@ class Payee:
 
 @dataclass(frozen=True, slots=True)
 class AllowPlan:
-    """The prepared addition of a payee to a policy. `texts` is the new profile, or None if the payee is listed."""
+    """A prepared policy change that adds a payee. `texts` is the new profile, or None if the payee is already in it."""
 
     payee: Payee
     wallet: str

@@ -36,9 +36,10 @@ def only_match(matches: Sequence[T], prefix: str, list_command: str) -> T:
 
 
 def with_fingerprint(matter: Matter) -> Matter:
-    """If `matter` is a wallet proposal, return it with the fingerprint computed from its charter's exact bytes.
+    """Prepare an entry of `assent pending` for display.
 
-    A reminder to confirm a backup is returned without its charter, and anything else unchanged.
+    A wallet proposal gets its fingerprint, computed here from the charter's exact bytes. A reminder to confirm a backup
+    has its charter removed. Any other entry is returned unchanged.
     """
     if isinstance(matter, WalletProposed):
         return replace(matter, words=list(match_words("charter", bytes.fromhex(matter.charter))))
@@ -83,7 +84,7 @@ def check_approval(reply: DecisionResult) -> None:
 
 
 def not_yet_approved(decision: str, tags: Sequence[str]) -> Refused | Waiting:
-    """Return the error for an approval that was stored but did not change the verdict to `approve`."""
+    """Return the error for when a node has stored its owner's approval, but its policy still does not let it sign."""
     advice = (
         "".join(f"; {_ADVICE[tag]}" for tag in tags if tag in _ADVICE) or "; `assent explain ID` shows why"
     )

@@ -32,7 +32,7 @@ class NoSuchList(Event, frozen=True):
     list_name: str
 
     def describe(self) -> str:
-        """Return the warning."""
+        """Return a warning that the addresses for the missing payee list are left out."""
         return f"{self.policy} has no list {shown(self.list_name, 40)}, so its addresses are left out"
 
 

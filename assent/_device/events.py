@@ -19,7 +19,7 @@ class SealingSeed(Event, frozen=True):
     """A new seed is being encrypted with the passphrase, which is slow because of the key derivation."""
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message that a seed is being generated and encrypted."""
         return "Generating a seed and encrypting it with the passphrase..."
 
 
@@ -32,7 +32,7 @@ class PartyCreated(Event, frozen=True):
     datadir: str
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message with the new party's role, name, network and data directory."""
         return f"Created {self.role} {self.name} on {self.network}: {self.datadir}"
 
 
@@ -42,7 +42,7 @@ class NoAnchor(Event, frozen=True):
     level = Level.WARNING
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a warning that, without an anchor file, the node must wait for its peers after each restart."""
         return (
             "This node has no anchor (a small file that detects a rollback of its data), so after each restart it "
             "signs nothing until its peers have answered. To keep one on another disk, use --anchor or set "
@@ -56,7 +56,7 @@ class AnchorOnDataDisk(Event, frozen=True):
     level = Level.WARNING
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a warning that restoring this disk would roll back both the data and the anchor file."""
         return (
             "This node's anchor is on the same disk as its data directory. The node starts without its peers, but "
             "restoring an old image of that disk would roll back both unnoticed. Prefer another disk."
@@ -73,7 +73,7 @@ class StoreExamined(Event, frozen=True):
     fault: str
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return the problem found in the state store, or a message that there is none."""
         return self.fault or f"state store {self.where}: no problem found"
 
 
@@ -84,16 +84,16 @@ class RenewalProgress(Event, frozen=True):
     total: int
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a line that says how many of the records have been written."""
         return f"{self.written} of {self.total} records written"
 
 
 class ForeignObjects(Event, frozen=True):
-    """A state store's keyspace holds objects that this node did not write."""
+    """A node's state store (the encrypted copy of its records) also holds objects that this node did not write."""
 
     level = Level.WARNING
     count: int
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message that says how many objects in the state store are not this node's."""
         return f"the state store also holds {self.count} objects that are not this node's"

@@ -51,7 +51,7 @@ class PolicyCompared(Event, frozen=True):
     changes: Sequence[Difference]
 
     def describe(self) -> str:
-        """Return the overall direction, then one line for each difference."""
+        """Return a line that says whether the new profile is looser or tighter, then one for each difference."""
         return "\n".join(difference_lines(self.direction, self.changes))
 
 
@@ -62,7 +62,7 @@ class StoredPolicyInvalid(Event, frozen=True):
     reason: str
 
     def describe(self) -> str:
-        """Return the warning and its reason."""
+        """Return a warning that the stored policy cannot be compared with the new profile, with the reason."""
         return f"cannot compare with the stored policy: {self.reason}"
 
 
@@ -130,7 +130,7 @@ def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, prog
 
 
 def change_waits(change: ChangeShown) -> Waiting:
-    """Return the error that says what a looser policy still needs, and who must run which command."""
+    """Return the error that lists what a pending policy change still needs, such as other owners' consents."""
     short_id = change.id[:16]
     missing = "; ".join(change.missing or ())
     text = f"the new policy is looser, so it waits as change {short_id}; still missing: {missing}"
@@ -221,10 +221,10 @@ def _stored_wallet_id(party: Party, name: str) -> bytes:
 
 
 def _stored_profiles(party: Party, wallet_id: bytes, progress: Progress) -> Profiles:
-    """Load the stored policy of one wallet id.
+    """Load the policy that a stopped node has stored for `wallet_id`.
 
-    An invalid policy would keep the node from starting, so it is reported and left out, and any profile may
-    replace it.
+    If that policy is invalid, report this and load none. The node could not start with an invalid policy, so the owner
+    must be able to replace it with any profile, even a looser one.
     """
     profiles = profiles_of(party.datadir.network)
     record = active_policies(party).get(wallet_id)

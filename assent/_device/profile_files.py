@@ -57,7 +57,10 @@ def profile_of(texts: Texts, file: str = "profile") -> Profile:
 
 
 def _read(file: Path) -> tuple[str, PayeeLists]:
-    """Return a profile's text, with the digest of each payee file it refers to inserted, and those files' lists."""
+    """Read a profile and the payee files that it refers to. Return the profile's text and the payee lists.
+
+    Each payee file's hash is inserted into the returned text.
+    """
     text = read_settings_text(file)
     try:
         network = Network(str(_top_level_value(parse_settings(text, str(file)), "network")))

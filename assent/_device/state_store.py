@@ -60,10 +60,11 @@ class StoreFinding(Struct, frozen=True):
 
 
 class StoreCheck(StoreSummary, frozen=True):
-    """The result of verifying a state store. `behind` is the number of the node's newest records that it lacks.
+    """The result of verifying a state store, the encrypted copy of a node's record log.
 
-    `compared_with` is `disk` if the store was compared with the node's record log. It is `note` if the node is
-    running, and only the node's saved note of its last write to the store could be compared.
+    `behind` is how many of the node's newest records are missing from the store. `compared_with` is `disk` if the store
+    was compared with the record log itself. A running node locks its log, so the store is then compared with the file
+    in which the node notes its last write to the store, and `compared_with` is `note`.
     """
 
     good: bool

@@ -24,9 +24,9 @@ def owner_signer(call: Call, node: Node) -> Signer:
 
 
 def confirm(call: Call, question: str, outcome: str, *, skip: bool) -> None:
-    """Ask for confirmation, and raise Refused with `outcome` if the user declines.
+    """Ask `question`, and raise Refused with the message `outcome` if the user declines.
 
-    Nothing is asked with `skip`, or if the passphrase comes from a file or descriptor.
+    The prompt is skipped if `skip` is set, or if the passphrase comes from a file or descriptor.
     """
     if not skip and call.passphrase.asks and not click.confirm(question, err=True):
         raise Refused(f"{outcome}; nothing was changed", code="not-confirmed")

@@ -159,9 +159,9 @@ def _head_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
 
 
 def _message_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
-    """Return status lines with the request counts, the complaints about peers, and the dropped messages.
+    """Return status lines that count the requests, and the invalid and dropped messages from each peer.
 
-    A complaint is about a message that proves its sender faulty. A dropped message may be due to a bad network.
+    An invalid message (a complaint) proves its sender faulty, whereas a dropped one may be due to a bad network.
     """
     counts = ", ".join(f"{count} {state}" for state, count in facts.requests.items() if count)
     rows = [f"  requests: {counts}"] if counts else []

@@ -56,8 +56,9 @@ def _print_wallet(output: Output, client: ClientSession, wallet: Wallet) -> None
 
 
 def _used_addresses(wallet: ImportedWallet) -> str:
-    """Return advice on avoiding address reuse after an import. Nodes learn that an address is used only from a
-    spend.
+    """Return advice on avoiding address reuse in an imported wallet.
+
+    Nodes learn that an address is used only when its coins are spent, so their count of used addresses may be too low.
     """
     known = f"its nodes report that the addresses below {wallet.next_receive} are used"
     if wallet.next_receive is None:

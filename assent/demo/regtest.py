@@ -87,8 +87,9 @@ class RegtestChain:
         return block_hash
 
     def _time_s(self, height: int) -> int:
-        """Return the timestamp for a new block: ten minutes after its parent, but not in the future, which Core
-        rejects.
+        """Return the timestamp for a new block, normally ten minutes after its parent's.
+
+        If that is in the future, the current time is used instead, since Bitcoin Core rejects blocks too far ahead.
         """
         planned_s, now_s = self._begun_s + height * _SPACING, int(time.time())
         if planned_s <= now_s:

@@ -36,7 +36,7 @@ class RetryFailed(Event, frozen=True):
     reason: str
 
     def describe(self) -> str:
-        """Return the warning, with the reason for the failure."""
+        """Return a warning that the phones' payments could not be resumed, with the reason."""
         return f"cannot resume the payments from phones, and will retry: {self.reason}"
 
 
@@ -99,7 +99,10 @@ class _Workers:
     _recent: dict[tuple[bytes, int], _Worker] = field(default_factory=dict)
 
     def start_due(self) -> None:
-        """Start a subprocess for each unfinished payment, unless it has one that is running or under a minute old."""
+        """Start a subprocess for each unfinished payment.
+
+        A payment is skipped if its previous subprocess is still running or was started less than a minute ago.
+        """
         now_s = time.monotonic()
         if now_s < self.due_s:
             return

@@ -13,7 +13,7 @@ class ReceiptAwaited(Event, frozen=True):
     swap_id: str
 
     def describe(self) -> str:
-        """Return who must act, and how to check on the swap."""
+        """Return a message that the provider pays after confirmation, with the command that shows the swap."""
         return (
             "waiting for the provider, which pays the invoice once the transaction is confirmed; "
             f"`assent swap show {self.swap_id}` shows the status"
@@ -31,5 +31,5 @@ class ProviderReported(Event, frozen=True):
     next_step: str = ""
 
     def describe(self) -> str:
-        """Return the status and the next step."""
+        """Return a line with the swap's id, its reported status, and any refund advice."""
         return f"swap {self.swap_id}: {'; '.join(filter(None, (self.status, self.next_step)))}"

@@ -107,7 +107,10 @@ def _fund(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wa
 def _await_receipt(
     client: ClientSession, wallet: SyncedWallet, offer: StoredSwap, fee: Fee, deadline: float
 ) -> StoredSwap:
-    """Sync until the chain shows the preimage. The provider's status is reported, but never ends the wait."""
+    """Sync until the provider's claim on the chain reveals the preimage, which proves that the invoice is paid.
+
+    The status that the provider reports is shown to the user, but is not trusted to end the wait.
+    """
     if wallet.swaps.state(offer) is SwapState.OFFERED:
         client.progress(ReceiptAwaited(offer.id))
     max_age_s, last_status = 0, ""

@@ -45,12 +45,10 @@ def refund_swap(
 ) -> Refund:
     """Refund the coins of a swap that the provider did not claim.
 
-    Args:
-        lockups: the transactions that funded the swap. By default they are found on the chain.
-        fee: an explicit rate replaces an earlier refund.
+    `lockups` are the transactions that funded the swap; if it is empty, they are looked up on the chain. If `fee` has
+    an explicit rate, a new refund transaction is built to replace any earlier one.
 
-    Raises:
-        Waiting: the swap's timeout has not passed.
+    Raises Waiting if the swap's timeout has not passed.
     """
     offer = wallet.sync_swap(wallet.swaps.named(swap_id))
     coins, height = _refundable(wallet, offer, lockups), offer.swap.timeout

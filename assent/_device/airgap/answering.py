@@ -42,7 +42,7 @@ class NodeNotice(Event, frozen=True):
     text: str
 
     def describe(self) -> str:
-        """Return the message for the user."""
+        """Return the node's notice as one line, with control characters escaped."""
         return f"notice: {one_line(self.text)}"
 
 
@@ -59,7 +59,7 @@ class PoolChanged(Event, frozen=True):
     words: str
 
     def describe(self) -> str:
-        """Return the message for the user."""
+        """Return a message with the nonces left in the pool, and the two words that the owner must write down."""
         return (
             f"nonce pool of wallet {self.wallet}: {self.remaining}\n"
             f"  On your paper, strike out its last pool words and write: {self.words}"
@@ -73,7 +73,7 @@ class WalletReady(Event, frozen=True):
     first_address: str
 
     def describe(self) -> str:
-        """Return the message for the user."""
+        """Return a message that the wallet is ready, with its first address to compare on every device."""
         return (
             f"\nThe wallet {self.wallet} is ready. Send money to this address only if every device shows the same:\n"
             f"\n{self.first_address}\n"
@@ -142,7 +142,10 @@ def answer_bundle(
 
 
 def _paired_charters(party: Party) -> frozenset[bytes]:
-    """Return the digests of the charter approved during pairing, and of its variants for retrying key generation."""
+    """Return the digests of the charters that need no second prompt, because the owner approved the wallet in pairing.
+
+    These are the approved charter itself, and the variants of it that are proposed if key generation must be retried.
+    """
     pairing = load_progress(party.datadir, "node", PairingProgress)
     if pairing is None or pairing.agreed is None or not pairing.accepted:
         return frozenset()

@@ -24,7 +24,10 @@ _MIN_SUFFIX = 6
 
 @dataclass(frozen=True, slots=True)
 class AmountCheck:
-    """An amount that the owner must type to approve: the total sent to `payments` payees, or the fee if that is 0."""
+    """An amount that the owner must type to approve a transaction.
+
+    `payments` is the number of payees, and `sats` is the total sent to them. If there are no payees, `sats` is the fee.
+    """
 
     sats: int
     payments: int

@@ -100,7 +100,8 @@ class AirGappedSigner:
     def store_backup(self, plan: WalletProposal) -> tuple[Path, bytes]:
         """Write a new wallet's backup into the data directory.
 
-        Return the file's path, and the value that confirms the backup to the node, as read back from the file.
+        Return the file's path and an acknowledgement value read back from the file. The node takes that value as proof
+        that an intact backup exists.
         """
         file = self.party.datadir.backup_dir / f"{plan.charter.name}.json"
         self._write_backup(plan, file, replace=True)

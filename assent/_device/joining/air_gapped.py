@@ -172,7 +172,10 @@ class _RoundTrip:
         return stored if stored is not None and stored.meeting == self._bundle.meeting else None
 
     def _new_opening(self) -> _StoredOpening:
-        """Store a fresh random value (opening) to commit to. A value revealed for one plan must never serve another."""
+        """Generate and store the secret random value that this device commits to in a new pairing.
+
+        An old value is never reused, because it may already have been revealed.
+        """
         if self._progress.accepted:
             raise UsageError(
                 "this device has already joined a wallet, and this bundle is from another pairing",
@@ -185,9 +188,10 @@ class _RoundTrip:
         return stored
 
     def _pin_plan(self) -> None:
-        """Store the pairing plan before this device reveals its random value (opening).
+        """Store the proposed roster, charter and policies (the plan), so that the server cannot change them later.
 
-        Otherwise a server that knows the value could try other plans until the confirmation codes match.
+        This must happen before the device reveals its random value, which goes into the confirmation codes. A server
+        that knew the value could otherwise try different plans until the codes match.
         """
         self._opening = replace(self._opening, heard=self._bundle.heard)
         write_private(self._file, encode(self._opening))

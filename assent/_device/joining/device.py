@@ -69,7 +69,10 @@ def _check_same_roster(party: Party, read: CheckedPlan) -> None:
 
 @dataclass(slots=True)
 class Device:
-    """An unlocked device during set-up. `seed` is the node's or approver's, and stays in memory until the end."""
+    """A device that is being set up, with its passphrase and the decrypted seed of its node or approver.
+
+    The seed stays in memory until the set-up ends.
+    """
 
     datadir: DataDir
     role: str
@@ -130,12 +133,15 @@ class Device:
         return read_file(public_file(self.datadir_of(role)))
 
     def settle(self, change: Callable[[Config], Config], *roles: str) -> None:
-        """Apply `change` to this device's main config.yaml, and to that of each of its further `roles`."""
+        """Rewrite this device's config.yaml with `change`, and likewise that of each of `roles`, such as `client`."""
         for datadir in (self.datadir, *map(self.datadir_of, roles)):
             write_private(datadir.config_file, write_config(change(read_config(datadir))))
 
     def moved(self, endpoint: str, read: CheckedPlan, *roles: str) -> None:
-        """Save the coordinator's `endpoint`, if not the roster's, in the main config.yaml and those of `roles`."""
+        """Save `endpoint` as the coordinator's address, if it differs from the address in the roster.
+
+        It is written to this device's config.yaml, and to that of each of `roles`, such as `client`.
+        """
         entry = read.roster.coordinators[0]
         if entry.endpoint != endpoint:
             self.settle(lambda config: replace(config, coordinators={entry.name: endpoint}), *roles)

@@ -56,12 +56,12 @@ def look(invitation: Invitation, socks: str = "") -> ServerReply:
 
 
 def begin_pairing(device: Device, progress: Progress, setup: PairingSetup | None = None) -> Pairing:
-    """Return a pairing state machine that resumes from `progress`, with a fresh random value to commit to."""
+    """Return a pairing state machine that resumes from `progress`, with new randomness for the confirmation codes."""
     return Pairing.begin(device.me, progress, os.urandom(32), profile_of_text, setup)
 
 
 def notify(connection: PairingConnection, done: Done) -> None:
-    """Tell the server that this device has stored the plan. The server may have shut down already."""
+    """Tell the pairing server that this device has finished. Errors are ignored, as the server may have exited."""
     with suppress(ClusterError):
         connection.ask(done.message, NOTIFY_S)
 

@@ -10,7 +10,7 @@ from cluster.joining.keygen import Awaited
 
 
 class InvitedBy(Event, frozen=True):
-    """The device that runs `assent start` answered. `host` is its name, or "" if the server does not know it yet."""
+    """The pairing server answered the invitation. `host` is the inviting device's name, or "" if not yet known."""
 
     host: str
     network: str
@@ -71,7 +71,10 @@ class FirstDeviceSilent(Event, frozen=True):
 
 
 class RepeatedAttempts(Event, frozen=True):
-    """Several pairings reached the confirmation codes but were never approved, so an attacker may be guessing."""
+    """Several pairing attempts showed confirmation codes but were never approved.
+
+    An attacker in the middle may be restarting the pairing until the codes match by chance.
+    """
 
     level: ClassVar[Level] = Level.WARNING
     count: int

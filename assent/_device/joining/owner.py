@@ -29,7 +29,7 @@ class Count(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Invite:
-    """The data that `assent start` shows so that other devices can join. `phone_link` is "" unless phones may."""
+    """The data that `assent start` shows so that other devices can join. `phone_link` is "" if phones cannot join."""
 
     invitation: Invitation = field(repr=False)
     other_devices: int

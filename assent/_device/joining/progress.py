@@ -44,7 +44,7 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def all_know(self) -> bool:
-        """True if every device has stored the plan, so the pairing server is no longer needed."""
+        """True once every device has stored the approved roster and policies, so the pairing server can stop."""
         return self.kept is not None and all(device.kept for device in self.kept.sitting)
 
 

@@ -56,10 +56,10 @@ def is_pairing(datadir: DataDir) -> bool:
 
 
 def export_bundle(datadir: DataDir) -> PairingBundle:
-    """Return the pairing server's current state as a bundle for the air-gapped signer.
+    """Return the pairing server's current state as a bundle to carry to the air-gapped signer.
 
-    The server sends the pairing plan only in reply to a participant, so the signer's last message, if any, is
-    resent.
+    The server reveals the proposed roster, charter and policies only in reply to a participant's message. So this
+    function sends the signer's last message to the server again, if there is one, and bundles the reply.
     """
     message = b""
     with suppress(ValueError, StateError):

@@ -177,10 +177,10 @@ def _counts(
 
 
 def _reconcile(invited: Invited, progress: Progress, device: Device) -> tuple[Invited, Progress]:
-    """Return the saved invitation and progress of an interrupted `assent start`, made consistent.
+    """Decide whether an interrupted `assent start` resumes or starts over, and return its updated saved state.
 
-    The pairing is resumed only if both the server and this device stored an approval. Otherwise it starts over,
-    with a new invitation if the old one has expired or this device has no record of it.
+    The pairing is resumed only if both the pairing server and this device stored an owner's approval. Otherwise it
+    starts over, with a new invitation if the old invitation has expired or is missing from `progress`.
     """
     if progress.agreed is None or invited.kept is None:
         invited, progress = replace(invited, kept=None), replace(progress, agreed=None)

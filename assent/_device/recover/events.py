@@ -23,7 +23,7 @@ class CoordinatorRestored(Event, frozen=True):
     endpoint: str
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message that the coordinator was restored, and how its empty database gets refilled."""
         return (
             f"Restored coordinator {self.name}, which others reach at {self.endpoint}. Its database is empty.\n"
             "Once it runs, the nodes send it the open requests, and clients retry theirs under the same ids."
@@ -37,7 +37,7 @@ class ClientRestored(Event, frozen=True):
     wallets: tuple[str, ...]
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message that names the restored client and its wallets, or says how to import them."""
         if not self.wallets:
             return f"Restored client {self.name} with no wallet. Run `assent wallet take` to import the cluster's."
         return (
@@ -52,7 +52,7 @@ class ApproverRestored(Event, frozen=True):
     name: str
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message that the approver was restored, and will get its data from the coordinators."""
         return f"Restored approver {self.name}. The coordinators will send it the wallets and open requests."
 
 
@@ -63,7 +63,7 @@ class CompanionRestored(Event, frozen=True):
     name: str
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message that names the coordinator or client that was restored with the node."""
         return f"Also restored {self.role} {self.name}, in a subdirectory of the node's --datadir."
 
 
@@ -73,7 +73,7 @@ class RestoredFromBackups(Event, frozen=True):
     level = Level.WARNING
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message that lists what a backup does not restore, such as the node's policy."""
         return (
             "Restored the node's keys and shares. A backup does not contain the following:\n"
             "  - the policy: this node refuses everything until you run `assent policy set FILE`\n"
@@ -93,7 +93,7 @@ class AnchorSuggested(Event, frozen=True):
     command: str
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message with the command that configures an anchor file (rollback detection)."""
         return f"To keep an anchor on this disk, as `assent join` does, run: {self.command}"
 
 
@@ -105,7 +105,7 @@ class StoreVerified(Event, frozen=True):
     network: str
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message that says how many of the node's records were verified."""
         return f"Verified {self.records} records of node {self.name} on {self.network}."
 
 
@@ -117,7 +117,7 @@ class RestoredFromStore(Event, frozen=True):
     needs_peers: bool
 
     def describe(self) -> str:
-        """Return the event in plain English."""
+        """Return a message that the node was restored, with any limits on its signing that now apply."""
         notes = []
         if self.budgets_exhausted:
             notes.append(

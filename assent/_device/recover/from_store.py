@@ -78,7 +78,7 @@ class _Summary:
 
     @property
     def needs_peers(self) -> bool:
-        """True if peers must confirm the records: a wallet has other members, or there is no wallet yet."""
+        """True if peers must confirm that no record is missing; False if the node is alone in all its wallets."""
         return not self.wallets or any(len(charter.members) > 1 for charter in self.wallets.values())
 
     def add(self, batch: Batch) -> None:
@@ -123,7 +123,7 @@ class _VerifiedStore:
 
 
 def store_location(where: str, store_id: str, token_file: Path | None, ca_file: Path | None) -> StoreLocation:
-    """Parse `--from-store` (a directory or a VSS server's URL) and its related options. Raise UsageError."""
+    """Parse `--from-store` (a directory or a storage server's URL) and its options. Raise UsageError if invalid."""
     if store_id and not STORE_ID.fullmatch(store_id):
         raise UsageError(
             "--store-id must be 1 to 120 characters from A-Z, a-z, 0-9, `.`, `_` and `-`",
@@ -245,7 +245,11 @@ def _checked_anchor(path: Path | None, keys: Keys, store_head: Head) -> str:
 
 
 def _new_records(summary: _Summary, options: RecoveryOptions) -> list[Record]:
-    """Return the records to append after the restored log: a note that records may be lost, and the used addresses."""
+    """Return the records to append to a node's restored record log.
+
+    If the node is a wallet's only member, one record notes that the log may be incomplete. If `options` says which
+    addresses were used, one record for each wallet stores that.
+    """
     at_ms = now_ms()
     records = [note(RecoveredRecord(at_ms, confirmed=False), NO_ID)] if summary.has_solo_wallet else []
     if options.next_receive or options.next_change:

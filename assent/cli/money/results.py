@@ -37,9 +37,9 @@ def payment_printer(output: Output) -> Deliver:
 def advising_to_resume(
     output: Output, *, again: bool = False, is_resumable: Callable[[], bool] = lambda: True
 ) -> Iterator[None]:
-    """If Ctrl-C ends the block before its result is printed, have the last line say how to resume the payment.
+    """Wrap a payment command so that, on Ctrl-C, it tells the user how to resume the payment.
 
-    `again` is the value of `--again`, with which a repeat could pay once more.
+    If `again` is set, the advice is to rerun without `--again`, because that option could pay a second time.
     """
     try:
         yield
@@ -79,7 +79,10 @@ def _print_forecast(output: Output, forecast: Forecast) -> None:
 
 
 def _second_payment(decision: Decision, *, is_no_stricter: bool) -> str:
-    """Return a clause on a second, equal payment. A node reveals only whether it would judge that more strictly."""
+    """Return text for a dry run's output on how a node would treat a second, equal payment, or "".
+
+    The node does not reveal that second verdict, only whether it would be stricter than `decision`.
+    """
     if decision is Decision.APPROVE:
         return f"; it would {'also' if is_no_stricter else 'not'} approve a second one like it right away"
     if decision is Decision.ASK and not is_no_stricter:

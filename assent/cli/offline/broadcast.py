@@ -13,9 +13,10 @@ from assent.events import Level
 
 
 def finish_payment(call: Call, signed: SignedByOffline) -> None:
-    """Resume and broadcast this device's payment with the signed txid. If there is none, print the transaction.
+    """Broadcast a transaction that an air-gapped signer completed, if this device started that payment.
 
-    The resumed payment fetches and verifies the signatures itself before it broadcasts.
+    The signatures are fetched again and verified before the broadcast. If this device has no unfinished payment with
+    that txid, the transaction is only printed.
     """
     match = find_payment(client_datadir(call), signed.wallet_id, signed.txid)
     if match is None:

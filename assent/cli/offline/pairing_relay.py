@@ -34,7 +34,8 @@ def hand_in(call: Call, giving: Giving, message: bytes) -> bytes | None:
 def file_for(offline: tuple[str, ...]) -> str:
     """Return the file name of a pairing bundle for the air-gapped signers named in `offline`.
 
-    For a single signer this is also the name used in key generation, so the user can repeat the same command.
+    With a single signer, the later key generation bundles have the same file name, so the user can run the same command
+    for every bundle.
     """
     return f"to-{offline[0] if len(offline) == 1 else 'offline'}.bundle"
 

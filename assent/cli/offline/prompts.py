@@ -47,7 +47,10 @@ class OwnerPrompts:
         self.output.talk(text, level)
 
     def accepts_loss(self, why: str) -> bool:
-        """Warn that this device's data was rolled back. Return True if the owner continues with all budgets used up."""
+        """Warn that this device's data was rolled back, and return True if the owner chooses to continue.
+
+        Continuing counts every spending budget as used up, because the record of recent spending is lost.
+        """
         self.tell(
             f"{why}.\nThis device has no record of what it signed since. Stop here unless you restored a backup.",
             Level.WARNING,
