@@ -63,5 +63,5 @@ class Judgement(Struct, frozen=True):
 
     @property
     def codes(self) -> tuple[str, ...]:
-        """The distinct rule tags behind the outcome. Tags may be sent to other parties; the reasons' texts may not."""
+        """The distinct codes of the rules that caused this outcome. Unlike reason texts, they may be disclosed."""
         return tuple(dict.fromkeys(r.tag for r in self.reasons if r.outcome is self.outcome))

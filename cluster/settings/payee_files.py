@@ -1,8 +1,8 @@
-"""Payee lists in separate files, which a profile references as `file:employees.csv`.
+"""Reads payee lists that are kept in separate files, which a profile references as `file:employees.csv`.
 
-A file has one address per line, or is a CSV file with an `address` column. Commands pin each reference to the
-list's digest (`file:employees.csv#DIGEST`) and send the lists with the profile, so the profile identifies its
-payees exactly.
+A file has one address per line, or is a CSV file with an `address` column. CLI commands append the list's
+digest to each reference (`file:employees.csv#DIGEST`) and send the lists to the node with the profile, so the
+profile's text identifies its payees exactly.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ _MAX_REPORTED = 5
 
 
 def with_payee_lists(text: str, folder: Path, network: Network) -> tuple[str, PayeeLists]:
-    """Read a profile's payee files from `folder`. Return the text with each file's digest added, and the lists.
+    """Return the profile `text` with a digest added to each `file:` reference, and the payee lists read.
 
-    A file may be missing if its reference already has a digest, because a node with that profile active has the list.
+    The files are read from `folder`. A file may be missing if its reference already has a digest, because a
+    node on which this profile is active has stored the list.
 
-    Raises:
-        ConfigError: a list is unreadable or does not match its digest.
+    Raises ConfigError if a list is unreadable or does not match its digest.
     """
     if "file:" not in text:
         return text, ()

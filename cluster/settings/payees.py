@@ -11,7 +11,7 @@ __all__ = ["has_payee", "payee_lists", "with_payee"]
 
 
 def payee_lists(text: str) -> tuple[str, ...]:
-    """Return the names of a profile's payee lists, except the one that `rescue.to` (the emergency sweep) names."""
+    """Return the names of a profile's payee lists, except a list used as the emergency sweep's destination."""
     tree = parse_settings(text, "profile")
     lists, rescue = _lookup(tree, "lists"), _lookup(tree, "rescue", "to")
     names = [entry.key for entry in lists.entries] if isinstance(lists, Mapping) else []

@@ -25,12 +25,12 @@ from taproot import OutPoint
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Book:
-    """An immutable view of a wallet's signed spends ("bookings"), in policy clock order.
+    """An immutable ledger of a wallet's signed spends ("bookings"), oldest first, for checking spending limits.
 
-    Adding a booking returns a new book. Books share one ledger, and each sees its first `size` entries.
-    `exhausted_since_ms` is the time of the node's recovery, which lost its history: every budget window counts
-    as full until the window starts after that time. `older` looks up omitted bookings. `supposed` is a
-    hypothetical spend (see `supposing`).
+    Adding a spend returns a new Book. All versions share one storage, and each sees its first `size` entries.
+    `exhausted_since_ms` is when a recovery lost the node's history; any budget window that includes that time
+    counts as used up. `older` looks up old spends that are not in memory. `supposed` is a hypothetical spend
+    that counts as if it were signed (see `supposing`).
     """
 
     exhausted_since_ms: int | None = None
@@ -69,10 +69,10 @@ class Book:
         return tuple(self._ledger.booked(position) for position in range(self.size))
 
     def with_booking(self, booking: Booking) -> Book:
-        """Return a book with `booking` added, or this book if the spend id is already booked.
+        """Return the ledger with the signed spend `booking` added, or unchanged if it already has that spend id.
 
-        A spend that conflicts with earlier ones is filed under the same outpoint as the newest of them. A time
-        before the last booking is raised to that booking's time, because the policy clock never runs backwards.
+        A spend that shares coins with earlier spends joins the replacement group of the newest of those. If its
+        time precedes the last entry's time, it is stored with the last entry's time, so that entries stay in order.
         """
         if self.holds(booking.spend_id):
             return self
@@ -88,7 +88,7 @@ class Book:
         return replace(self, supposed=booking)
 
     def _with_supposed(self, usage: Usage, booking: Booking, start_ms: int, scope: Scope) -> Usage:
-        """Add the hypothetical spend `self.supposed`, if in scope, to a `usage` that already includes `booking`."""
+        """Return the totals `usage` plus the hypothetical spend `self.supposed`, if it is in the window and `scope`."""
         supposed = self.supposed
         if supposed is None or supposed.at_ms < start_ms or not scope.holds(supposed):
             return usage
@@ -106,11 +106,11 @@ class Book:
         return self._ledger
 
     def with_confirmed(self, spend_id: bytes, outpoints: Iterable[OutPoint]) -> Book:
-        """Return the book without the bookings that conflict with a deeply confirmed spend of `outpoints`.
+        """Return the ledger without the spends that can never confirm because a confirmed spend used `outpoints`.
 
-        This is the only way to remove a booking. `spend_id` identifies the confirmed spend, whose booking
-        stays; pass 32 zero bytes if it was never booked here. The caller must be sure that no reorg will undo
-        the spend.
+        This is the only way to remove an entry. `spend_id` identifies the confirmed spend, whose entry stays;
+        pass 32 zero bytes if this ledger never had it. The caller must be sure that no reorg will undo the
+        spend, so wait until it is deeply confirmed.
         """
         conflicts = {entry.spend_id for entry in self.conflicting(outpoints)} - {spend_id}
         if not conflicts:
@@ -119,16 +119,16 @@ class Book:
         return replace(self, _ledger=kept, size=kept.length)
 
     def exhausted(self, since_ms: int, hour_ms: int | None = None) -> Book:
-        """Return the ledger of a node that lost its history in a recovery at `since_ms`.
+        """Return this ledger, marked as having lost its spending history in a node recovery at `since_ms`.
 
-        Every budget window that includes that time counts as full. `hour_ms` is the wall time of the recovery,
-        if the clock has been corrected since.
+        Every budget window that includes that time counts as used up. `hour_ms` is the wall time of the
+        recovery, if the node's clock has been corrected since.
         """
         since_ms = max(since_ms, self.exhausted_since_ms or 0)
         return replace(self, exhausted_since_ms=since_ms, rebuilt_at_ms=hour_ms)
 
     def forgot(self, made_ms: int) -> bool:
-        """Return True if a recovery may have erased the use of a grant, intent or invoice created at `made_ms`."""
+        """Return True if a recovery may have lost spends for a pre-approval, intent or invoice dated `made_ms`."""
         return self.is_exhausted(made_ms) or (
             self.rebuilt_at_ms is not None and made_ms <= self.rebuilt_at_ms
         )
@@ -149,7 +149,7 @@ class Book:
         return None if position is None else self._ledger.booking(position)
 
     def last_but(self, spend_id: bytes) -> Booking | None:
-        """Return the ledger entry just before this spend's, or the newest if the spend has none. None if neither."""
+        """Return the ledger entry before that of `spend_id` (the newest entry if `spend_id` is absent), or None."""
         position = self._ledger.position_of(spend_id, self.size)
         if position is None and self.supposed is not None:
             return self.supposed
@@ -173,7 +173,7 @@ class Book:
         return (*sorted(before.values(), key=lambda old: old.at_ms), *held)
 
     def _left_out(self, older: Iterable[Booking]) -> Iterator[Booking]:
-        """Yield the bookings from `older` that are not in this book."""
+        """Yield the ledger entries in `older` that this in-memory ledger does not already contain."""
         return (booking for booking in older if not self.holds(booking.spend_id))
 
     def paid_before(self, script_pubkey: bytes, spend_id: bytes) -> bool:
@@ -224,10 +224,10 @@ class Book:
     def must_leave_until(
         self, fits: Callable[[Usage], bool], booking: Booking, start_ms: int, scope: Scope = WALLET
     ) -> int | None:
-        """Return the time of the newest spend that must age out of the window to make room for `booking`.
+        """Return the signing time of the newest spend that must leave the budget window before `booking` fits.
 
-        `fits` tests the window's totals, `booking` included, and must stay True when they decrease. Return None
-        if the totals already fit, or never will.
+        The window starts at `start_ms`. `fits` returns True if totals, `booking` included, are within the limit,
+        and must stay True when they decrease. Return None if the new spend fits already, or can never fit.
         """
         ledger = self._own_ledger()
         series = ledger.series(scope) or ledger.empty(scope)

@@ -54,7 +54,7 @@ class Booking(Struct, frozen=True, dict=True):
 
 
 class Booked(Struct, frozen=True):
-    """A signed spend's ledger entry, and the outpoint (`under`) that groups it with the spends that replace it."""
+    """A signed spend's ledger entry, plus one of its coins (`under`): the key it shares with its RBF replacements."""
 
     booking: Booking
     under: OutPoint
@@ -129,9 +129,9 @@ WALLET = Scope(Party.WALLET)
 
 
 class Usage(Struct, frozen=True):
-    """The totals of a window: amount, number of spends that can all confirm, fees, and distinct recipients.
+    """What was spent in a time window: the amount, number of spends, fees, and number of distinct recipients.
 
-    Of spends that replace each other, only the largest amount and the largest fee count, but all recipients do.
+    Spends that replace one another count as one, with the largest amount and fee but with all their recipients.
     """
 
     sum_sats: int = 0

@@ -1,13 +1,13 @@
-"""The policy clock, which never runs backwards and never runs faster than real time.
+"""The clock that times policy rules. It never runs backwards and never runs faster than real time.
 
-An attacker who can set a node's wall clock must gain nothing: setting it forwards must not advance a window,
-and setting it back must not let a window be used twice. The wall clock is therefore trusted only within two
-minutes of an *anchor* (a known time) plus the monotonic time elapsed since. This slack applies once per anchor,
-not per reading; otherwise one reading a second could make the clock run a hundred times too fast.
+An attacker who can set a node's wall clock must gain nothing: setting it forwards must not advance a budget
+window, and setting it back must not let a window be used twice. The wall clock is therefore trusted only within
+two minutes of the expected time: a known time (the *anchor*) plus the monotonic time since. This tolerance does
+not add up over readings; otherwise one reading a second could make the clock run a hundred times too fast.
 
-The offset from wall time (`Hour`) is tracked separately, because the wall clock may have been wrong when first
-read. If a confirmed wall time is behind the policy time, the policy time keeps running and the node stores the
-offset. Elapsed times are thus preserved, and no budget is restored twice.
+The wall clock may have been wrong when first read. If peers or the owner confirm a wall time that is behind
+this clock, this clock is not set back: it keeps running, and the node stores the difference (`Hour`). Elapsed
+times are thus preserved, and no budget is restored twice.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ would gain time.
 
 
 class ClockReading(Struct, frozen=True):
-    """The current time by the policy clock. `in_doubt` is True while the wall clock is unconfirmed or has
-    jumped.
+    """The current time, for use by policy rules, with flags that say how far it can be trusted.
 
+    `in_doubt` is True if the system clock has jumped, or if neither peers nor the owner have confirmed it yet.
     `sworn` is True if the clock was set back and only the owner, not peers, has confirmed the new time.
     """
 
@@ -42,17 +42,17 @@ class ClockReading(Struct, frozen=True):
 
     @property
     def rolls(self) -> bool:
-        """True if calendar budgets must use rolling windows, since an unverified clock could fake a new day."""
+        """True if the time is unverified and could fake a new day, so calendar limits must act as rolling windows."""
         return self.in_doubt or self.sworn
 
 
 class Hour(Struct, frozen=True):
-    """How far the policy clock is ahead of the last confirmed wall time (`ahead_ms`).
+    """The offset (`ahead_ms`) by which the policy's never-decreasing clock is ahead of the confirmed wall time.
 
-    `bound_ms` is the trusted offset: on a confirmation, the policy clock may advance to the wall time plus this
-    offset. It is None until the first confirmation sets it, and after that only peers (`by_peers`) can change
-    it. If the owner could too, an attacker could set the clock back, have it confirmed and set it right again
-    to gain the difference.
+    `bound_ms` is the trusted offset: when a wall time is confirmed, the policy clock may advance to that time
+    plus `bound_ms`. It is None until the first confirmation, after which only peers (`by_peers`) can change it.
+    If the owner's confirmation could too, an attacker could set the system clock back, get that time confirmed,
+    and then correct the clock, which would advance every budget window by the difference.
     """
 
     ahead_ms: int = 0
@@ -109,9 +109,9 @@ class PolicyClock(Struct, frozen=True):
         return replace(self, now_ms=now_ms, in_doubt=jumped or not self.confirmed, vouched=vouched)
 
     def confirm(self, *, wall_ms: int, monotonic_ms: int, by_peers: bool) -> PolicyClock:
-        """Return the clock reset to a wall time that peers or the owner have confirmed.
+        """Return this clock, updated after peers or the owner have confirmed that the real time is `wall_ms`.
 
-        The policy time never moves back. It moves forward only by time that has certainly passed.
+        The time used for policy rules never moves back. It moves forward only by time that has certainly passed.
         """
         old = self.hour
         trusted_ms = 0 if old.bound_ms is None or (by_peers and not old.by_peers) else old.bound_ms

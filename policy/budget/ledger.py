@@ -118,7 +118,7 @@ class Ledger:
         return None if newest is None else self._founders[newest]
 
     def _filing_coin(self, coins: Sequence[bytes]) -> tuple[bytes, int | None]:
-        """Return which of `coins` identifies a new spend's conflict group, and that group's newest position."""
+        """Return the coin that groups a new spend with those it replaces, and their newest ledger position or None."""
         standing = [(at, coin) for coin in coins if (at := self._newest_under(coin)) is not None]
         if not standing:
             return min(coins), None
@@ -201,7 +201,7 @@ class Ledger:
     def _appended(
         self, entry: _Few | Series | None, party: Party, key: bytes, position: int, cost: int, fee: int
     ) -> _Few | Series:
-        """Add a spend to an index entry, which grows from one position to an array and then to a `Series`."""
+        """Return the index `entry` with a spend added. An entry grows from an int to an array and then a `Series`."""
         if entry is None:
             return position
         if isinstance(entry, int):
@@ -275,10 +275,10 @@ class Ledger:
         return Series(self._founders, payees=scope.party in {Party.WALLET, Party.INITIATOR})
 
     def paid_before(self, scope: Scope, booking: Booking) -> list[int | None]:
-        """Return, for each script that `booking` pays, the position of the scope's last payment to it, or None.
+        """Return, for each script that `booking` pays, the ledger position of its last payment in `scope`, or None.
 
-        Recipient and grant scopes get an empty list, because they do not count distinct recipients. That saves
-        a per-recipient limit from computing the list once per recipient.
+        The positions serve to count distinct recipients. Totals per recipient or per grant (pre-approval) need
+        no such count, so those scopes get an empty list, which saves building the list once per recipient.
         """
         if scope.party not in {Party.WALLET, Party.INITIATOR}:
             return []

@@ -10,9 +10,9 @@ from taproot import OutPoint
 
 
 class Older(Protocol):
-    """A lookup of old signed spends, newest first. Results may include spends that are already in memory.
+    """Looks up old signed spends that the in-memory spending ledger has not loaded, newest first.
 
-    If the lookup misses a spend, the policy can only become stricter.
+    Results may include spends that are in memory too. Missing a spend can only make the policy stricter.
     """
 
     def using(self, outpoint: OutPoint) -> Iterable[Booking]:

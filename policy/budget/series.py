@@ -1,11 +1,11 @@
-"""Range totals, without a scan, over an append-only sequence of spends in which some replace others.
+"""Totals any range of an append-only list of spends without scanning it, counting RBF replacements once.
 
-Spends filed under the same outpoint (see `policy.budget.book`) form a group, of which only the largest counts.
-Each spend is stored as the amount by which it raises its group's maximum, so a total from the start is a prefix
-sum. The total of a later range is a difference of prefix sums, corrected for the groups that began before the
-range. Only those groups are visited, and `Earlier` finds them without a scan.
+Spends that replace one another form a group (see `policy.budget.book`), of which only the largest counts. Each
+spend is stored as the amount by which it raises its group's maximum, so a total from the start is a prefix sum.
+The total of a later range is a difference of prefix sums, corrected for the groups that began before the range.
+Only those groups are visited, and `Earlier` finds them without a scan.
 
-A *position* indexes the whole book, and a *place* indexes one series.
+A *position* is an index into the whole spending ledger, and a *place* is an index into one `Series`.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ class _Groups:
         self.latest: dict[int, int] = {}
 
     def add(self, founder: int, place: int, cost: int, fee: int) -> tuple[int, int]:
-        """Append a spend to the conflict group `founder`. Return the rise in the group's maximum cost and fee."""
+        """Add a spend to the replacement group `founder`. Return how much the group's maximum cost and fee rose."""
         row = len(self.places)
         before = self.latest.get(founder, row)
         most, most_fee = (0, 0) if before == row else (self.most[before], self.most_fee[before])
@@ -113,10 +113,10 @@ class _Groups:
         return None if self.before[row] == row else self.before[row]
 
     def correction(self, founder: int, first: int, end: int) -> tuple[int, int]:
-        """Return what to add to the cost and fee totals of `first:end` for a conflict group that began earlier.
+        """Return the cost and fee to add to the total of `first:end`, for replacements of a spend before that range.
 
-        Each correction is the group's maximum within the range, minus what the group's spends in the range
-        added to the prefix sum.
+        The prefix sums count a replacement only by how much it exceeds the earlier spends of its group (`founder`).
+        The correction is the group's maximum within the range, minus what the prefix sums counted there.
         """
         rows = [row for row in self.rows(founder, first) if self.places[row] < end]
         before, last = self.before[rows[-1]], rows[0]
@@ -125,7 +125,7 @@ class _Groups:
         return most - added, most_fee - added_fee
 
     def largest(self, founder: int, first: int) -> tuple[int, int] | None:
-        """Return a conflict group's maximum cost and fee from series index `first` on, or None if it has none."""
+        """Return the largest cost and fee in the replacement group `founder` from index `first` on, or None."""
         rows = list(self.rows(founder, first))
         return (max(self.costs[row] for row in rows), max(self.fees[row] for row in rows)) if rows else None
 
@@ -204,7 +204,7 @@ class Series:
         self.fresh.append(self.fresh[-1] + fresh)
 
     def _groups_with(self, founder: int) -> _Groups:
-        """Return the conflict groups, after adding the spend at position `founder` if it belongs and is missing."""
+        """Return the groups of spends that replace one another, adding ledger entry `founder` if in this series."""
         if self.groups is None:
             self.groups = _Groups()
         if founder not in self.groups.latest:
@@ -214,7 +214,7 @@ class Series:
         return self.groups
 
     def _alone(self, founder: int) -> tuple[int, int, int] | None:
-        """Return the series index, cost and fee of the unreplaced spend at position `founder`, or None if absent."""
+        """Return the series index, cost and fee of the never-replaced ledger entry `founder`, or None if absent."""
         at = self.place(founder)
         if at == len(self.positions) or self.positions[at] != founder:
             return None
@@ -259,7 +259,7 @@ class Series:
         )
 
     def _largest(self, founder: int, first: int) -> tuple[int, int] | None:
-        """Return a conflict group's maximum cost and fee from series index `first` on, or None if it has none."""
+        """Return the largest cost and fee of spend `founder` and its replacements from index `first` on, or None."""
         if self.groups is not None and founder in self.groups.latest:
             return self.groups.largest(founder, first)
         alone = self._alone(founder)

@@ -1,4 +1,4 @@
-"""Proofs that one tier requires at least as much as another, in approvals, delay and quorum."""
+"""Checks that one policy tier is at least as demanding as another in its approvals, delay and required signers."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from policy.quorum import NO_DEMANDS, Conditions
 
 
 def at_least_the_action(new: Action, old: Action) -> bool:
-    """Return True if every spend that the action `new` approves is provably also approved by `old`.
+    """Return True if the tier action `new` is provably at least as strict as `old`: it approves no further spend.
 
-    Both are assumed to see the same grants (pre-approvals). A grant replaces the owner's approval in a tier
-    that only asks. A tier that requires a grant still needs all its approvals too.
+    Both are assumed to see the same grants (the owner's pre-approvals). If an action only asks the owner, a grant
+    counts as the owner's approval. If an action requires a grant, any approvals that it asks for are needed too.
     """
     if new.refuse or new.freeze:
         return True
@@ -36,7 +36,7 @@ def _of_owner(new: Ask, old: Ask) -> bool:
 
 
 def _of_people(new: Ask, old: Ask) -> bool:
-    """Return True if `new` provably requires the approvers of `old`, and honours the same approvers' rejections."""
+    """Return True if `new` provably needs every approval that `old` needs, and lets the same approvers reject."""
     if not old.people.groups and not old.distinct:
         return True
     roles = {role for role, _ in old.people.groups}

@@ -100,7 +100,7 @@ def _proved(new: Layers, old: Layers, effort: Effort) -> bool:
 
 
 def _from_proofs(*, stricter: bool, milder: bool) -> Direction:
-    """Return the direction, given proofs that new is at least (`stricter`) and at most (`milder`) as strict as old."""
+    """Classify a policy change, given whether the new policy is proved no looser (`stricter`) or no tighter."""
     if stricter:
         return Direction.SAME if milder else Direction.TIGHTER
     return Direction.LOOSER if milder else Direction.BOTH

@@ -36,7 +36,7 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class _Pair:
-    """One old and one new profile file, without their bases, to compare. `was` and `now` are the full profiles."""
+    """The rules of two profile files to compare. `was` and `now` are the old and new profiles with their bases."""
 
     old: Layer
     new: Layer
@@ -89,7 +89,7 @@ def _paired(old: Layers, new: Layers) -> list[tuple[int, int]]:
 
 
 def _listed(old: Profile, new: Profile, before: Layers, after: Layers) -> Iterator[Edit]:
-    """Yield one edit if the set of all listed payees changed, which matters to the `listed_for` condition."""
+    """Yield one edit if any payee entered or left the profile's lists, since the `listed_for` condition sees that."""
     if old.listed_scripts == new.listed_scripts:
         return
     listed = after[0].ground.listed

@@ -1,8 +1,8 @@
-"""Implication between clauses: whether one clause makes another certainly true or certainly false.
+"""Proves implications between rule conditions (clauses): that if one holds, another must be true or must be false.
 
-Every function here returns True for "proved" and False for "not proved", never for "disproved". A clause's
-meaning depends on its profile's time zone, `evil_nodes` and lists, so each clause is paired with that context,
-its `Ground`.
+Every function here returns True for "proved" and False for "not proved", which does not mean "disproved". A
+clause's meaning depends on its profile's time zone, payee lists and assumed number of malicious nodes, so each
+clause is paired with those values (a `Ground`).
 """
 
 from __future__ import annotations
@@ -89,9 +89,9 @@ def implies(a: Held, b: Held) -> bool:
 
 
 def implies_undecided(a: Held, b: Held) -> bool:
-    """Return True if, whenever `a` is true or undecidable, `b` is provably true or undecidable too.
+    """Return True if the condition `b` is provably not false (true or undecidable) whenever `a` is not false.
 
-    Velocity clauses must be equal, because one window can be undecidable while another is not.
+    Two `velocity` conditions qualify only if equal, since one time window can be undecidable while another is not.
     """
     return implies(a, b) and (a.clause.key != "velocity" or a.clause.value == b.clause.value)
 
@@ -249,7 +249,7 @@ def denied(rules: Iterable[tuple[Deny, Ground]], known: Known) -> bool:
 
 
 def covers(new: Deny, new_ground: Ground, old: Deny, old_ground: Ground, effort: Effort) -> bool:
-    """Return True if the deny rule `new` refuses whatever `old` refuses, and is a sure match whenever `old` is."""
+    """Return True if deny rule `new` refuses all that `old` refuses, and is decidably true wherever `old` is."""
     looks = sum([_weight(clause) for clause in (*new.clauses, *new.unless)])
     effort.spend(1 + looks * (len(old.clauses) + len(old.unless)))
     theirs = [Held(clause, old_ground) for clause in old.clauses]

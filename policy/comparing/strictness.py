@@ -134,7 +134,7 @@ def _intent(new: IntentRule | None, old: IntentRule) -> bool:
 
 
 def _alarms(new: Layers, old: Layers) -> bool:
-    """Return True if `new` neither shortens freezes by others nor allows more drills (test signatures) per day."""
+    """Return True if `new` does not shorten wallet freezes by other parties or allow more daily test signatures."""
     longest = [max((layer.freeze_ms or 0 for layer in layers), default=0) for layers in (new, old)]
     fewest = [
         min((layer.drills for layer in layers if layer.drills is not None), default=0)
@@ -220,10 +220,10 @@ def _at_least(new: Fit, old: Fit, holding: list[Held]) -> bool:
 
 
 def _tiers(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Return True if the tiers of each old profile file are enforced by the tiers of some new file.
+    """Return True if, for each file of the old profile, some file of the new one has tiers at least as strict.
 
-    If the old files differ in `evil_nodes`, a spend may need two grants (pre-approvals) at once and be refused
-    for that. The new files must then keep those `evil_nodes` values, so that the refusal remains.
+    If the old files differ in `evil_nodes` (nodes assumed malicious), a spend may need two pre-approvals at once,
+    and is then refused. Only files with equal `evil_nodes` are compared in that case, so that the refusal remains.
     """
     denies, two = _denies(new), len({layer.ground.evil for layer in old}) > 1
     return all(
@@ -238,9 +238,9 @@ def _tiers(new: Layers, old: Layers, effort: Effort) -> bool:
 
 
 def _verdict_overflow(new: Layers, old: Layers) -> bool:
-    """Return True if the old quorum requirements always fit in a verdict, or if the tiers are unchanged.
+    """Return True if the change cannot lift a refusal caused by more quorum requirements than a verdict can carry.
 
-    Requirements that do not fit cause a refusal, so changing such tiers could allow a spend that was refused.
+    That is so if the old profile's quorum requirements always fit in a verdict, or if the tiers are unchanged.
     """
     quorums = [tier.quorum for layer in old for tier in layer.tiers or () if tier.quorum is not None]
     never = {roles for conditions in quorums for roles in conditions.never_only}
@@ -312,7 +312,7 @@ class _Pair:
         return self._never_first(self.new, index, known) or denied(self.denies, known)
 
     def _answered(self, new: int, old: int) -> bool:
-        """Return True if the old tier at index `old` is still enforced on spends decided by the new tier at `new`."""
+        """Return True if spends decided by the new profile's tier `new` still face what the old tier `old` required."""
         mine, theirs = self.new[new], self.old[old]
         if _at_least(mine, theirs, mine.clauses):
             return True
@@ -338,10 +338,10 @@ class _Pair:
         return at < index and self.new[at] == theirs
 
     def _noticed(self, index: int) -> bool:
-        """Return True if the notifications and freezes of the old tier `index` still happen under the new
-        profile.
+        """Return True if spends that made the old tier `index` notify the owner or freeze the wallet still do so.
 
-        If the old tier allowed a spend with a notification and the new profile refuses it, none is needed.
+        One exception is allowed: if the old tier approved a spend with a notification and the new profile
+        refuses that spend, the notification may be dropped.
         """
         theirs = self.old[index]
         notify, freeze = theirs.tier.notify, theirs.tier.then.freeze

@@ -76,7 +76,7 @@ def _dust(look: Look) -> str:
 
 
 def _velocity(look: Look) -> str:
-    """Return how much budget is left, when more frees up, and which line sets the limit."""
+    """Return advice for an exceeded spending limit: the budget left, when more frees up, and the limit's line."""
     rule = next((r for r in look.profile.velocity or () if r.line == look.reason.line), None)
     if rule is None or look.facts.clock is None or look.facts.book is None:
         return look.blind or "use a node that has a record of what it signed"
@@ -132,7 +132,7 @@ def _when(budget: Budget) -> str:
 
 
 def _condition(look: Look) -> str:
-    """Return what the spend must satisfy to meet the tier's condition."""
+    """Return advice for a spend that fails a tier's condition: what the condition requires, and its line."""
     clause, tier = look.clause, look.tier
     if clause is None or tier is None:
         return "change the spend, or change that condition"
@@ -154,7 +154,7 @@ _AMOUNTS: dict[str, Callable[[Facts], int]] = {
 
 
 def _nearer(clause: Clause, facts: Facts) -> str:
-    """Return a suffix that says by how much the spend exceeds an amount condition, or ""."""
+    """Return a text such as ": 500sat less than now" if `clause` is an amount limit that the spend exceeds, or ""."""
     measure = _AMOUNTS.get(clause.key)
     if measure is None or not isinstance(clause.value, int):
         return ""

@@ -20,7 +20,7 @@ class Look:
     facts: Facts
 
     def setting(self, setting: Setting[int]) -> str:
-        """Return advice on which way to change `setting`, with its line or its default."""
+        """Return advice to raise or lower `setting` so that it allows more, with its profile line or its default."""
         verb = "raise" if setting.stricter is Stricter.LOWER else "lower"
         line = self.profile.line(setting)
         default = self.profile.value(setting)
@@ -29,7 +29,7 @@ class Look:
 
     @property
     def tier(self) -> Tier | None:
-        """The tier that the reason's line belongs to."""
+        """The policy tier that produced this verdict reason, found by the reason's line number, or None."""
         line = self.reason.line
         for tier in self.profile.tiers:
             clauses = (*tier.clauses, *tier.limits, *tier.unless)
@@ -43,7 +43,7 @@ class Look:
 
     @property
     def clause(self) -> Clause | None:
-        """The condition that the reason is about."""
+        """The tier's condition or limit that produced this verdict reason, or None."""
         tier = self.tier
         if tier is None:
             return None

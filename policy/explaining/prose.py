@@ -180,7 +180,7 @@ def tier_words(tier: Tier, zone: Zone | None) -> str:
 
 
 def _what(clauses: tuple[Clause, ...]) -> tuple[str, tuple[Clause, ...]]:
-    """Return a verb phrase for the payment, such as "pays up to 5sat", and the clauses that it does not cover."""
+    """Turn a tier's amount and payee conditions into a phrase ("pays up to 5sat"). Also return the other conditions."""
     by_key = {clause.key: clause for clause in clauses}
     to, most = by_key.get("pays_only"), by_key.get("sent_up_to")
     least, round_trip = by_key.get("sent_above"), by_key.get("round_trip")

@@ -35,7 +35,7 @@ _FAR_MS = 400 * 86_400_000
 
 @dataclass(frozen=True, slots=True, order=True)
 class Need:
-    """What a node needs before it signs: its owner's or others' approval, a grant (pre-approval), a delay, or none."""
+    """What a node needs before it signs: any of its owner's approval, other approvals, a pre-approval and a delay."""
 
     owner: bool = False
     people: bool = False
@@ -60,7 +60,7 @@ ALONE = Need()
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The least that a node needs to approve a spend (`need`; None if it never does), and the tiers that decide."""
+    """A node's response to a synthetic spend: the fewest approvals and delays it needs (None: it always refuses)."""
 
     need: Need | None
     conditions: Conditions = NO_DEMANDS
@@ -70,10 +70,10 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A node under analysis: its role, and the profile that is evaluated on synthetic spends.
+    """One node in the analysis of who can sign what: its role, and the profile that judges synthetic spends.
 
-    Synthetic spends pay no fee, so `profile` has no minimum fee. `digest` is still that of the active profile.
-    If `is_unaided`, only spends without any approval or pre-approval (grant) are tried.
+    Those spends pay no fee, so `profile` is the active profile without its minimum fees; `digest` is the
+    original's. If `is_unaided`, the analysis tries only spends that nobody has approved or pre-approved.
     """
 
     role: str
@@ -180,7 +180,7 @@ def _hopeless(profile: Profile, judgement: Judgement) -> bool:
 
 
 def _helped(member: Member, plain: Facts, place: Place, need: Need) -> Iterator[Facts]:
-    """Yield `plain` with the approvals in `need` added. If `need` includes a delay, yield once per delay."""
+    """Yield the facts `plain` with the approvals that `need` lists, once per profile delay if `need.wait` is set."""
     assert plain.clock is not None
     now_ms = plain.clock.now_ms
     changes = plain

@@ -26,7 +26,7 @@ _EACH = frozenset({"each_up_to", "each_above"})
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """What each node needs to approve a payment in (`above`, `up_to`] sats to `place`, in the situation `now`."""
+    """Each node's response to payments of more than `above` and up to `up_to` sats to one class of destinations."""
 
     place: Place
     now: Circumstance
@@ -104,7 +104,7 @@ def satisfied(
 
 
 def signs(cell: Cell, quorum: Quorum, digests: Mapping[str, bytes], needs: frozenset[Need]) -> bool:
-    """Return True if every node in `quorum` accepts that quorum and requires only something listed in `needs`."""
+    """Return True if `quorum` can sign the payments in `cell`, given only the approvals or delays listed in `needs`."""
     return all(
         cell.answers[role].need in needs and satisfied(cell.answers[role].conditions, quorum, digests)
         for role in quorum

@@ -85,7 +85,7 @@ def _coins(clauses: list[Clause]) -> Iterator[tuple[OutPoint, WalletPath]]:
 
 
 def _many_outputs(profiles: tuple[Profile, ...], keys: set[str]) -> list[int]:
-    """Return the largest allowed output count if amounts are limited per output, since a thief can split a payment."""
+    """Return [the most outputs allowed] if a rule limits each output, which a thief evades by splitting; else []."""
     layered = [layer for profile in profiles for layer in layers(profile)]
     limited = {"each_up_to", "each_above"} & keys or any(
         layer.value(AMOUNT_OUTPUT) is not None for layer in layered

@@ -119,10 +119,10 @@ def times_within(limit: Window, horizon: Window) -> int | None:
 
 
 def faces(profile: Profile) -> tuple[tuple[Profile, ...], bool]:
-    """Return the profile's variants with budgets empty or used up, and True if some variants were omitted.
+    """Return copies of `profile` that model each budget as unused or used up, and True if there were too many to list.
 
-    Once a window is full, a tier that depends on it stops matching, so a later tier decides, and a deny rule
-    that depends on it stops applying. Each such rule is tried both ways.
+    A tier or deny rule with a condition on past spending stops matching once that budget is used up, and a
+    later tier then decides. The copies cover each such rule both matching and not matching.
     """
     rules: tuple[Tier | Deny, ...] = (*profile.tiers, *profile.deny)
     switched = [rule.name for rule in rules if _looks_back(rule)]
@@ -281,9 +281,9 @@ class Thefts:
                 yield Way(frozenset(uses), cell.above + 1, cell.up_to), group, waits
 
     def _chosen(self, cell: Cell, honest: list[str]) -> Iterator[dict[str, str]]:
-        """Yield each way to pick, for every honest node, a profile variant that approves `cell` automatically.
+        """Yield each combination of budget states in which the `honest` nodes approve the payments in `cell` unasked.
 
-        The variants have budgets empty or used up (see `faces`). A node with no approving variant is left out.
+        Each maps a role to one of its profile variants (see `faces`). A node that never approves unasked is left out.
         """
         options = {
             role: [
@@ -299,7 +299,7 @@ class Thefts:
 
 
 def _joined(seen: Mapping[Way, tuple[Cell, Quorum, bool]]) -> dict[Way, tuple[Cell, Quorum, bool]]:
-    """Merge the signing options (`Way`) that use the same budgets and whose amount ranges touch or overlap."""
+    """Merge a thief's options for getting payments signed if they use the same budgets and their amount ranges meet."""
     groups: dict[frozenset[str], list[Way]] = {}
     for way in seen:
         groups.setdefault(way.budgets, []).append(way)

@@ -116,7 +116,7 @@ def _usable(way: Way, sums: Mapping[str, int], counts: Mapping[str, int]) -> boo
 
 
 def _best(ways: Iterable[Way]) -> tuple[Way, ...]:
-    """Drop each signing option for which another covers the same amounts with a subset of the budgets."""
+    """Return the signing options in `ways`, except any whose amounts another covers with a subset of its budgets."""
     kept: list[Way] = []
     for way in sorted(set(ways), key=lambda way: (len(way.budgets), way.low, -way.high, sorted(way.budgets))):
         if not any(
@@ -127,7 +127,7 @@ def _best(ways: Iterable[Way]) -> tuple[Way, ...]:
 
 
 def _in_turns(ways: tuple[Way, ...], sums: Mapping[str, int], counts: Mapping[str, int]) -> Packed | None:
-    """Solve with `rotate` if the options are all k-subsets of the amount budgets and share one range, else None."""
+    """Return the maximum spendable by `rotate`'s formula if any k of the budgets can sign alike; otherwise None."""
     names = sorted(frozenset().union(*(way.budgets for way in ways)))
     needed = {len(way.budgets) for way in ways}
     alike = len(needed) == len({(way.low, way.high) for way in ways}) == 1

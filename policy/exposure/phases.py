@@ -1,9 +1,9 @@
-"""Handles per-tier budgets, for which the order of spending matters.
+"""Computes a thief's maximum when tiers have their own budgets, so that the order of the payments matters.
 
-A tier's window counts everything that its node signed, but limits only that tier's spends. A thief therefore
-uses a tier with a small budget first and continues with other tiers once it is full. The order in which tiers
-are last used divides the theft into phases. For a given order, each budget bounds all that its node signs up to
-the end of its phase, which is again a packing problem. Every order that could be optimal is tried.
+A tier's budget counts everything that its node signed, but limits only that tier's spends. A thief therefore
+uses a tier with a small budget first, and other tiers once that budget is used up. The order in which tiers are
+last used divides the theft into phases. For a given order, each budget bounds all that its node signs up to the
+end of that tier's phase, which `policy.exposure.packing` can solve. Every order that could be optimal is tried.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ def _solve_group(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed
 
 
 def _orders(ordered: list[Budget]) -> Iterator[tuple[Budget, ...]]:
-    """Yield the useful orders of using up tier budgets: of two that count the same spends, the smaller first."""
+    """Yield each order in which a thief might use up tier budgets, smaller first if two count the same spends."""
     if len(ordered) > MAX_ORDERED:
         return
     kept = []
@@ -140,7 +140,7 @@ def _scopes(way: Way, budgets: Mapping[str, Budget]) -> set[str]:
 
 
 def _nested(way: Way, budgets: Mapping[str, Budget], ordered: list[Budget]) -> Iterator[str]:
-    """Yield the budgets that limit `way` in any spending order: its own, and larger tier budgets of equal scope."""
+    """Yield the names of the budgets that `way` uses, and of the larger tier budgets that count the same spends."""
     for name in way.budgets:
         mine = budgets[name]
         yield name

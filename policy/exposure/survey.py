@@ -39,11 +39,11 @@ _PATIENT = frozenset({ALONE, Need(wait=True)})
 
 @dataclass(frozen=True, slots=True)
 class Band:
-    """Who can sign payments to one destination class of more than `above` and up to `up_to` sats (None: no
-    limit).
+    """Who can sign payments to one destination class of more than `above` and up to `up_to` sats (None: no limit).
 
-    `answers` has each node's most permissive answer. `alone`, `waiting` and `asked` are the minimal quorums
-    that sign automatically, after at most a delay, and with every requested approval.
+    `answers` has the least that each node needs before it signs. The other fields list minimal quorums: `alone`
+    those that sign automatically, `waiting` those that need at most a delay, and `asked` those that sign if
+    every approver agrees.
     """
 
     place: Place
@@ -57,7 +57,7 @@ class Band:
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """What the remaining nodes can sign, with every approval, after the nodes in `lost` are lost.
+    """What a wallet can still pay after losing the nodes in `lost`, assuming that every approver agrees.
 
     `places` has the largest single payment to each destination class: 0 for none, None for the whole balance.
     """
@@ -68,10 +68,10 @@ class Kept:
 
 @dataclass(frozen=True, slots=True)
 class Rescue:
-    """The destinations that can receive the whole balance in one payment, other than the wallet itself.
+    """The external destinations to which the policies allow sweeping the whole balance in one payment.
 
-    `places` are reachable with all nodes, and `always` even after losing any n-t nodes. `gap` explains why
-    `always` is empty, or is "".
+    `places` can be paid if all nodes are available, and `always` can be paid even after losing any n-t nodes.
+    If `always` is empty, `gap` is a sentence that says why; otherwise it is "".
     """
 
     places: tuple[str, ...]
@@ -230,7 +230,7 @@ def _kept(lost: tuple[Role, ...], bands: tuple[Band, ...], roles: tuple[Role, ..
 
 
 def _rescue(bands: tuple[Band, ...], kept: tuple[Kept, ...]) -> Rescue:
-    """Find the destinations to which the whole balance (the top band) can be sent."""
+    """Find the external destinations that can receive the whole balance, with all nodes and after losing some."""
     tops = {band.place.name: band for band in bands if band.up_to is None and not band.place.own}
     reachable = tuple(name for name, band in tops.items() if band.asked)
     always = tuple(

@@ -37,10 +37,10 @@ class Said(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """One key allowed under `when:`, `unless:` or a tier's `limits:`.
+    """The definition of one kind of rule condition: a key allowed under `when:`, `unless:` or a tier's `limits:`.
 
     `narrower(a, b)` is True if every spend that matches value `a` also matches `b`. `places` lists the sections
-    that accept the key; `when` includes `unless`. `source` describes where the checked fact comes from.
+    that accept the key (`when` also stands for `unless`). `source` describes where the checked fact comes from.
     """
 
     key: str
@@ -132,7 +132,7 @@ def measured(
 def at_least(
     key: str, unit: Unit[int], measure: Measure, what: str, meaning: str, source: str, *, tag: str
 ) -> Condition:
-    """Build a condition that sets a minimum for a measure. It may also be a tier's limit."""
+    """Build the condition `key`, which holds if `measure` of a spend is at least the value given in the profile."""
 
     def run(least: int, profile: Profile, facts: Facts) -> Said:
         amount = measure(profile, facts)

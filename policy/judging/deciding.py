@@ -16,7 +16,7 @@ from policy.verdict import Outcome, Reason
 
 
 class Decided(Struct, frozen=True):
-    """The result of applying one tier: its reasons, what is still required, and the grant that signing would use."""
+    """The result of applying a tier to a spend: reasons, any missing approval or delay, and the pre-approval used."""
 
     reasons: tuple[Reason, ...]
     conditions: Conditions = NO_DEMANDS

@@ -141,7 +141,7 @@ class Facts(Struct, frozen=True, dict=True):
 
     @property
     def height(self) -> int | None:
-        """The chain height or, on an air-gapped signer, the spend's locktime height. None if unknown."""
+        """The current block height, or None if unknown. An air-gapped signer uses the spend's locktime instead."""
         if not self.is_offline:
             return None if self.chain is None else self.chain.tip_height
         spend = self.spend

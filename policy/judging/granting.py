@@ -1,8 +1,8 @@
 """Checks whether a grant (the owner's pre-approval) covers a spend, so that the owner need not be asked.
 
-A grant's usage is stored with each partial signature, so a restart does not reset it and a replacement counts
-once. A grant covers nothing if a needed fact is unknown: the time, what was signed before a recovery, or which
-node must sign.
+The amount used of a grant is stored with each partial signature, so a restart does not reset it and a fee bump
+counts once. A grant covers nothing if this node does not know the time, what it signed before it was recovered,
+or which node the grant requires among the signers.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class Share:
     whole: bool
 
     def of(self, amount: str) -> str:
-        """Return the formatted `amount`, labelled as this node's part unless the share is the whole grant."""
+        """Return the text `amount`, prefixed with "this node's part" if that is not the whole pre-approval."""
         return amount if self.whole else f"this node's part, {amount}"
 
 
@@ -65,7 +65,7 @@ class GrantLeft:
 
 
 def share_of(grant: Grant, profile: Profile, wallet: WalletFacts) -> Share:
-    """Return this node's portion of a grant (pre-approval): all if it names a required signer, else a fraction."""
+    """Return how much of a pre-approval this node may sign for: all if one named node must sign, else a fraction."""
     if grant.must_sign:
         return Share(grant.sum_sats, grant.payments, whole=True)
     parts = node_part(grant.sum_sats, profile, wallet), node_part(grant.payments, profile, wallet)

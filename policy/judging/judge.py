@@ -270,7 +270,7 @@ def _one_grant(decided: list[Decided]) -> list[Reason]:
 
 
 def _conditions(decided: list[Decided], profile: Profile, facts: Facts) -> tuple[Conditions, list[Reason]]:
-    """Return the combined quorum requirements, and a refusal for each one that no quorum can meet."""
+    """Return what the tiers in `decided` together require of the signers, and a refusal per impossible requirement."""
     try:
         demands = (result.conditions for result in decided)
         conditions = reduce(Conditions.with_these, demands, Conditions(facts.wallet.approvals))

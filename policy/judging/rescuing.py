@@ -76,7 +76,7 @@ def rescue_tier(rule: RescueRule) -> Tier:
 
 
 def _written(profile: Profile) -> dict[str, Written[int | None]]:
-    """Return the settings for a rescue (emergency sweep): the baseline, and no limit except the rescue's fee."""
+    """Return the profile's settings for an emergency sweep: `limits` are lifted, except for the sweep's maximum fee."""
     kept = {key: value for key, value in profile.written.items() if not key.startswith(_LIMITS)}
     none: dict[str, Written[int | None]] = {
         setting.key: Written(None) for setting in SETTINGS if setting.key.startswith(_LIMITS)

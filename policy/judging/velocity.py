@@ -1,4 +1,4 @@
-"""Velocity rules, which compare the spends signed in a time window with this node's part of the wallet's limit."""
+"""Velocity rules, which limit spending per time window. Each node enforces a fraction of the wallet-wide limit."""
 
 from __future__ import annotations
 
@@ -36,9 +36,9 @@ def evil_nodes(profile: Profile, wallet: WalletFacts) -> int:
 
 
 def node_part(limit: int, profile: Profile, wallet: WalletFacts) -> int:
-    """Return this node's share of a wallet-wide limit: floor(limit * (t-f) / (n-f)).
+    """Return the part of a wallet-wide spending limit that this node may sign: floor(limit * (t-f) / (n-f)).
 
-    With f malicious nodes, rotating quorums can spend (n-f)/(t-f) times what one honest node approves.
+    With f malicious nodes, a thief who alternates quorums can spend (n-f)/(t-f) times what one honest node signs.
     """
     t, f = fewest_signers(profile, wallet), evil_nodes(profile, wallet)
     if not 1 <= t <= wallet.n:
@@ -135,7 +135,7 @@ def _findings(measure: _Measure, rule: Velocity, profile: Profile, facts: Facts)
 
 
 def _scopes(rule: Velocity, facts: Facts) -> Iterator[tuple[Scope, str]]:
-    """Yield the wallet, client or recipients whose totals the rule limits for this spend, each with a phrase."""
+    """Yield each total that `rule` limits (the wallet's, the client's or each recipient's), with a display label."""
     match rule.per:
         case None:
             yield WALLET, ""
@@ -179,7 +179,7 @@ class _WindowCheck(Struct, frozen=True):
         return f"{text} for {remaining(end_ms - self.clock.now_ms)} more"
 
     def over(self, scope: Scope, whose: str, part: int) -> tuple[str, str] | None:
-        """Return two texts, how the limit `part` is exceeded and when budget frees up, or None if not exceeded."""
+        """Return None if the spend fits this node's limit `part`, else texts on the excess and how long to wait."""
         used = self.measure.used(self.facts.usage(self.start_ms, scope))
         if used <= part:
             return None
@@ -225,7 +225,7 @@ def blocks_between(profile: Profile, facts: Facts) -> Findings:
 
 
 def _pace_of_locks(least: int, facts: Facts) -> str | None:
-    """Return why the spend's locktime height is fewer than `least` blocks after the last spend's, or None.
+    """Return a refusal text if the spend's locktime is under `least` blocks after the previous spend's, else None.
 
     An air-gapped signer sees no blocks, so it measures the spacing of spends by their locktimes.
     """

@@ -69,9 +69,9 @@ def _remaining_balance(_profile: Profile, facts: Facts) -> int | str:
 
 
 def _bump(_profile: Profile, facts: Facts) -> Said:
-    """Check whether the spend is a fee bump: it has all the coins and payments of one that this node signed.
+    """Check whether the spend is a fee bump: a signed spend's payments and all its coins, with a higher fee.
 
-    If one shared coin were enough, a chain of replacements could drop the first coin and pay twice.
+    If sharing one coin were enough, repeated replacements could drop all the original coins, and both could confirm.
     """
     if facts.book is None:
         return Said(None, "this node has no record of earlier spends")

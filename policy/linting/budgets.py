@@ -1,4 +1,4 @@
-"""Lint checks for velocity limits: missing limits, and a node's part of a limit being below a tier's payments."""
+"""Lint checks for spending limits per time window: none is set, or one is too low for a payment that a tier allows."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def _unbounded(profile: Profile, auto: list[Tier]) -> Iterator[Remark]:
 
 
 def _part(profile: Profile, tier: Tier, wallet: WalletFacts, *, automatic: bool) -> Iterator[Remark]:
-    """Yield a remark on the first velocity limit whose part for this node is below the tier's largest payment."""
+    """Yield a lint remark if `tier` allows a payment larger than this node's part of a time window's spending limit."""
     if tier.then.refuse or tier.then.freeze:
         return
     caps = [

@@ -54,7 +54,7 @@ class Names:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """The linter's context, with None for anything unknown. `request_ms` is the maximum lifetime of a request."""
+    """What the linter knows besides the profile: wallet, roster names, time and request lifetime (None if unknown)."""
 
     wallet: WalletFacts | None = None
     names: Names | None = None

@@ -57,7 +57,7 @@ def implies(have: tuple[Clause, ...], wanted: tuple[Clause, ...]) -> bool:
 
 
 def rules(profile: Profile, known: Known) -> Iterator[Remark]:
-    """Yield the lint remarks that each deny rule, tier and velocity limit earns on its own."""
+    """Yield the lint remarks that come from checking each deny rule, tier and velocity limit in isolation."""
     clocked = False
     for rule in rules_in(profile):
         yield from _contradicts(rule)

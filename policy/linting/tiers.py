@@ -65,7 +65,7 @@ def _shadowed(first: Tier, number: int, later: Tier) -> Remark:
 
 
 def _milder(first: Tier, number: int, later: Tier) -> Iterator[Remark]:
-    """Yield a warning if amounts above the bound of `first` fall through to a less strict tier."""
+    """Yield a warning if amounts too large for the tier `first` match the tier `later`, which is less strict."""
     if rank(later) >= rank(first) or rank(first) == 3:
         return
     for bound in first.clauses:

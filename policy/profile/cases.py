@@ -24,7 +24,7 @@ class CaseWallet:
 
 @dataclass(frozen=True, slots=True)
 class CasePayment:
-    """One output of a test case. `script` is b"" for this wallet; `word` is the recipient as the file names it."""
+    """One payment in a profile's test case. `script` is b"" for this wallet; `word` is the recipient as written."""
 
     script: bytes
     amount_sats: int
@@ -42,10 +42,10 @@ class CaseClient:
 
 @dataclass(frozen=True, slots=True)
 class CaseWord:
-    """An approval or rejection in a test case, from an approver or (if `name` is "") from the owner.
+    """An approval or rejection in a profile's test case, from an approver or (if `name` is "") from the owner.
 
-    `matched` is True if it included the number shown on the requesting device. `unlocked` is True if it came
-    without the passphrase, after `assent unlock`.
+    `matched` is True if the owner entered the number shown on the requesting device. `unlocked` is True if the
+    owner replied without the passphrase, after `assent unlock`.
     """
 
     name: str = ""

@@ -1,8 +1,8 @@
-"""Large payee lists, which are kept in separate files and referenced from the profile by digest.
+"""Serialises large payee lists, which are kept in separate files and referenced from the profile by digest.
 
-A list is sent separately from the profile's text. A node or approver that lacks it can still parse the profile:
-an unpayable placeholder script, derived from the digest, replaces the list, so that a changed list never
-compares equal.
+A list is sent separately from the profile's text. A node or approver that lacks the list can still parse the
+profile: the list is replaced by an unpayable placeholder script derived from its digest, so two profiles with
+different lists still compare as different.
 """
 
 from __future__ import annotations

@@ -124,12 +124,12 @@ class RescueRule:
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """One node's policy.
+    """One node's parsed signing policy: its limits, deny rules and tiers. `velocity` is None for `unlimited`.
 
-    `velocity` is None if the file says `unlimited`. `leaves` names the recovery leaves that this node may sign
-    with (none by default). `freeze_ms` limits freezes by other parties and `drills` the drills per day; both
-    hold None if unset. If `evil_nodes` is None, it defaults to 1 for wallets of three or more nodes. A profile
-    with a `base` can only tighten it: both judge each spend, and the stricter verdict wins.
+    `leaves` names the recovery leaves that this node may sign with (none by default). `freeze_ms` is how long
+    other parties may freeze the wallet, and `drills` the test signatures allowed per day; both hold None if
+    unset. `evil_nodes` is the number of nodes assumed malicious; None means 1 in wallets of three or more nodes.
+    A profile can only tighten the `base` that it extends: both judge each spend, and the stricter verdict wins.
     """
 
     name: str
@@ -183,7 +183,7 @@ class Profile:
 
     @property
     def allowed_leaves(self) -> frozenset[str] | None:
-        """The recovery leaves that this profile allows, or None if only the base that it extends restricts them."""
+        """The recovery leaves that this node may sign with, or None if the base profile alone decides."""
         written = self.leaves.value
         return frozenset() if written is None and self.base is None else written
 

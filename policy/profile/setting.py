@@ -1,4 +1,4 @@
-"""The single-valued settings of a profile, each with its key, unit, default and stricter direction."""
+"""Defines a profile's single-valued settings: key, unit, default, and whether lower or higher values are stricter."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ T = TypeVar("T")
 
 
 class Stricter(Enum):
-    """The direction in which a setting's value approves fewer spends."""
+    """Which values of a setting are stricter: lower ones (as for a maximum fee) or higher ones (as for a minimum)."""
 
     LOWER = "lower"
     HIGHER = "higher"
@@ -20,11 +20,11 @@ class Stricter(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Setting(Generic[T]):
-    """The definition of one single-valued profile setting, such as `limits.fee.max`. A None default is no
-    limit.
+    """The definition of one single-valued profile setting, such as `limits.fee.max`.
 
-    If `required`, the profile must set it. If `tighten_only`, no value may be looser than `loosest`, or than
-    the default where that is unset. If `unlimited`, the keyword `unlimited` is a valid value.
+    A `default` of None means no limit. If `required`, the profile must set a value. If `tighten_only`, the
+    value may not be looser than `loosest` (or than `default`, if `loosest` is None). If `unlimited`, the
+    profile may write the keyword `unlimited` as the value.
     """
 
     key: str
@@ -48,7 +48,7 @@ class Setting(Generic[T]):
         return self.key.rpartition(".")[2]
 
     def looser(self, value: T | None) -> T | None:
-        """Return the looser of `value` and the default."""
+        """Return whichever of `value` and this setting's default allows more spends. None means no limit."""
         if value is None or self.default is None:
             return None
         pick = max if self.stricter is Stricter.LOWER else min

@@ -24,10 +24,10 @@ INVOICES = NODE + bytes(520)
 
 @dataclass(frozen=True, slots=True)
 class Destinations:
-    """A set of destinations. `words` holds the profile's spelling and is used only in messages.
+    """The payees that a rule names: scripts, this wallet (`own`), or any address, this wallet's included (`anyone`).
 
-    `anyone` matches any output with an address, including this wallet's. If `files` has digests of payee files,
-    `scripts` includes their payees, and `written` has only the scripts named in the profile itself.
+    `words` holds the profile's spelling, for messages only. `files` has the digests of referenced payee files. If
+    there are any, `scripts` includes their payees, and `written` has only the scripts named in the profile itself.
     """
 
     scripts: frozenset[bytes]
@@ -53,7 +53,7 @@ class Destinations:
         return self.anyone and output.address is not None
 
     def is_memo(self, output: SpendOutput) -> bool:
-        """Return True if `output` is a zero-value OP_RETURN that this set allows only by its `memo` keyword."""
+        """Return True if `output` is a zero-value OP_RETURN that these destinations allow only through `memo`."""
         return MEMO in self.scripts and output.script_pubkey not in self.scripts and carries_only_data(output)
 
     def within(self, other: Destinations) -> bool:

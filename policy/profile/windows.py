@@ -39,7 +39,7 @@ def only_utc(name: str) -> Zone:
 
 
 class Per(Enum):
-    """The party for which a limit is counted separately, instead of for the whole wallet."""
+    """The `per:` key of a spending limit, which gives each recipient or each requesting client a separate budget."""
 
     RECIPIENT = "recipient"
     INITIATOR = "initiator"
@@ -89,7 +89,7 @@ class Rolling:
 
     @property
     def past(self) -> str:
-        """A phrase for the elapsed window, such as "the last 24h"."""
+        """A phrase that names this time window in a message, such as "the last 24h"."""
         return f"the last {self}"
 
     def __str__(self) -> str:
@@ -151,7 +151,7 @@ class Calendar:
 
     @property
     def past(self) -> str:
-        """A phrase for the elapsed window, such as "this day (UTC)"."""
+        """A phrase that names the current calendar period in a message, such as "this day (UTC)"."""
         return f"this {self}"
 
     def __str__(self) -> str:
@@ -176,7 +176,7 @@ class Lifetime:
 
     @property
     def past(self) -> str:
-        """A phrase for the elapsed window, for use in reasons."""
+        """The phrase that names this time window in a message: "the wallet's lifetime"."""
         return "the wallet's lifetime"
 
     def __str__(self) -> str:

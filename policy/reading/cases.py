@@ -365,7 +365,7 @@ def _chain(node: Node) -> CaseChain:
 
 
 def _intent(node: Node, context: Context) -> CaseIntent:
-    """Parse a test case's payment intent: the signing device's name, or a mapping of how it differs from the spend."""
+    """Parse a test case's signed payment intent: a device name, or a mapping with `device`, `pay`, `max_fee` etc."""
     if not isinstance(node, Mapping):
         return CaseIntent(read_who(node))
     fields = Fields(node, ("device", "pay", "max_fee", "expired", "spent"))

@@ -142,7 +142,7 @@ def _lock(
 
 
 def event_of(profile: Profile, case: Case, number: int, *, said: Outcome, signed: bool) -> Event:
-    """Build an event from a test case. `number` must be unique within the history."""
+    """Turn a test case into a past request to replay. `number` must be unique, as it makes the coins and spend id."""
     facts = facts_of(profile, case)
     label = number.to_bytes(8, "big")
     inputs = tuple(
