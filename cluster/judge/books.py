@@ -31,7 +31,7 @@ Retains = Callable[[Booking], bool]
 
 @dataclass(frozen=True, slots=True)
 class _CachedBook:
-    """A spending ledger with every spend since `since_ms`. Its times are `ahead_ms` behind the policy clock."""
+    """A wallet's cached ledger of spends since `since_ms`, in wall time (the budget clock minus `ahead_ms`)."""
 
     book: Book
     since_ms: int
@@ -60,13 +60,13 @@ class Books:
             self._cached[wallet_id] = replace(cached, book=book)
 
     def add_unheard(self, record: UnrequestedSpend, wallet_id: bytes) -> None:
-        """Charge the budgets for a spend made without a request to this node. Its entry always stays in memory."""
+        """Charge the budgets for an on-chain spend that this node was never asked to sign. It is never archived."""
         booking = self._booking(record)
         self._unrequested.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
         self._cached.pop(wallet_id, None)
 
     def move(self, moved: SpendsMoved) -> None:
-        """Move the spends that were signed under an untrusted clock to a later time, as the record specifies."""
+        """Redate the spends that were signed while the clock was untrusted, by the offset in `moved`."""
         self._moves.append(moved)
         self._cached.clear()
         for bookings in (*self._bookings.values(), *self._unrequested.values()):
@@ -81,7 +81,7 @@ class Books:
         return reduce(_moved, self._moves, _booking(record))
 
     def of(self, wallet_id: bytes, since_ms: int, ahead_ms: int = 0) -> Book:
-        """Return a wallet's ledger with all spends since `since_ms`, timed `ahead_ms` behind the policy clock."""
+        """Return a wallet's ledger of spends since `since_ms`, with `ahead_ms` subtracted to give wall times."""
         cached = self._cached.get(wallet_id)
         if cached is None or since_ms < cached.since_ms or ahead_ms != cached.ahead_ms:
             bookings: Mapping[bytes, Booking] = self._bookings.get(wallet_id, {})
@@ -107,7 +107,7 @@ class Books:
     def choose(
         self, looks_back_to: Callable[[bytes], int], grants: frozenset[bytes], now_ms: int
     ) -> dict[bytes, int]:
-        """Select the signed spends that the next snapshot retains. Return each wallet's cut-off time.
+        """Select the signed spends that stay in memory after the next log snapshot. Return each wallet's cut-off.
 
         Retained are all spends since the cut-off (which covers the policy's windows), those under one of
         `grants` (pre-approvals) or a recent payment intent, and the newest spend.

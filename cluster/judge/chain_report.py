@@ -73,7 +73,7 @@ def facts_for(
 def _unconfirmed_sats(
     news: ChainReport, wallet: WalletOnChain, book: Book, spend_id: bytes, outpoints: set[OutPoint]
 ) -> int:
-    """Return the total of this node's other signed, unconfirmed spends. Of conflicting spends, the largest counts."""
+    """Sum the other unconfirmed spends that this node signed, counting only the largest of any that conflict."""
     newest = [
         pending
         for pending in book.newest(news.tip_ms - _MEMPOOL_EXPIRY_MS)

@@ -23,8 +23,8 @@ ONCE_IN_MS = 30 * 86_400_000
 class Hold:
     """A timed wallet freeze issued by another node or an approver, with its start and end on the policy clock.
 
-    `issuer` is an identity key. `sure` is False if the times rely only on the owner's confirmation of the
-    clock. A later clock advance that peers confirm shortens the remaining freeze only if `sure` is True.
+    `issuer` is an identity key. `sure` is True if peers, not only the owner, had confirmed this node's clock.
+    Only then does downtime that peers confirm later count as time served on the freeze.
     """
 
     freeze_id: bytes
@@ -94,7 +94,7 @@ class Holds:
         return max(mine, key=lambda hold: hold.heard_ms, default=None)
 
     def lasting(self, policy_ms: int) -> tuple[tuple[bytes, Hold], ...]:
-        """Return (wallet id, freeze) for each freeze that is active or still bars its issuer from freezing again."""
+        """Return (wallet id, freeze) for each freeze that is active, or so recent that its issuer may not repeat it."""
         return tuple(
             (wallet_id, hold)
             for wallet_id, holds in self._by_others.items()

@@ -1,6 +1,6 @@
-"""A node's past requests as events, for replaying against a draft policy.
+"""Extraction of a node's past requests from its record log, so that a draft policy can be tested on them.
 
-Nothing is stored or booked. The records are replayed in order through a separate judge.
+The records are replayed through a separate `PolicyJudge`, so nothing is stored or charged to the real budgets.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class _Request:
 def history_of(
     records: Iterable[Record], wallet: Wallet, judge: PolicyJudge, newest: int | None = None
 ) -> tuple[Event, ...]:
-    """Return a wallet's judged requests as events, oldest first. `newest` keeps only that many recent requests.
+    """Return a wallet's past requests (at most the `newest` latest), oldest first, as policy simulation events.
 
     `judge` must be a fresh instance, because the records are replayed into it. Raise ValueError if a record is
     invalid.

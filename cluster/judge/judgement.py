@@ -147,13 +147,13 @@ class Judge(Protocol):
         """The Lightning swaps (on-chain payments of invoices) that this node has stored."""
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
-        """Return True if paying the same again from other UTXOs would get an outcome no stricter than this spend."""
+        """Return True if the policy would treat this spend no more strictly after an equal one from other UTXOs."""
 
     def book(self, record: SignedRecord, wallet_id: bytes) -> None:
         """Charge a signed spend to the budgets. Each spend counts once."""
 
     def budget_time(self, now: Now) -> int:
-        """Return the policy clock's time in ms, which dates a spend signed now in the budgets."""
+        """Return the current time in ms on the policy clock, the tamper-resistant clock that budgets use."""
 
     def see_clock(self, now: Now) -> None:
         """Update the policy clock from a reading of the system clocks."""
@@ -184,10 +184,10 @@ class Judge(Protocol):
         """Return the unused part of a grant (pre-approval), or None if the wallet has no policy."""
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """Select the spends that the next snapshot retains. Return the time since which all are kept, by wallet."""
+        """Select the spends that stay in memory after the next log snapshot. Return each wallet's cut-off time."""
 
     def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
-        """Return True if the snapshot prepared by `choose` must retain this signed spend."""
+        """Return True if start-up must still replay this signed spend after the next snapshot. Call `choose` first."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the judge's state from one log record, live or during replay."""
@@ -199,7 +199,7 @@ class Judge(Protocol):
         """Return the next record of the clock's state to store, or None. Call and store repeatedly until None."""
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
-        """Return the record to store when the clock is first confirmed after a recovery, otherwise None."""
+        """Return the record that restarts the budgets once a restored node's clock is confirmed, or None if not due."""
 
     def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:
         """Accept the wall clock as correct, on the authority of the owner or, with `by_peers`, of peers."""

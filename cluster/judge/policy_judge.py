@@ -159,7 +159,7 @@ class PolicyJudge:
         self._written_ms = 0  # store the confirmed time at once
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
-        """Return the record that starts the budget windows once the clock is confirmed after a recovery, or None."""
+        """Return the record that restarts the budgets once a restored node's clock is confirmed, or None if not due."""
         if not self._recovery_open or self.clock_in_doubt:
             return None
         return RecoveredRecord(self.budget_time(now), confirmed=True)
@@ -259,7 +259,7 @@ class PolicyJudge:
         )
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
-        """Return True if paying the same again from other UTXOs would get an outcome no stricter than this spend."""
+        """Return True if the policy would treat this spend no more strictly after an equal one from other UTXOs."""
         profile = self.profiles.profile_for(subject.wallet.wallet_id)
         if profile is None:
             return False
@@ -361,19 +361,19 @@ class PolicyJudge:
     # Budgets.
 
     def book_of(self, wallet_id: bytes) -> Book:
-        """Return the wallet's spending history, in wall time."""
+        """Return the wallet's ledger of signed spends, dated by the wall clock, for checking budgets."""
         book = self._books.of(wallet_id, self._window_start(wallet_id), self._ahead_ms)
         if self._exhausted_ms is None:
             return book
         return book.exhausted(self._exhausted_ms - self._ahead_ms, self._rebuilt_at_ms)
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """Select the spends that the next snapshot retains. Return the time since which all are kept, by wallet."""
+        """Select the spends that stay in memory after the next log snapshot. Return each wallet's cut-off time."""
         grants = frozenset(active.grant.id for active in self.grants.all)
         return self._books.choose(self._window_start, grants, self.budget_time(now))
 
     def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
-        """Return True if the snapshot prepared by `choose` must retain this signed spend."""
+        """Return True if start-up must still replay this signed spend after the next snapshot. Call `choose` first."""
         return self._books.needs(record, wallet_id)
 
     def _window_start(self, wallet_id: bytes) -> int:

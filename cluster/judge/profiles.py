@@ -81,7 +81,7 @@ class Profiles:
         self._listed.pop(wallet_id, None)
 
     def supersede(self, record: PolicyRecord) -> None:
-        """Number new profiles after the version of `record`, a formerly active profile that no longer parses."""
+        """Continue version numbering from `record`, a formerly active profile whose text can no longer be parsed."""
         self._base_version = record.version
 
     def settle(self) -> None:
@@ -188,7 +188,7 @@ class Profiles:
         return record
 
     def entry_of(self, texts: Texts, wallet_id: bytes, *, at_ms: int, policy_ms: int) -> PolicyRecord:
-        """Return the record that would activate a profile."""
+        """Build the log record that makes `texts` the wallet's active profile, without storing or applying it."""
         profile, lists = self.read_whole(texts), self.lists_of(texts)
         before = self.listed_since(wallet_id)
         # An untrusted policy clock lags behind, and a script listed now must not appear to be older.

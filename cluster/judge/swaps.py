@@ -49,7 +49,7 @@ class NodeSwaps:
         }
 
     def lockups_for(self, spend: Spend) -> dict[bytes, tuple[frozenset[OutPoint], ...]]:
-        """Map each payment hash in `spend` to the inputs of every signed transaction that funds a swap for it."""
+        """Map each Lightning invoice that `spend` pays to the inputs of each transaction already signed for it."""
         return {
             payment_hash: tuple(
                 frozenset(OutPoint(*coin) for coin in record.outpoints)

@@ -62,7 +62,7 @@ class ClockSkew:
 
 
 def diagnose_skew(ahead_ms: Mapping[str, int]) -> ClockSkew:
-    """Diagnose the skew from each peer's offset. If most peers are off, the local clock is taken to be wrong."""
+    """Work out whose clock is wrong from each peer's clock offset. If most peers differ, blame the local clock."""
     wrong = {name: ms for name, ms in ahead_ms.items() if abs(ms) > MESSAGE_LIFE_MS}
     if 2 * len(wrong) > len(ahead_ms):
         return ClockSkew(-median_low(wrong.values()), tuple(wrong))

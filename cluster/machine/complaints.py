@@ -51,7 +51,7 @@ class Complaints:
 
 
 def proof_in(sender: bytes, message: bytes, signature: bytes, code: str) -> tuple[SignedMessage, ...]:
-    """Return a rejected Order or Final message as evidence against its signer, or () if it proves nothing."""
+    """Return an invalid order to sign or final transaction as evidence against its sender, or () if inconclusive."""
     if code in INCONCLUSIVE:
         return ()
     try:

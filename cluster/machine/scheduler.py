@@ -1,4 +1,4 @@
-"""A scheduler that keeps signing fast by not polling unrelated handlers' timers after every signing message."""
+"""A scheduler for message handlers' timers. It polls them only when needed, so that they do not slow signing."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ MAX_IDLE_MS = 250
 
 
 class HandlerScheduler:
-    """Runs the handlers when a timer expires or an event may affect them."""
+    """Polls the message handlers' timers only when one is due, or after an event that may have changed them."""
 
     def __init__(self) -> None:
         self._due_ms: int | None = None

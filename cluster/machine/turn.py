@@ -21,7 +21,7 @@ Apply = Callable[[Entry, bytes], None]
 
 
 def _changes_nothing(entry: Entry, wallet_id: bytes) -> None:
-    """Do nothing. This is the default for machines whose handlers update their state directly."""
+    """Ignore a stored record. This is the default `apply` callback of `Turn`, for machines that need none."""
 
 
 class About(Protocol):
@@ -84,7 +84,7 @@ class Turn:
         return tagged_hash("assent/turn/random", self._entropy, self._draws.to_bytes(4, "big"))
 
     def store(self, body: Entry, wallet_id: bytes = NO_WALLET) -> None:
-        """Apply a record to the state, and queue it to be committed before any message of this step is sent."""
+        """Queue a log record to be committed before any queued message is sent, and pass it to `apply` at once."""
         record = note(body, wallet_id)
         self._store.append(record)
         self.head = self.head.after([record])

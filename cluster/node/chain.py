@@ -70,14 +70,14 @@ class ChainHandler:
         self.fault = ""
 
     def apply(self, entry: Body) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Track the last chain tip, and spends that this node was not asked to sign, from a new or replayed record."""
         if isinstance(entry, ChainSeen):
             self.newest, self.counted_to = entry, entry.height
         elif isinstance(entry, UnrequestedSpend):
             self._unrequested[entry.txid] = entry.at_ms
 
     def needs(self, entry: ChainSeen | UnrequestedSpend) -> bool:
-        """Return True if start-up must replay this record."""
+        """Return True if start-up must replay this record: the latest chain tip, or a spend never requested here."""
         return isinstance(entry, UnrequestedSpend) or entry == self.newest
 
     def expect(self, now: Now) -> None:
@@ -97,18 +97,18 @@ class ChainHandler:
         return (0, bytes(32)) if self.news is None or self.fault else (self.news.height, self.news.tip_hash)
 
     def alarms(self, now_ms: int) -> tuple[str, ...]:
-        """Return the codes of the active alarms."""
+        """Return the active alarm codes: an untrusted chain backend, or a recent spend never requested of this node."""
         lately = any(now_ms - at_ms < _ALARM_LIFE_MS for at_ms in self._unrequested.values())
         return (*([self.fault] if self.fault else []), *([UNREQUESTED_SPEND] if lately else []))
 
     def receive(self, news: ChainReport, turn: Turn) -> None:
-        """Process a chain backend report. If plausible, pass it to the policy and charge unrequested spends."""
+        """Check a chain backend report. If plausible, use it, and charge to the budgets spends never requested here."""
         self._waits_until_ms = None
         self.news, self._is_counted = news, False
         self._evaluate(turn)
 
     def tick(self, turn: Turn) -> bool:
-        """Recheck the backend's last report against the current time. Return True if `fault` changed."""
+        """Recheck that the chain backend's last report is plausible. Return True if the result (`fault`) changed."""
         before = self.fault
         if self.news is not None:
             self._evaluate(turn)

@@ -69,7 +69,7 @@ class _Drill:
 
 
 def _nonce_key(drill: bytes, coordinator: bytes, number: int) -> bytes:
-    """Return the vault's key for the nonces of one round with one coordinator."""
+    """Return the lookup key under which the vault holds the nonces of one test-signing round and coordinator."""
     return tagged_hash("assent/drill/nonces/v1", round_id(drill, number), coordinator)
 
 
@@ -98,7 +98,7 @@ class DrillHandler:
         self.passed_ms: dict[bytes, int] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Track the drills (test signatures) that this node signed or passed, from a new or replayed log record."""
         if isinstance(entry, DrillSigned):
             self._counted.setdefault(wallet_id, {}).setdefault(entry.drill_id, []).append(entry.policy_ms)
         elif isinstance(entry, DrillPassed):
@@ -183,7 +183,7 @@ class DrillHandler:
     def _nonces(
         self, wallet: Wallet, inner: Message, coordinator: bytes, number: int, turn: Turn
     ) -> tuple[bytes, ...]:
-        """Return the round's unused, unexpired nonces, generating them if there are none."""
+        """Return this node's unused, unexpired public nonces for a test-signing round, generating them if needed."""
         drill = inner.header.request_id
         live = self._live.setdefault(drill, _Drill(wallet, inner.header.expires_at_ms))
         while len(self._live) > MAX_LIVE:
@@ -214,7 +214,7 @@ class DrillHandler:
         self._reply(Kind.DRILL_PSIGS, DrillPsigs(order.round, psigs), wallet.wallet_id, message, turn)
 
     def _entry(self, signed: SignedMessage, wallet: Wallet, drill: bytes, number: int) -> Entry:
-        """Verify one signer's signed nonce for exactly this round, and return its entry."""
+        """Verify that a signer's nonce message is for this test-signing round, and return its index and nonce."""
         message = open_inner(signed, Kind.DRILL_NONCES)
         header, body = message.header, message.body
         assert isinstance(body, DrillNonces)
@@ -275,7 +275,7 @@ class DrillHandler:
     # The result.
 
     def _final(self, message: Message, final: DrillFinal, turn: Turn) -> None:
-        """Record the drill as passed if a round that includes this node has a valid signature."""
+        """Record the drill (test signature) as passed if a signature to which this node contributed is valid."""
         live = self._live.get(message.header.request_id)
         if live is None:
             return

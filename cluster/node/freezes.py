@@ -38,7 +38,7 @@ _RELAYED_KINDS = frozenset({Kind.FREEZE, Kind.FREEZE_RECEIPT})
 
 @dataclass(slots=True)
 class Issued:
-    """A cluster-wide freeze issued by this node, and the receipts so far by node."""
+    """A wallet freeze that this node asked all nodes to apply, and each node's acknowledgement so far."""
 
     wallet_id: bytes
     freeze_id: bytes
@@ -59,7 +59,7 @@ class FreezeHandler:
         self.issued: dict[bytes, Issued] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state. Only freezes issued by this node are tracked here, and the rest in `Judge`."""
+        """Track the wallet freezes that this node issued, from a log record. `Judge` tracks all other freezes."""
         if isinstance(entry, FreezeIssued):
             issued = Issued(wallet_id, entry.freeze_id, entry.wanted_ms, entry.policy_ms)
             self.issued[wallet_id] = issued
@@ -127,7 +127,7 @@ class FreezeHandler:
         return is_new
 
     def _accept(self, inner: Message, freeze: FreezeRequest, turn: Turn) -> tuple[str, Hold | None, bool]:
-        """Store a received freeze if allowed. Return (receipt code, the sender's freeze if any, True if it is new)."""
+        """Store a received wallet freeze if allowed. Return (reply code, the sender's freeze or None, True if new)."""
         header, policy_ms = inner.header, self._judge.budget_time(turn.now)
         if header.wallet_id not in self._wallets:
             return "freeze-wallet", None, False
@@ -158,7 +158,7 @@ class FreezeHandler:
         turn.notify(Notice(freeze.freeze_id, self._wallets[wallet_id].charter.name, text))
 
     def _receipt(self, inner: Message, receipt: FreezeReceipt) -> None:
-        """Keep a node's receipt if it is for this node's current freeze, and otherwise ignore it."""
+        """Keep a peer's acknowledgement of this node's latest wallet freeze. Ignore one for any other freeze."""
         issued = self.issued.get(inner.header.wallet_id)
         if self._roster.node(inner.header.sender) is None:
             raise BadMessage("freeze-stranger", "the receipt is not from a node in the roster")
@@ -168,7 +168,7 @@ class FreezeHandler:
     # Timers.
 
     def tick(self, turn: Turn) -> None:
-        """Resend each unexpired freeze for which a receipt is missing."""
+        """Resend each of this node's unexpired wallet freezes that some peer has not yet acknowledged."""
         for issued in self.issued.values():
             if not self._needs_resend(issued, turn):
                 continue
@@ -182,7 +182,7 @@ class FreezeHandler:
                 )
 
     def due(self, turn: Turn) -> int | None:
-        """Return the time of the next resend on the monotonic clock, or None."""
+        """Return when an unacknowledged wallet freeze is next resent, on the monotonic clock, or None."""
         wakes = [
             issued.said_ms + REPEAT_MS
             for issued in self.issued.values()
@@ -195,7 +195,7 @@ class FreezeHandler:
         return not is_over and bool(self.missing(issued))
 
     def missing(self, issued: Issued) -> tuple[bytes, ...]:
-        """Return the identity keys of the wallet's other nodes that have not sent a receipt."""
+        """Return the identity keys of the wallet's other nodes that have not acknowledged this freeze."""
         members = self._wallets[issued.wallet_id].charter.members
         return tuple(
             m.identity for m in members if m.identity != self._me and m.identity not in issued.receipts
@@ -204,12 +204,12 @@ class FreezeHandler:
     # Clock changes, which must not shorten a freeze.
 
     def clock_set(self, gained_ms: int, turn: Turn) -> None:
-        """Shift all freezes later by `gained_ms`, so that the owner's clock confirmation does not shorten them."""
+        """Postpone the end of timed wallet freezes by `gained_ms`, the clock advance that the owner just confirmed."""
         for wallet_id, hold in self._lasting(gained_ms, turn):
             self._move(wallet_id, hold, gained_ms, turn, sure=hold.sure)
 
     def clock_vouched(self, gained_ms: int, turn: Turn) -> None:
-        """Shift freezes received under an unconfirmed clock by `gained_ms`, the clock advance that peers confirmed."""
+        """Postpone wallet freezes received while the clock was unconfirmed by `gained_ms`, a peer-confirmed advance."""
         for wallet_id, hold in self._lasting(gained_ms, turn):
             if not hold.sure:
                 self._move(wallet_id, hold, gained_ms, turn, sure=True)

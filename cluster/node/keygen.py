@@ -60,7 +60,7 @@ class KeygenHandler:
         self.wallets = self._plans.wallets
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the proposed wallets and their key generation progress from a new or replayed log record."""
         self._plans.apply(entry, wallet_id)
 
     # Messages from the coordinator.
@@ -393,5 +393,5 @@ class KeygenHandler:
 
 
 def plan_life(plan: WalletProposal, turn: Turn) -> int:
-    """Return the proposal's remaining lifetime in milliseconds, which is also the lifetime of a consent."""
+    """Return the milliseconds until a wallet proposal expires. A node's consent to it is valid for that long."""
     return max(0, plan.expires_at_ms - turn.now.wall_ms)

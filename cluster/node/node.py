@@ -108,7 +108,7 @@ class Node(Handlers):
         return self._end(turn)
 
     def tick(self, now: Now, entropy: bytes) -> Step:
-        """Run the timers: renew approvals, expire requests and send Hello."""
+        """Run the timers: renew approvals, expire requests and send the periodic greeting (Hello) to coordinators."""
         return self._end(self._turn(now, entropy))
 
     def receive_chain(self, news: ChainReport, now: Now, entropy: bytes) -> Step:
@@ -134,7 +134,7 @@ class Node(Handlers):
         return self._end(turn)
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
-        """Store a snapshot that archives ended requests, which bounds memory use and start-up time."""
+        """Store a log snapshot, after which ended requests are neither kept in memory nor replayed at start-up."""
         turn, tickets = self._turn(now, entropy), self.signing.tickets
         tickets.choose(now.wall_ms)
         ended, deeds, booked = tickets.archived_counts(), self.heads.deeds, self._judge.choose(now)
@@ -164,7 +164,7 @@ class Node(Handlers):
         return self._end(turn)
 
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
-        """Ask the coordinators for an air-gapped signer's bundle, or submit its answer. `courier` gets the replies."""
+        """Ask coordinators for an air-gapped signer's input data, or submit its answer. Replies go to `courier`."""
         return self.visited(lambda turn: self.courier.ask(ask, turn.coordinators, turn), now, entropy)
 
     def visited(self, act: Callable[[Turn], None], now: Now, entropy: bytes) -> Step:

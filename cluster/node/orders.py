@@ -159,7 +159,7 @@ class Orders:
     def _nonce_fault(
         self, ticket: Ticket, approvals: tuple[Approval, ...], coordinator: bytes, holder: bytes, turn: Turn
     ) -> str | None:
-        """Return the reason why this node has no usable nonces for the order, or None if it has them."""
+        """Return an error code if this node cannot use the nonces named in an order to sign, or None if it can."""
         if not ticket.live or ticket.exhausted(coordinator, len(self._roster.coordinators)):
             return "nonces-closed"
         mine = next(approval for approval in approvals if approval.identity == self._me)

@@ -102,7 +102,7 @@ class Changes:
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update this node's pending policy changes and their consents from a new or replayed log record."""
         match entry:
             case ChangeProposed():
                 self._add_pending(entry, wallet_id)
@@ -232,13 +232,13 @@ class Changes:
         self._end(pending, ChangeState.CANCELLED, self._me, turn)
 
     def clock_set(self, gained_ms: int, turn: Turn) -> None:
-        """Shift all cooldowns later by `gained_ms`, so that the owner's clock confirmation does not shorten them."""
+        """Delay pending policy changes by `gained_ms`, so the owner cannot skip their wait by setting the clock."""
         for pending in self.pending.values():
             self._delay(pending, gained_ms, turn, sure=pending.sure)
 
     def clock_vouched(self, gained_ms: int, turn: Turn) -> None:
-        """Shift cooldowns begun under an unconfirmed clock by `gained_ms`, the clock advance that peers
-        confirmed.
+        """Delay the policy changes that were proposed while this node's clock was unconfirmed. `gained_ms` is
+        how far the clock moved forward when peers confirmed it.
 
         Otherwise downtime from before the change was proposed would count towards its cooldown.
         """
@@ -290,9 +290,9 @@ class Changes:
                 turn.send(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
 
     def witnessed(self, pending: Pending, known_ms: int, turn: Turn) -> None:
-        """Activate an air-gapped signer's change if it has all consents and `known_ms` covers its cooldown.
+        """Activate a policy change on an air-gapped signer if all consents are in and its waiting period is over.
 
-        `known_ms` is how long enough of the other nodes attest to have known of the change.
+        The time waited is `known_ms`: how long enough of the other nodes attest to have known of the change.
         """
         standing = self.standing(pending, 0)
         if not standing.missing and known_ms >= standing.rule.cooldown_ms:
@@ -310,7 +310,7 @@ class Changes:
     # Timers.
 
     def tick(self, turn: Turn) -> bool:
-        """Activate the changes that are ready and announce the rest again. Return True if any was ready."""
+        """Activate the policy changes that are ready and announce the others again. Return True if any was ready."""
         if not self.pending:
             return False
         self._end_overtaken(turn)

@@ -91,7 +91,7 @@ class PeerChanges:
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the list of other nodes' policy changes from a new or replayed log record."""
         match entry:
             case ChangeAnnounced(letter=inner):
                 self._add(_announcement_of(stored_message(inner), entry.at_ms))
@@ -113,7 +113,7 @@ class PeerChanges:
         self._mark_replaced(terms, heard.heard_at_ms)
 
     def _mark_replaced(self, terms: Terms, at_ms: int) -> None:
-        """Mark all but the last announced change of a node and wallet as replaced, regardless of arrival order."""
+        """Mark a peer's policy changes for one wallet as replaced, except the one whose announcement expires last."""
         key = (terms.node, terms.wallet_id)
         theirs = [
             change for change in self.heard.values() if (change.terms.node, change.terms.wallet_id) == key
@@ -211,7 +211,7 @@ class PeerChanges:
     # Queries.
 
     def asked(self, heard: PeerChange) -> bool:
-        """Return True if this node's owner may consent and has not yet replied."""
+        """Return True if this node's owner may consent to a peer's policy change and has not yet replied."""
         return "consent" in self.rights(heard)
 
     def rights(self, heard: PeerChange) -> list[str]:

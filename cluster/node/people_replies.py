@@ -65,7 +65,7 @@ class PeopleReplies:
         self._stated.pop(spend_id, None)
 
     def is_newer(self, message: Message) -> bool:
-        """Return True if the reply supersedes the stored one and is within `MAX_REPLIES`. A rejection wins a tie."""
+        """Return True if this is an approver's newest reply (a rejection wins a tie) and is within `MAX_REPLIES`."""
         body = message.body
         assert isinstance(body, ApproverReply)
         old = self.stated(body.spend_id, message.header.sender)
@@ -78,7 +78,7 @@ class PeopleReplies:
     def keep(
         self, message: Message, policy_ms: int, request_until_ms: int, freezes: int, psbt_id: bytes
     ) -> None:
-        """Keep a reply that passed `is_newer`, dated `policy_ms`. An approval expires no later than its request."""
+        """Keep an approver's reply, dated `policy_ms`, after `is_newer`. An approval cannot outlast its request."""
         body, header = message.body, message.header
         assert isinstance(body, ApproverReply)
         old = self.stated(body.spend_id, header.sender)

@@ -44,7 +44,7 @@ class PolicyHandler:
         return WalletState(wallet_id, plan.stage, digest, version)
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the pending policy changes, this node's and its peers', from a new or replayed log record."""
         self.own.apply(entry, wallet_id)
         self.heard.apply(entry, wallet_id)
 
@@ -65,7 +65,7 @@ class PolicyHandler:
         return self.own.find(subject) is not None or subject in self.own.ended or subject in self.heard.heard
 
     def answer(self, change_id: bytes, yes: bool, turn: Turn) -> None:
-        """Apply the owner's reply to a change. Rejecting this node's own change cancels it.
+        """Apply the owner's consent to, or rejection of, a policy change. Rejecting this node's own change cancels it.
 
         Raises ValueError if the reply is too late or not allowed.
         """

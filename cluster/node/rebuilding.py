@@ -100,7 +100,7 @@ class HoldingHandler:
     def asked(self, message: Message, ask: HeldAsk, turn: Turn) -> None:
         """Send the wallets and requests that a coordinator asks for, skipping any that are gone.
 
-        An empty HeldAsk gets a new list, with the current address indexes.
+        A query that names none gets this node's list of wallets and requests, with the current address indexes.
         """
         coordinator = message.header.sender
         if not ask.wallets and not ask.requests and self._may_send(NO_ID, coordinator, turn):
@@ -144,7 +144,7 @@ class HoldingHandler:
         return True
 
     def _may_send(self, item_id: bytes, coordinator: bytes, turn: Turn) -> bool:
-        """Return True unless the item was just sent. Otherwise 200-byte queries could each draw a 500 kB reply."""
+        """Rate-limit resending a wallet or request: return False if just sent. A tiny query can draw a 500 kB reply."""
         now_ms = turn.now.monotonic_ms
         sent_ms = self._sent_at_ms.get((coordinator, item_id))
         if sent_ms is not None and now_ms - sent_ms < RESEND_EVERY_MS:
@@ -183,7 +183,7 @@ class HoldingHandler:
             turn.send(Kind.HELD_LIST, coordinator, held)
 
     def _send_wallet(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
-        """Send a wallet with all acknowledgements or, until those exist, its proposal and this node's `RecoveryAck`."""
+        """Send a coordinator a wallet with the backup acknowledgements known so far, and its proposal if incomplete."""
         if not (plan.acks or plan.request or plan.ack):
             return
         wallet = self._wallets[plan.charter.wallet_id]
@@ -194,7 +194,7 @@ class HoldingHandler:
             turn.send(Kind.RECOVERY_ACK, coordinator, ack, wallet_id=wallet.wallet_id, request_id=plan.digest)
 
     def _proposed(self, coordinator: bytes, request_id: bytes, request: SignedMessage, turn: Turn) -> None:
-        """Note that a coordinator has a request, and once send it the stored approver replies and sessions for it."""
+        """Note that a coordinator has a request. The first time, send it the related approver replies and sessions."""
         holders = self._holders.setdefault(request_id, set())
         ticket = self._tickets.whole.get(request_id)
         if ticket is not None and ticket.request != request:

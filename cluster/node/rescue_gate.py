@@ -84,7 +84,7 @@ class RescueGate:
         except BadRequest as bad:
             raise _refusal(f"an invalid request ({bad.code})") from None
         if not may_rescue(self._judge, wallet.wallet_id, spend):
-            raise _refusal("a spend that is not a rescue")
+            raise _refusal("a spend other than an emergency sweep to the policy's rescue address")
 
     def _check_request(self, request_id: bytes) -> None:
         ticket = self._tickets.whole.get(request_id)
@@ -92,7 +92,7 @@ class RescueGate:
             return  # unknown or ended, so nothing can be signed
         subject = ticket.subject
         if not may_rescue(self._judge, subject.wallet.wallet_id, subject.spend):
-            raise _refusal("a message about a request that is not a rescue")
+            raise _refusal("a message about a spend other than an emergency sweep to the rescue address")
 
 
 def _refusal(what: str) -> BadMessage:

@@ -1,6 +1,6 @@
-"""An online node's contribution to the bundle for an air-gapped signer.
+"""An online node's part of the bundle, the data that is carried to an air-gapped signer for it to sign.
 
-It consists of the node's approval, long-lived nonces, and the signer's log head and pending policy changes.
+It has this node's approval and long-lived nonces, and that signer's last known log head and pending policy changes.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class ReserveHandler:
         self._changes = changes
 
     def receive(self, message: Message, reserve: Reserve, turn: Turn) -> None:
-        """Reply with this node's contribution to an air-gapped signer's bundle. Raises BadMessage if no such peer."""
+        """Reply with this node's part of the data for an air-gapped signer. Raises BadMessage for an unknown signer."""
         peer = self._beats.peers.get(reserve.node)
         if peer is None:
             raise BadMessage("reserve-stranger", "the bundle is not for another node in the roster")
@@ -39,7 +39,7 @@ class ReserveHandler:
         )
 
     def _entry(self, message: Message, turn: Turn) -> OrderEntry | None:
-        """Re-evaluate the request and return this node's approval and reserved nonces, or None if it gives none."""
+        """Judge a request again. Return this node's approval and nonces for an air-gapped signer's bundle, or None."""
         tickets, verdicts, coordinator = self._signing.tickets, self._signing.verdicts, message.header.sender
         ticket, holder = tickets.whole.get(message.header.request_id), reserved_for(coordinator)
         if ticket is None or not ticket.live or ticket.expires_at_ms <= turn.now.wall_ms:

@@ -122,7 +122,7 @@ class SigningHandler:
             raise
 
     def on_rollback_status(self, turn: Turn) -> None:
-        """Judge the affected requests again after the rollback status of this node's log has changed."""
+        """Judge open requests again after a rollback of this node's log (to an older copy) is detected or ruled out."""
         for ticket in self.tickets.live():
             held = self._heads.held(ticket.subject.wallet.wallet_id)
             judgement = ticket.judgement

@@ -16,7 +16,7 @@ from cluster.roster.roster import Roster
 
 
 def store_swaps(judge: Judge, subject: Subject, turn: Turn, *, is_signed: bool) -> None:
-    """Store the terms of a request's swaps and, if it is signed, mark their invoices as used."""
+    """Store the refund data of a request's Lightning swaps and, if `is_signed`, mark their invoices as used."""
     if subject.spend.swaps:
         facts, wallet_id = judge.facts(subject, NO_REPLIES, turn.now), subject.wallet.wallet_id
         for entry in judge.swaps.new_records(facts, wallet_id, turn.now.wall_ms, is_signed=is_signed):

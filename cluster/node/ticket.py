@@ -143,7 +143,7 @@ class Ticket:
         )
 
     def exhausted(self, coordinator: bytes, coordinators: int) -> bool:
-        """Return True if this node has reached its limit of sessions for the request with this coordinator."""
+        """Return True if this node has signed the request as often as it will for this coordinator."""
         charter, signed, ordered = self.wallet.charter, len(self.signed), self.orders[coordinator]
         return used_up(charter, signed=signed, ordered=ordered, coordinators=coordinators)
 

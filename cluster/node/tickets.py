@@ -156,8 +156,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         return Replies(reply.word if reply is not None and is_valid else None, people, since_ms)
 
     def _freeze_count(self, ticket: Ticket) -> int:
-        """Return how many of the wallet's freezes void earlier approvals: all, or 0 for a sweep to the rescue
-        address.
+        """Return how often the request's wallet has been frozen, since each freeze voids earlier approvals.
+        Return 0 for an emergency sweep to the policy's rescue address, whose approvals survive a freeze.
         """
         wallet_id = ticket.subject.wallet.wallet_id
         profile = self._judge.profiles.profile_for(wallet_id)
@@ -208,7 +208,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         return self._replied_spends.get(trace.request_id, trace.spend_id)
 
     def needs(self, entry: Body) -> bool:
-        """Return True if start-up must replay this record once the selected requests are archived."""
+        """Return True if start-up must still replay this record after the next log snapshot. Call `choose` first."""
         match entry:
             case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
@@ -231,7 +231,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         return self.keeps(request_id)
 
     def put_away(self, snapshot: SnapshotRecord) -> None:
-        """Drop from memory the requests that `choose` selected for archiving, with their replies and notices."""
+        """Drop from memory the ended requests that `choose` selected, with their replies. They stay in the log."""
         spends = {self._spend_of(self.ended[request_id]) for request_id in self.chosen}
         self._replied_spends = {
             i: spend_id for i, spend_id in self._replied_spends.items() if i not in self.chosen
@@ -245,7 +245,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the signing requests and the replies to them from a new or replayed log record."""
         match entry:
             case RequestRecord():
                 self._add(entry, wallet_id)
@@ -302,13 +302,13 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.whole[ticket.request_id] = ticket
 
     def _add_session(self, entry: SessionRecord, wallet_id: bytes) -> None:
-        """Bind a session's external nonces to its request, even if that request is archived."""
+        """Note which request used an external signer's nonces, so that no other request can reuse them."""
         self.commitments.add(entry, self._wallets[wallet_id].charter.n)
         if entry.request_id in self.whole:
             self.whole[entry.request_id].sessions[entry.session_id] = entry.signers
 
     def _judged(self, ticket: Ticket, entry: JudgedRecord) -> None:
-        """Apply a stored policy result. A refusal ends the request, but the owner can undo their own rejection."""
+        """Update a request from a stored verdict. A refusal ends it, unless the owner later undoes their rejection."""
         ticket.judged = entry
         self._waits.judged(entry.spend_id, ticket)
         if Decision(entry.decision) is not Decision.REFUSE or ticket.state is not State.OPEN:
@@ -340,7 +340,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.forgive(ticket.letter.header.sender, ticket.request_id)
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:
-        """Count a request as failed and end its policy delay, unless another open request has the same PSBT."""
+        """Count a failed request against its client's quota, and remove it from any delay that the policy imposed."""
         size = len(ticket.request.letter)
         self.count_failure(ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size)
         self.keep_until(ticket.request_id, until_ms)

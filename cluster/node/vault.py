@@ -151,7 +151,7 @@ class Vault:
         return self.seal(wallet.wallet_id, first, tagged_hash("assent/pool/seal", entropy)), tuple(pubnonces)
 
     def pool_after(self, wallet: Wallet, sealed: bytes, count: int, entropy: bytes) -> bytes:
-        """Return the encrypted nonce seed advanced by `count` nonces, so that those can no longer be derived."""
+        """Hash the encrypted seed of pre-generated nonces forward, so that the next `count` can never be derived."""
         seed = self.unseal(wallet.wallet_id, sealed)
         for _ in range(count):
             seed = tagged_hash(_POOL_NEXT, seed)
@@ -192,7 +192,7 @@ class Vault:
         return self._running(charter, session_id).second(message, entropy)
 
     def keygen_runs(self, charter: Charter, session_id: bytes) -> bool:
-        """Return True if the session's state is still in memory."""
+        """Return True if this key generation session's secret state is still in memory."""
         keygen = self._keygens.get(charter.wallet_id)
         return keygen is not None and keygen.session_id == session_id
 

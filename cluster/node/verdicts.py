@@ -245,7 +245,7 @@ class Verdicts:
         return Nonces(batch.pubnonces, batch.expires_at_ms)
 
     def nonces(self, message: Message, turn: Turn) -> None:
-        """Answer a NonceRequest with nonces if the request is still approved, otherwise with the verdict or Gone."""
+        """Send a coordinator the nonces it asks for if the request is still approved, or else the reason why not."""
         ticket = self._tickets.of(message)
         if not ticket.live or ticket.exhausted(message.header.sender, len(self._roster.coordinators)):
             reply_gone(message, "nonces-closed", turn)

@@ -36,7 +36,7 @@ class Waits:
         return next((wait.since_ms for wait in waits if wait.psbt_id == ticket.psbt_id), None)
 
     def start(self, record: WaitRecord, live: Iterable[Ticket]) -> None:
-        """Start the delay for each open request of the record's spend that is not already delayed."""
+        """Start the policy's waiting period for each open request for the spend in `record`, unless it has begun."""
         for ticket in live:
             if ticket.judged is None:
                 # A new request's wait is recorded before its judgement, which is the first to name its spend.

@@ -90,7 +90,7 @@ class WalletProposals:
         self.just_made: Wallet | None = None
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the proposed wallets and their key generation progress from a new or replayed log record."""
         match entry:
             case CharterRecord(charter=exact, request=request):
                 expires = stored_message(request).header.expires_at_ms

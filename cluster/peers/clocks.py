@@ -121,7 +121,7 @@ class ClockHandler:
         return self._judge.budget_time(turn.now) - before_ms
 
     def keep(self, turn: Turn) -> None:
-        """Store the clock records that a restart needs."""
+        """Store any clock records that are due, so that the clock that budgets use can resume after a restart."""
         while (entry := self._judge.clock_entry(turn.now)) is not None:
             turn.store(entry)
         recovered = self._judge.recovery_entry(turn.now)

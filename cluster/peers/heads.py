@@ -65,8 +65,8 @@ PEER_HEAD = "peer-head"
 
 
 def lineage_at(wall_ms: int) -> int:
-    """Return the lowest number for a log generation (lineage) that starts at `wall_ms`. It is never below the
-    Unix time in minutes, which older releases use.
+    """Return the lowest generation number (lineage) that the record log may take after a rollback or restore at
+    `wall_ms`. It grows with time, and is never below the Unix time in minutes, which older releases use.
     """
     return min(max(wall_ms // 1000 - _FIRST_SECOND, wall_ms // 60_000), _LAST_BY_CLOCK)
 
@@ -117,7 +117,7 @@ class HeadHandler:
     # Records.
 
     def apply(self, entry: Body) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the rollback detection state (quarantine, log generation) from a new or replayed log record."""
         match entry:
             case QuarantineRecord():
                 self.quarantine = entry
@@ -135,7 +135,7 @@ class HeadHandler:
                 pass
 
     def grow(self, records: Iterable[Record]) -> None:
-        """Add newly appended records to `deeds`, the record count that heartbeats report."""
+        """Count new log records in `deeds`, the total sent in heartbeats. Records of peers' log heads do not count."""
         self.deeds += sum(record.kind != PEER_HEAD for record in records)
 
     def _contains(self, head: Head) -> bool:
@@ -157,7 +157,7 @@ class HeadHandler:
     # Effects on signing.
 
     def held(self, wallet_id: bytes) -> Judgement | None:
-        """Return the judgement that overrides the policy while a rollback is possible, or None once it is ruled out."""
+        """Return a "wait" or "refuse" judgement while this node's log may be an outdated copy, and otherwise None."""
         if self.quarantine is not None:
             return Judgement.refusal((ROLLBACK,), NO_ID)
         if self._rebuilt or not self._proven([self._wallets[wallet_id]]):
@@ -176,7 +176,7 @@ class HeadHandler:
 
     @property
     def speaks(self) -> bool:
-        """True if this node may send its log head. After a seed phrase restore it must first start a log generation."""
+        """True if this node may tell peers its log's height and hash. False until a seed phrase restore finishes."""
         return not self._rebuilt
 
     def moved(self) -> bool:
@@ -192,7 +192,7 @@ class HeadHandler:
         return max(self._replies_needed(wallet) for wallet in self._wallets.values())
 
     def silent(self) -> tuple[bytes, ...]:
-        """Return the peers that have not replied since this start."""
+        """Return the peers that have not answered this node's rollback check since it started."""
         members = {member.identity for wallet in self._wallets.values() for member in wallet.charter.members}
         asked = members or {node.identity for node in self._roster.nodes}
         return tuple(sorted(asked - {self._me} - self._query.answered))
@@ -240,18 +240,18 @@ class HeadHandler:
         """Check for a rollback against a log head that this node signed earlier and `peer` has sent back."""
         statement = read_statement(signed, self._roster.cluster_id)
         if statement.node != self._me:
-            raise BadMessage("head-stranger", "the returned statement was not signed by this node")
+            raise BadMessage("head-stranger", "the log head that a peer returned is not signed by this node")
         self._compare(peer, statement.lineage, Head(statement.height, statement.head), signed, turn)
 
     def confirm_offline(self, turn: Turn) -> None:
-        """Finish the rollback check on an air-gapped signer, which has only its bundle and any anchor file to go by."""
+        """Finish an air-gapped signer's check for a rolled-back log, from only its input data and any anchor file."""
         if self._rebuilt:
             self._start_lineage(turn)
         elif self.quarantine is None and self._anchored.fault in {"", NO_ANCHOR.fault}:
             self._vouched = True
 
     def _compare(self, peer: bytes, lineage: int, head: Head, signed: SignedMessage, turn: Turn) -> None:
-        """Stop signing (quarantine) unless the signed head is in the log or from an earlier log generation."""
+        """Stop signing if a log head that this node once signed is missing from the current generation of its log."""
         self._query.seen_lineage = max(self._query.seen_lineage, lineage)
         if self._rebuilt or self.quarantine is not None or lineage < self.lineage:
             return
@@ -284,7 +284,7 @@ class HeadHandler:
 
     @staticmethod
     def committed_height(turn: Turn) -> int:
-        """Return the height of the log without the records of this step."""
+        """Return the number of records already committed to the log, excluding those still queued in `turn`."""
         return turn.head.height - len(turn.stored)
 
     # Timers and owner commands.
@@ -344,7 +344,7 @@ class HeadHandler:
         turn.store(entry)
 
     def _start_lineage(self, turn: Turn) -> None:
-        """Start a new log generation (lineage) with all budgets used up. Heads signed earlier no longer apply.
+        """Start a new generation of the log after a rollback or restore: exhaust all budgets, void older log heads.
 
         A node restored from its seed phrase exhausts its budgets here again, because its disk may be a copy
         made just after the restore, with later spends missing.

@@ -91,7 +91,7 @@ class BeatHandler:
     # Records.
 
     def apply(self, entry: Body) -> None:
-        """Apply one record to the state. Call `settle` after the replay."""
+        """Update peers' stored log heads and trust status from one log record. Call `settle` after a replay."""
         match entry:
             case PeerHeads(heads=heads):
                 for head in heads:
@@ -106,7 +106,7 @@ class BeatHandler:
                 pass
 
     def needs(self, entry: PeerHeads) -> bool:
-        """Return True if start-up must replay the record: it has a peer's latest or last re-trusted log head."""
+        """Return True if start-up must replay this record: it has a peer's latest log head, or that at its re-trust."""
         peers = ((self.peers.get(head.node), head) for head in entry.heads)
         return any(peer is not None and head in {peer.kept, peer.trusted} for peer, head in peers)
 
@@ -163,10 +163,10 @@ class BeatHandler:
         return b"" if peer is None else peer.tag
 
     def _store_changed_heads(self, turn: Turn) -> None:
-        """Store the log head of each peer whose `deeds` count changed. That count omits records like this one,
-        or two nodes would record each other's heads for ever.
+        """Store the log head of each peer whose reported record count (`deeds`) changed. That count omits
+        records of peers' log heads, or else two nodes would record each other's heads for ever.
 
-        A peer that pads its heartbeats is stored correspondingly less often.
+        The larger a peer's heartbeats are, the less often they are stored, so that padding cannot fill the disk.
         """
         now_ms = turn.now.monotonic_ms
         if self._stored_at_ms is not None and now_ms - self._stored_at_ms < KEEP_EVERY_MS:
@@ -246,14 +246,14 @@ class BeatHandler:
             self.clocks.receive(header.sender, body.clock_ms, turn.now)
 
     def _echoed(self, beat: Heartbeat) -> tuple[int, int]:
-        """Return the number and send time of the local heartbeat that `beat` echoes, or zeros if it is unknown."""
+        """Return the number and send time of this node's heartbeat that a peer's `beat` acknowledges, or zeros."""
         mine = [i for i, entry in enumerate(self._roster.nodes) if entry.identity == self._me]
         tag = beat.echoes[mine[0]] if mine and mine[0] < len(beat.echoes) else b""
         return self._sent.get(tag, (0, 0))
 
     def approved(self, messages: Iterable[Message], turn: Turn, offline: Container[bytes] = ()) -> bytes:
-        """Check the co-signers' verdicts, and return the identity key of a node not to sign with, or empty
-        bytes.
+        """Check the co-signers' verdicts for signs of a cloned or rolled-back node. Return the identity key of
+        the first such node, which must not be signed with, or empty bytes if there is none.
 
         A verdict is also refused if another run of its sender has reached the same log height. The sender has
         then either restarted, which lost its nonces, or been rolled back, and a coordinator that withholds

@@ -34,7 +34,7 @@ class Doubt:
 
 @dataclass(slots=True)
 class _Life:
-    """The lowest and highest signed log heads received from one run of a peer, within one log generation.
+    """The lowest and highest log heads that a peer signed in one run of its process and one log generation.
 
     `first_beat` is the number of heartbeats that this node had sent when it first saw the run, and
     `spoke_after` is the latest of those heartbeats that the run echoed. A `past` run was dismissed as evidence,
@@ -93,7 +93,7 @@ class Lives:
         return tuple(high for high in highs if high.lineage == highs[0].lineage)[:MAX_STATEMENTS]
 
     def outdone(self, statement: Statement) -> bool:
-        """Return True if another run of the peer has reached the log height in `statement`, which is thus stale."""
+        """Return True if `statement` is stale: another run of the peer's process has reported as long a log."""
         return any(
             life.high.place >= statement.place
             for life in self._lives.values()
@@ -101,7 +101,7 @@ class Lives:
         )
 
     def settle(self, beat: int) -> None:
-        """Dismiss all of the peer's log heads so far as evidence, because the peer is trusted again.
+        """Stop treating the peer's past process runs as evidence of a clone or rollback, as it is trusted again.
 
         A run counts again if it echoes a heartbeat later than `beat`, which proves that it is still running.
         """

@@ -19,7 +19,7 @@ class ClockRecord(Body, frozen=True):
 
 
 class HourRecord(Body, frozen=True):
-    """Peers or the owner confirmed the wall clock. This records its offset from the clock that budgets use.
+    """The offset between the wall clock and the clock that budgets use, as confirmed by peers or the owner.
 
     It is written at the first confirmation and when the two clocks differ. See `policy.budget.clock.Hour` for
     the fields.
@@ -31,10 +31,10 @@ class HourRecord(Body, frozen=True):
 
 
 class SpendsMoved(Body, frozen=True):
-    """Spends signed from `since_ms` to `until_ms`, while the clock was untrusted, count as `by_ms` later.
+    """A clock correction: budgets date the spends signed from `since_ms` to `until_ms` later by `by_ms`.
 
-    The machine's downtime came before those spends, so it must not age them out of the budgets. `by_ms` is None
-    while the downtime is unknown.
+    They were signed after a restart, before the clock was confirmed, so the downtime before them must not age
+    them out of the budgets. `by_ms` is None while the length of that downtime is unknown.
     """
 
     since_ms: Millis

@@ -30,7 +30,7 @@ class FreezeReceived(Body, frozen=True):
 
 
 class FreezeDelayed(Body, frozen=True):
-    """The older form of `FreezeMoved`, read as if `sure` were True."""
+    """A wallet freeze's new times after a clock change, from an older release. Read as `FreezeMoved` with `sure`."""
 
     freeze_id: Bytes32
     issuer: Bytes32

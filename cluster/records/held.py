@@ -1,4 +1,4 @@
-"""Records with which nodes can restore a coordinator's state."""
+"""Records of signing sessions and wallets, used to rebuild a coordinator that has lost its database."""
 
 from __future__ import annotations
 

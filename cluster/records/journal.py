@@ -110,7 +110,7 @@ class CharterAnswered(Body, frozen=True):
 
 
 class KeygenStarted(Body, frozen=True):
-    """The coordinator has received every participant's first message for this session. The messages are public."""
+    """The coordinator has every participant's first key generation (ChillDKG) message. These messages are public."""
 
     charter_digest: Bytes32
     session_id: Bytes32
@@ -246,7 +246,7 @@ class GrantRevoked(Body, frozen=True):
 
 
 class SignedRecord(Body, frozen=True):
-    """Partial signatures, stored before they are sent, with their session, used nonces and budget time.
+    """A node's partial signatures, stored before they are sent, with the session, nonces and time of signing.
 
     The record also holds what budgets and the wallet need (amounts, outpoints and the next unused address
     indexes), so that start-up does not have to parse the PSBT again.

@@ -20,13 +20,13 @@ class KeygenDealt(Body, frozen=True):
 
 
 class PoolMoved(Body, frozen=True):
-    """How far an air-gapped signer has used its pre-generated nonces. A nonce file that disagrees is not used."""
+    """A marker of an air-gapped signer's position in its pre-generated nonces, to detect an outdated nonce file."""
 
     mark: Bytes32
 
 
 class OfflineAnswerReceived(Body, frozen=True):
-    """A coordinator received an answer from this air-gapped signer, so later bundles go to that signer by default."""
+    """A coordinator heard from this air-gapped signer, making it a default recipient of later data to sign offline."""
 
     node: Bytes32
 

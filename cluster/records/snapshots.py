@@ -63,5 +63,5 @@ def unpacked(steps: bytes) -> Iterator[int]:
 
 
 def digest_of(hashes: Iterable[bytes]) -> bytes:
-    """Return the digest that commits a snapshot to the hashes of its retained records."""
+    """Return one digest over the hashes of the records that a snapshot lists for replay at start-up."""
     return tagged_hash("assent/snapshot", b"".join(hashes))

@@ -29,9 +29,9 @@ def snapshot_of(
     ended: Mapping[str, int] = NONE_ENDED,
     booked: Mapping[bytes, int] = NOTHING_BOOKED,
 ) -> SnapshotRecord:
-    """Return the snapshot to append at `head`, given the records that start-up currently replays.
+    """Build a snapshot record, which lists the records in `placed` that start-up must still replay (`needs`).
 
-    Raises ValueError if those records do not end at `head`, since records would then be lost.
+    Raises ValueError if `placed` does not end at the log's `head`, since later records would then be lost.
     """
     hashes: dict[int, bytes] = {}
     last = Head()

@@ -15,7 +15,7 @@ class SwapRecord(Body, frozen=True):
 
 
 class SwapLocked(Body, frozen=True):
-    """This node signed a spend of `outpoints` that locks funds for an invoice until block `timeout`.
+    """This node signed a spend of `outpoints` that funds a Lightning swap, refundable from block `timeout`.
 
     `ended` has the payment hashes of the wallet's swaps that are no longer open.
     """

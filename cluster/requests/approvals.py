@@ -70,7 +70,7 @@ def conditions_of(verdict: Verdict) -> Conditions:
 def consent_fault(
     consents: tuple[SignedMessage, ...], charter: Charter, charter_digest: bytes, wall_ms: int
 ) -> str | None:
-    """Return what is wrong with a charter's consents, or None if there is a valid one from every member."""
+    """Return why `consents` is not one valid agreement to the charter from every member, or None if it is."""
     if len(consents) != charter.n:
         return f"{len(consents)} consents for {charter.n} members"
     faults = (
@@ -125,7 +125,7 @@ def read_verdict(
 def read_approval(
     entry: OrderEntry, charter: Charter, request_id: bytes, spend_id: bytes, count: int, wall_ms: int
 ) -> Approval:
-    """Verify one signer's entry in an order to sign. Raises BadMessage without an approval and `count` live nonces."""
+    """Verify that a signer's entry in an order to sign has its approval and `count` nonces, or raise BadMessage."""
     opened_verdict = read_verdict(entry.verdict, charter, request_id, wall_ms)
     verdict = opened_verdict.body
     assert isinstance(verdict, Verdict)
@@ -142,7 +142,7 @@ def read_approval(
     if nonces_message.header.sender != opened_verdict.header.sender:
         raise BadMessage("order-nonces", "nonces and verdict are from different signers")
     if len(nonces.pubnonces) != count:
-        raise BadMessage("order-nonces", f"{len(nonces.pubnonces)} nonces for {count} signing tasks")
+        raise BadMessage("order-nonces", f"expected {count} nonces, got {len(nonces.pubnonces)}")
     if nonces.expires_at_ms < wall_ms:
         raise BadMessage("order-nonces-expired", "a signer's nonces have expired")
     participant = charter.participant(opened_verdict.header.sender)

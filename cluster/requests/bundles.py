@@ -30,7 +30,7 @@ _MAX_PSIGS = 3_400
 
 
 def max_quorums(inputs: int) -> int:
-    """Return for how many sets of co-signers an air-gapped signer can sign this many inputs in one round trip."""
+    """Return how many alternative quorums an air-gapped signer can sign for at once, given the number of inputs."""
     return min(MAX_QUORUMS, _MAX_PSIGS // inputs)
 
 
@@ -92,7 +92,7 @@ def read_reserved(
     if (body.node, message.header.request_id) != (node, request_id):
         raise BadMessage("bundle-mixed", "a node's part belongs to another bundle")
     if body.statement is not None and read_statement(body.statement, roster.cluster_id).node != node:
-        raise BadMessage("head-stranger", "a returned statement was not signed by the bundle's recipient")
+        raise BadMessage("head-stranger", "a log head in the bundle is not signed by its recipient")
     for seen in body.changes:
         if seen.consent is not None:
             open_inner(seen.consent, Kind.POLICY_CONSENT)

@@ -28,7 +28,7 @@ from taproot import (
 
 
 def prepared(psbt: bytes, wallet: Wallet, spend: Spend, route: Route, quorum: frozenset[int]) -> bytes:
-    """Return the PSBT with the fields needed to commit to nonces or sign in this quorum. Raises PsbtRefused."""
+    """Return the PSBT with the fields that an external signer in `quorum` needs to sign. Raises PsbtRefused."""
     return fill(psbt, wallet.public, spend, route.leaf_for(quorum))
 
 
@@ -98,7 +98,7 @@ def script_parts(
 def joined_in(
     wallet: Wallet, spend: Spend, route: Route, psbt: bytes
 ) -> tuple[tuple[SigningTask, ...], tuple[tuple[bytes, ...], ...]] | None:
-    """Return a quorum's signing tasks and complete signatures from a PSBT alone, or None if any are missing.
+    """Return (signing tasks, final signatures) from an externally signed PSBT, or None if no quorum has signed.
 
     No stored request is needed, because the PSBT from the external signer also contains the nodes' partial
     signatures. Raises PsbtRefused, or Blame for an invalid partial signature.

@@ -36,7 +36,7 @@ def drill_id(wallet_id: bytes, client: bytes, body: DrillRequest) -> bytes:
 
 
 def round_id(drill: bytes, number: int) -> bytes:
-    """Return the id of one round of a drill."""
+    """Return the id of one signing round of a drill (test signature)."""
     return tagged_hash("assent/drill/round/v1", drill, number.to_bytes(4, "big"))
 
 
@@ -73,7 +73,7 @@ def quorums_of(route: Route) -> tuple[frozenset[int], ...] | None:
 
 
 def next_signers(route: Route, ready: frozenset[int], proven: frozenset[int]) -> frozenset[int]:
-    """Choose a test round's signers from `ready`, with as many as possible not yet in `proven`. Empty if none help."""
+    """Choose the next test signature's signers from `ready`, favouring those not yet `proven`. Empty if none is new."""
     quorums = quorums_of(route)
     if quorums is None:
         return ready if len(ready) >= route.least and ready - proven else frozenset()
@@ -95,20 +95,20 @@ def proves(wallet: Wallet, drill: bytes, done: DrillRound) -> bool:
 
 
 def proven(wallet: Wallet, drill: bytes, rounds: Iterable[DrillRound]) -> frozenset[int]:
-    """Return the participants of all rounds that have a valid signature."""
+    """Return the participants who contributed to a valid test signature in any of these rounds."""
     return frozenset().union(*(done.participants for done in rounds if proves(wallet, drill, done)))
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One signer of a round, with the nonces from its signed message."""
+    """One signer of a drill (test signature): its participant index and public nonces."""
 
     participant: int
     pubnonces: tuple[bytes, ...]
 
 
 def signers_of(entries: Sequence[Entry]) -> tuple[Signer, ...]:
-    """Convert a round's entries to the signers of a session."""
+    """Convert the participants and nonces of a drill (test signature) to `Signer` values for a signing session."""
     return tuple(Signer(entry.participant, entry.pubnonces) for entry in entries)
 
 

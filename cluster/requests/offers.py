@@ -46,7 +46,7 @@ class Offers:
         return frozenset(pubnonce for signer in signers for pubnonce in signer.pubnonces)
 
     def quorums(self, route: Route) -> tuple[frozenset[int], ...] | None:
-        """Return the quorums that can sign now, preferred first, or None if any `route.least` or more nodes can."""
+        """Return the quorums that can sign now, preferred first. None means that any threshold of nodes can sign."""
         if route.quorums is None:
             return None
         if route.group.uses_nonces:

@@ -21,8 +21,8 @@ from policy.profile.wording import duration
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The fields that a change id commits to. `base_digest` is the active profile's digest, and `digest` the
-    new one's.
+    """The fields that are hashed into a policy change's id. `base_digest` is the digest of the active profile,
+    and `digest` is that of the proposed profile.
     """
 
     wallet_id: bytes

@@ -39,12 +39,12 @@ SPARE_SESSIONS = 30
 
 
 def max_sessions(charter: Charter) -> int:
-    """Return the most sessions of one request that a coordinator may order and a node signs for it."""
+    """Return the limit on signing attempts (sessions) for one request between one coordinator and one node."""
     return SPARE_SESSIONS + max(charter.n - charter.t, 0) + 1
 
 
 def used_up(charter: Charter, *, signed: int, ordered: int, coordinators: int) -> bool:
-    """Return True if a node must sign no more sessions of a request for one coordinator.
+    """Return True if a node has reached its limit of signing attempts (sessions) for a request and coordinator.
 
     `signed` counts all sessions that the node has signed for the request, and `ordered` those for this
     coordinator since the node started. Older sessions cannot be attributed to a coordinator, so even when
@@ -128,7 +128,7 @@ class _Failure:
 class RequestStore(Generic[W, T]):
     """The requests of one machine by id: in full (`whole`) or, once ended, as short summaries (`ended`).
 
-    A summary stays in memory for `kept_ms` after its request expires, and can then be archived by a snapshot.
+    A summary stays in memory for `kept_ms` after its request expires. From the next log snapshot it is only on disk.
     """
 
     def __init__(self, traced: Callable[[W], T], chain: RecordLog) -> None:
@@ -162,7 +162,7 @@ class RequestStore(Generic[W, T]):
         heapq.heappush(self._expiries, (until_ms, request_id))
 
     def reopen(self, request_id: bytes) -> None:
-        """Cancel the scheduled end of a failed request that was reopened."""
+        """Keep a failed request in full because it is open again, instead of reducing it to a summary later."""
         self._expiries = [expiry for expiry in self._expiries if expiry[1] != request_id]
         heapq.heapify(self._expiries)
 
@@ -182,7 +182,7 @@ class RequestStore(Generic[W, T]):
             yield heapq.heappop(self._expiries)[1]
 
     def sweep(self, wall_ms: int) -> None:
-        """End the failed requests whose retention has ended, unless they were reopened."""
+        """Reduce to summaries the failed requests that have been kept in full long enough and were not reopened."""
         for request_id in self.due(wall_ms):
             item = self.whole.get(request_id)
             if item is not None and item.state not in {StatusState.OPEN, *HALFWAY}:
@@ -250,21 +250,21 @@ class RequestStore(Generic[W, T]):
         raise NotImplementedError
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply one record to the state, live or during replay."""
+        """Update the stored requests from a new or replayed log record. Subclasses must implement this."""
         raise NotImplementedError
 
     def keeps(self, request_id: bytes) -> bool:
-        """Return True if a request will still be in memory after the next snapshot archives the ids in `chosen`."""
+        """Return True if a request stays in memory after the next log snapshot, which drops the ids in `chosen`."""
         return request_id in self.whole or (request_id in self.ended and request_id not in self.chosen)
 
     def put_away(self, snapshot: SnapshotRecord) -> None:
-        """Drop from memory the requests that the snapshot archives (`chosen`, which is empty during replay)."""
+        """Drop from memory the ended requests in `chosen` once a log snapshot is stored. They stay in the log."""
         for request_id in self.chosen:
             del self.ended[request_id]
         self.chosen, self.away = frozenset(), Counter(dict(snapshot.ended))
 
     def archived_counts(self) -> Counter[str]:
-        """Return the number of requests by state among those archived or chosen for archiving."""
+        """Count by state the ended requests that are only on disk, or will be after the next log snapshot."""
         return self.away + Counter(self.ended[request_id].state for request_id in self.chosen)
 
     def counts(self) -> Counter[str]:

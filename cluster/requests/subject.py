@@ -1,4 +1,4 @@
-"""The parsed form of a request: the spend in its PSBT, its signing tasks, and the ids that commit to them."""
+"""The parsed form of a request: the spend in its PSBT, the message to sign for each input, and their ids."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ class Subject:
 
     @property
     def count(self) -> int:
-        """The number of signing tasks, one per input."""
+        """The number of messages to sign (signing tasks), one per transaction input."""
         return len(self.spend.inputs)
 
     @property
@@ -88,11 +88,11 @@ class Subject:
 
     @property
     def fixed_tasks(self) -> tuple[SigningTask, ...] | None:
-        """The signing tasks, or None if they depend on who signs."""
+        """The message to sign for each input, or None if the messages depend on which participants sign."""
         return self.tasks(frozenset()) if self.route.is_fixed else None
 
     def tasks(self, participants: frozenset[int]) -> tuple[SigningTask, ...]:
-        """Return the signing tasks for these participants. Raises BadRequest if they cannot be computed."""
+        """Return what these participants must sign for each input. Raises BadRequest if that cannot be computed."""
         leaf = self.route.leaf_for(participants)
         name = "" if leaf is None else leaf.name
         if name not in self._tasks:
@@ -173,7 +173,7 @@ class Subject:
 
 
 class Signed(Struct, frozen=True):
-    """The signers of a request, and the signatures of each task in the form that `taproot.finish` takes."""
+    """The signers of a request, and each input's final signatures in the form that `taproot.finish` takes."""
 
     signatures: tuple[tuple[bytes, ...], ...]
     signers: tuple[int, ...]
@@ -190,7 +190,7 @@ def _as_bad_request() -> Iterator[None]:
 
 
 def joined(subject: Subject, parts: Iterable[SignerPart], added: Iterable[SignerPart]) -> Signed:
-    """Aggregate a partly signed request with the external signers' parts. Raises BadRequest or Blame.
+    """Combine nodes' and external signers' partial signatures into final ones. Raises BadRequest or Blame.
 
     Args:
         parts: every participant's part so far, as stored by the coordinator.
@@ -228,7 +228,7 @@ def ended(subject: Subject, parts: Sequence[SignerPart], cosigned: Cosigned) -> 
 
 
 def check_parts(subject: Subject, parts: Sequence[SignerPart]) -> None:
-    """Verify the nodes' parts of a session that external signers complete. Raises Blame, BadRequest or ValueError."""
+    """Verify nodes' partial signatures before external signers add theirs. Raises Blame, BadRequest or ValueError."""
     participants = frozenset(part.participant for part in parts)
     unique = len(participants) == len(parts)
     if not unique or not subject.route.admits(participants) or not participants - subject.route.nodes:
@@ -262,14 +262,14 @@ def parse_request(wallet: Wallet, message: Message) -> Subject:
 
 
 def describe(wallet: Wallet, body: Request, client: bytes) -> Subject:
-    """Parse a request body from `client` (an identity key), including its signing tasks. Raises BadRequest."""
+    """Parse a request from `client` (an identity key) and compute what each input must sign. Raises BadRequest."""
     subject = read_once(wallet, body, client)
     subject.tasks(frozenset())  # so that a request that cannot be signed is refused before it is judged
     return subject
 
 
 def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
-    """Parse a request body with one PSBT library, which is enough to send it. Raises BadRequest.
+    """Parse a request's PSBT with only one of the two PSBT libraries, which suffices for sending. Raises BadRequest.
 
     The second library cross-checks the PSBT when `Subject.tasks` is first called.
     """
