@@ -1,4 +1,4 @@
-"""Uniform Resources (UR) of type `bytes`: an endless series of QR codes, where later frames replace missed ones."""
+"""Encodes data as Uniform Resources (`ur:bytes`), an endless QR code series that decodes even if frames are missed."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Writer:
     def __init__(self, data: bytes, version: int = 27) -> None:
         fragment_bytes = (capacity(version) - _OVERHEAD_CHARS) // 2
         if fragment_bytes < 1:
-            raise ValueError("a UR frame needs version 4 or more")
+            raise ValueError("a UR frame needs QR version 4 or higher")
         self._message = _head(_BYTES, len(data)) + data
         self._checksum = zlib.crc32(self._message)
         self.count = ceil(len(self._message) / fragment_bytes)

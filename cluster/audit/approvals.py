@@ -127,7 +127,7 @@ def _check_reply(
 def _check_signing_record(
     run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, state: _State, result: Result
 ) -> bool:
-    """Check a signing record against the log before it. Return False if no transcript has its signing order."""
+    """Check that a node logged a request and approval before signing. Return False if no signing order is found."""
     if run.lacks_wallet(record.request_id):
         return True
     result.checked += 1
@@ -159,7 +159,7 @@ def _check_signing_record(
 
 
 def _order_fault(run: Run, chain: RecordLog, order: Order, record: SignedRecord, subject: Subject) -> str:
-    """Return why the signing order that a node answered is not a quorum of genuine approvals, or "" if it is one."""
+    """Return why the coordinator's signing order lacks a quorum of genuine approvals, or "" if it has one."""
     charter = subject.wallet.charter
     seats, ids, mine = [], [], None
     for entry in order.entries:
@@ -218,7 +218,7 @@ def _final_fault(run: Run, record: FinalRecord, signed: Signers, here: set[bytes
 
 
 def _check_verdicts(run: Run, result: Result) -> None:
-    """Check that each approval that a node sent was in its record log by the log head quoted in that verdict."""
+    """Check that each node had stored every approval that it sent, at or before the log height in that verdict."""
     approved: dict[bytes, list[tuple[RecordLog, dict[bytes, list[tuple[int, JudgedRecord]]]]]] = {}
     for chain in run.of_role("node"):
         judged: dict[bytes, list[tuple[int, JudgedRecord]]] = {}

@@ -72,10 +72,10 @@ def _calendar_period(window: Calendar, at_ms: int) -> tuple[int, ...]:
 
 
 class Bookings:
-    """Groups conflicting spends (such as fee bumps) under one input, so that a limit counts each group once.
+    """Groups spends that share an input (such as fee bumps), so that a spending limit counts each group once.
 
-    A spend joins the most recently used group whose input it also spends. Otherwise its lowest outpoint starts
-    a group.
+    Each group is identified by one input. A spend joins the most recently used group whose identifying input it
+    spends. If there is none, the spend starts a group identified by its lowest outpoint.
     """
 
     def __init__(self) -> None:
@@ -117,7 +117,7 @@ def breaches(rule: Velocity, spends: Sequence[Spend], part: dict[str, int]) -> I
 def _scopes(
     rule: Velocity, spends: Sequence[Spend], newest: Spend
 ) -> Iterator[tuple[list[int], bytes | None]]:
-    """Yield (spend indexes, recipient script or None) for each total of the rule that the newest spend adds to."""
+    """Yield the indexes of the spends that `rule` totals with `newest`, and the recipient if it totals by recipient."""
     everyone = range(len(spends))
     match rule.per:
         case None:

@@ -27,7 +27,7 @@ Session = tuple[bytes, int, bytes]
 
 @dataclass(frozen=True, slots=True)
 class _Ordered:
-    """What a coordinator asked to have signed in a drill (test signature): wallet, challenge and signers' nonces."""
+    """A coordinator's order to make a test signature (drill): the wallet, the message and the signers' nonces."""
 
     wallet: Wallet
     task: SigningTask
@@ -95,7 +95,7 @@ def _sessions(run: Run) -> dict[Session, _Ordered]:
 
 
 def _signers(wallet: Wallet, order: DrillOrder) -> Iterator[Signer]:
-    """Yield the signers of a drill's signing order, with the nonces from their own signed messages."""
+    """Yield each signer in an order for a test signature (drill), with the nonces from that signer's own message."""
     for signed in order.signers:
         try:
             message = open_inner(signed, Kind.DRILL_NONCES)

@@ -1,4 +1,4 @@
-"""Audit rule N1: every acknowledged request ended, and nothing was announced before it was stored.
+"""Audit rule N1: every acknowledged request ended, and requests and results were stored before being announced.
 
 A coordinator acknowledges a request by sending its first `Status`, and a node by storing the request. It is a
 violation if the request is still open although the machine was running a minute after the request expired. A
@@ -129,7 +129,7 @@ class _Written:
 
 
 def _relays_wallet_lists(status: Status) -> bool:
-    """Return True if `status` only relays the nodes' wallet lists, so its id names a query, not a signing request."""
+    """Return True if `status` answers a client's query for the nodes' wallets, and is not about a signing request."""
     return status.state == StatusState.RUNNING and any(node.heard is not None for node in status.nodes)
 
 

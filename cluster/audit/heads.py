@@ -62,7 +62,7 @@ def _check_log(chain: RecordLog, result: Result) -> None:
 
 
 def _check_copies(run: Run, result: Result) -> None:
-    """Compare each pair of databases of one machine, to tell an older copy or a rebuild from a fork."""
+    """Report a fork if two databases of one machine differ, unless one is an older copy or predates a rebuild."""
     for one, other in combinations(run.chains, 2):
         if one.identity != other.identity:
             continue
@@ -100,7 +100,7 @@ def _check_stated_heads(run: Run, result: Result) -> None:
 
 
 def _check_boots(run: Run, result: Result) -> None:
-    """Check that every boot id that a machine used has a start record in its log."""
+    """Check that each machine's log records the start of every process run (boot id) in which it sent messages."""
     explained: dict[bytes, set[bytes]] = {}
     for chain in run.of_role("node", "coordinator"):
         explained.setdefault(chain.identity, set()).update(chain.boots, lost_boots(run, chain.identity))

@@ -27,7 +27,7 @@ Challenge = tuple[bytes, int]
 
 @dataclass(slots=True)
 class _NonceUses:
-    """The challenges that each machine's nonces signed, and where each use was first found."""
+    """For each machine's nonce, the Schnorr challenges signed with it and the file where each was first found."""
 
     challenges: dict[tuple[bytes, bytes], dict[Challenge, tuple[str, int | None]]] = field(
         default_factory=dict
@@ -128,7 +128,7 @@ def _verifies(
 
 
 def _answered(run: Run, uses: _NonceUses) -> None:
-    """Add to `uses` each nonce that a partial signature in a transcript was made with, even if no record shows it."""
+    """Add to `uses` the nonces of all valid partial signatures in the transcripts, even if no node recorded them."""
     sessions: dict[bytes, tuple[Subject, tuple[Signer, ...]]] = {}
     for order, spoken in run.letters.orders.values():
         session = session_of(run, order, spoken.letter.header.request_id)

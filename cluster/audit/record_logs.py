@@ -97,8 +97,8 @@ class RecordLog:
         return None
 
     def succeeds(self, other: RecordLog) -> bool:
-        """Return True if this is a rebuilt coordinator's log and `other`, which shares no boot id, may be its
-        old one.
+        """Return True if `other` may be the log that this coordinator lost before it was rebuilt. That requires
+        the two logs to have no process start (boot id) in common.
         """
         return self.rebuilt_at is not None and not self.boots & other.boots
 

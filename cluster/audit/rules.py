@@ -13,6 +13,6 @@ from cluster.audit.spending import every_budget
 
 
 def audit(run: Run) -> Report:
-    """Check a run against every rule and return the report."""
+    """Check the record logs and messages in `run` against all six audit rules, and return the report."""
     rules = (every_end, every_record, every_nonce, every_budget, every_head, every_approval)
     return Report(tuple(rule(run) for rule in rules))

@@ -134,7 +134,7 @@ class Run:
         return self._subjects[key]
 
     def lacks_wallet(self, request_id: bytes) -> bool:
-        """Return True if the request's wallet cannot be verified, and a missing or lost database may be the reason."""
+        """Return True if the audit lacks the request's wallet and some machine's database is missing or lost."""
         signed = self._messages_of.get(request_id)
         if signed is None or header_of(signed[0].letter).wallet_id in self.wallets:
             return False
@@ -221,7 +221,7 @@ def _evidence(body: Body) -> tuple[SignedMessage, ...]:
 
 
 def _boot_of(signed: SignedMessage, boots: dict[bytes, set[bytes]]) -> None:
-    """Attribute a new boot id to a message's sender, if the signature is valid."""
+    """Record in `boots` which machine a message's boot id (process run) belongs to, if its signature is valid."""
     try:
         header = header_of(signed.letter)
         if header.boot_id not in boots:
@@ -232,7 +232,7 @@ def _boot_of(signed: SignedMessage, boots: dict[bytes, set[bytes]]) -> None:
 
 
 def _owner(source: ChainFile, bodies: list[Body], boots: dict[bytes, set[bytes]], roster: Roster) -> bytes:
-    """Identify a database's owner from the signed messages with its boot ids, or else from its public.json."""
+    """Return the identity key of a database's machine, from its public.json or the messages that the machine signed."""
     shown = {
         identity
         for body in bodies

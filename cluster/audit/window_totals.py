@@ -18,7 +18,7 @@ _Scope = bytes | str | None
 
 
 class RuleTotals:
-    """Running totals of one wallet's spends under one velocity rule, kept per recipient or initiator if it asks."""
+    """Running totals of one wallet's spends for one spending limit, split by recipient or initiator if the limit is."""
 
     def __init__(self, rule: Velocity) -> None:
         self.added = 0
@@ -28,7 +28,7 @@ class RuleTotals:
         self._newest: Sequence[_Totals] = ()
 
     def add(self, spend: Spend) -> None:
-        """Count the next spend."""
+        """Add the wallet's next signed spend to the running totals that it counts towards."""
         coin, costs = self._bookings.book(spend), self._costs(spend)
         self._newest = [self._scopes[scope] for scope in costs]
         for totals, sats in zip(self._newest, costs.values(), strict=True):
@@ -61,7 +61,7 @@ class _Group(NamedTuple):
 
 
 class _Totals:
-    """Running totals for one recipient, one initiator or all spends, from which expired spends are dropped."""
+    """Running totals of the spends in a limit's time window, for one recipient, one initiator or the whole wallet."""
 
     def __init__(self, rule: Velocity) -> None:
         self._window = rule.window

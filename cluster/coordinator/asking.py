@@ -56,11 +56,11 @@ class ProposalFanout:
             job.spared = frozenset()
 
     def due_ms(self, job: Job) -> int:
-        """Return the monotonic time at which the remaining nodes are asked."""
+        """Return the monotonic time at which to send the request to the nodes that were not asked at first."""
         return job.begun_at_ms + self._patience_ms
 
     def ended(self, job: Job, final: Final, turn: Turn) -> None:
-        """Announce a signed request to all nodes, and note its signers to ask first next time."""
+        """Notify all nodes that a request is signed, and remember its signers so as to ask them first next time."""
         agreed = self._agree(job, turn.now)
         if agreed:  # only a request with no delays adjusts the timeout
             took_ms = turn.now.monotonic_ms - job.begun_at_ms
@@ -79,8 +79,8 @@ class ProposalFanout:
         self.news.ended(job, final, turn)
 
     def _agree(self, job: Job, now: Now) -> bool:
-        """Return True if the nodes asked so far may still form a quorum, and none failed, timed out or did not
-        approve.
+        """Return True if the nodes asked so far may be enough to sign the request. Any failure, timeout or
+        verdict other than an approval makes this False.
         """
         if job.culprits or job.stalled or job.losses or job.doubts:
             return False

@@ -1,4 +1,4 @@
-"""Works out who has yet to reply to each pending item. Only push notifications use this; signing does not."""
+"""Works out who has yet to reply to each request, wallet proposal and policy change, for push notifications only."""
 
 from __future__ import annotations
 

@@ -38,8 +38,8 @@ class QuorumSelector:
         self._presence = presence
 
     def tiers(self, job: Job, now: Now) -> Iterator[list[bytes]]:
-        """Yield ever larger lists of candidate signers: responsive approving nodes, then also those that failed
-        before.
+        """Yield lists of nodes to pick signers from, best first. The first list has the responsive nodes that
+        approved the request, and later lists add approving nodes that failed in earlier sessions.
         """
         approving = [node for node in job.approving(now) if not self._presence.mismatched(node)]
         responsive = [
@@ -97,7 +97,7 @@ class QuorumSelector:
         )
 
     def _awaits_verdict(self, job: Job, now: Now) -> bool:
-        """Return True if a node that has not failed may approve soon, so that failed nodes need not be retried yet."""
+        """Return True if a healthy node may soon approve, so it is too early to retry nodes that failed to sign."""
         if job.lost_at_ms is None or now.monotonic_ms - job.lost_at_ms >= PATIENCE_MS:
             return False
         return any(

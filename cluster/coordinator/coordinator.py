@@ -120,7 +120,7 @@ class Coordinator:
                 self.head = head
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """Record this start and resend the messages for all open work."""
+        """Record that the coordinator has started, and resend the messages of open requests and key generations."""
         turn = self._turn(now, entropy)
         turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
         return self._end(turn)
@@ -143,7 +143,7 @@ class Coordinator:
         return self._end(self._turn(now, entropy))
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
-        """Archive ended requests in a snapshot, to bound memory use and start-up time (see `cluster.records`)."""
+        """Write a snapshot record so that restarts skip long-ended requests, which bounds memory and start-up time."""
         turn, jobs = self._turn(now, entropy), self.signing.jobs
         jobs.choose(now.wall_ms)
         if not turn.stored:  # a snapshot may cover only records that are already on disk
@@ -161,7 +161,7 @@ class Coordinator:
     # Internals.
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply a new or replayed record. Only this method may change state that survives a restart."""
+        """Pass a new or replayed log record to the handlers. Nothing else may change their durable state."""
         self.keygen.kept.apply(entry, wallet_id)
         self.signing.jobs.apply(entry, wallet_id)
         self.people.apply(entry)

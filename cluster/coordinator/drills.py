@@ -57,7 +57,7 @@ class _Drill:
 
     @property
     def proven(self) -> frozenset[int]:
-        """The participants that have signed in a completed round."""
+        """The indexes of the participants that have produced a test signature in a completed round of this drill."""
         return frozenset().union(*(done.participants for done in self.rounds))
 
 
@@ -90,7 +90,7 @@ class DrillHolder:
         self._advance(drill, turn)
 
     def tick(self, turn: Turn) -> int | None:
-        """Skip nodes that timed out, and return the next wake-up time."""
+        """Continue each drill (test signature) without the nodes that timed out. Return the next wake-up time."""
         for drill in self._drills.values():
             self._advance(drill, turn)
         open_ = [drill.since_ms + PATIENCE_MS for drill in self._drills.values() if drill.final is None]

@@ -48,7 +48,7 @@ class HeldWallets:
         self._unproven: dict[tuple[bytes, bytes], _Unproven] = {}
 
     def lacks(self, wallet_id: bytes) -> bool:
-        """Return True if no finished wallet has this id. A mere proposal does not count, as clients pick ids."""
+        """Return True if the coordinator has no spendable wallet with this id, ignoring wallet proposals."""
         known = self._keygens.wallets.get(wallet_id)
         return known is None or not known.may_sign
 
@@ -63,7 +63,7 @@ class HeldWallets:
             check_charter(charter, self._roster)
             wallet = read_wallet(charter, held.recovery_data, known_keys(self._keygens.wallets))
         except (ValueError, RosterError, KeygenError):
-            raise BadMessage("held-wallet", "not a valid wallet of this cluster") from None
+            raise BadMessage("held-wallet", "the node's copy is not a valid wallet of this cluster") from None
         known = self._keygens.wallets.get(charter.wallet_id)
         if known is not None and (known.may_sign or not held.acks):
             return
@@ -92,8 +92,8 @@ class HeldWallets:
                 del self._unproven[old]
 
     def acknowledged(self, message: Message, ack: bytes, turn: Turn) -> None:
-        """Count a member's acknowledgement of a wallet being restored. Any t of them include one from an honest
-        node.
+        """Count a member's signed acknowledgement of a wallet that is being restored from the nodes. The wallet
+        is stored once t (its threshold) members have acknowledged it, since at least one of them is honest.
         """
         charter = message.header.request_id
         offers = {offer: unproven for offer, unproven in self._unproven.items() if offer[0] == charter}
@@ -108,7 +108,7 @@ class HeldWallets:
         raise BadMessage("keygen-ack", "the acknowledgement is not for this recovery data")
 
     def _settle(self, offer: tuple[bytes, bytes], doubted: _Unproven, turn: Turn) -> None:
-        """Store the wallet once enough members have acknowledged it."""
+        """Store a wallet that is being restored from the nodes, once a threshold of its members has acknowledged it."""
         wallet, acks = doubted.wallet, doubted.acks
         if len(acks) < min(wallet.charter.t, wallet.charter.n):
             return
@@ -135,7 +135,7 @@ class HeldWallets:
         self._catch_up(wallet, turn)
 
     def _others(self, charter: Charter) -> list[Keygen]:
-        """Return the other proposals that use this wallet's id, which a compromised client can choose freely."""
+        """Return the other wallet proposals with this charter's wallet id. A compromised client can reuse an id."""
         same_id = (
             keygen for keygen in self._keygens.all.values() if keygen.charter.wallet_id == charter.wallet_id
         )
@@ -151,7 +151,7 @@ class HeldWallets:
         return False
 
     def receive_used(self, node: bytes, held: tuple[HeldWalletId, ...], turn: Turn) -> None:
-        """Store a node's report of used address indexes. An index counts once t nodes have reported it."""
+        """Store a node's report of used address indexes. An index is believed once a threshold of nodes agrees."""
         self._used[node] = {report.wallet_id: report for report in held}
         for report in held:
             wallet = self._keygens.wallets.get(report.wallet_id)

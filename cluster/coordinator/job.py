@@ -128,7 +128,7 @@ class Job:
         return self.subject.request_id
 
     def waits(self, now: Now) -> bool:
-        """Return True while new sessions are blocked because the nodes may still restore a session that was lost."""
+        """Return True while no signing session may start, because nodes may resend one that this coordinator lost."""
         return self.holds_until_ms is not None and now.monotonic_ms < self.holds_until_ms
 
     @property
@@ -146,7 +146,7 @@ class Job:
         return node in self.verdicts and self.verdicts[node][0].expires_at_ms <= now.wall_ms + NONCE_MARGIN_MS
 
     def wants_verdict(self, node: bytes, now: Now) -> bool:
-        """Return True if the node should be asked, because its verdict is missing, expiring or due for a refresh."""
+        """Return True if the node must be asked for a verdict: it has none, or it is expiring or due for renewal."""
         is_due = node in self.ask_again_at_ms and self.ask_again_at_ms[node] <= now.monotonic_ms
         return node not in self.spared and (node not in self.verdicts or self.stale(node, now) or is_due)
 
@@ -183,7 +183,7 @@ class Job:
         self.lost_at_ms = now.monotonic_ms
 
     def settle(self, node: bytes, session_id: bytes) -> None:
-        """Note the node's late reply to this session, so that it no longer counts as having left it unanswered."""
+        """Stop treating a node as unresponsive, now that it has replied to the signing session it left unanswered."""
         if node in self.debts and self.debts[node].session_id == session_id:
             del self.debts[node]
 
@@ -194,7 +194,7 @@ class Job:
         return node in self.nonces and self.nonces[node][0].expires_at_ms > now.wall_ms + NONCE_MARGIN_MS
 
     def nonces_follow(self, node: bytes, now: Now) -> bool:
-        """Return True if the node approved so recently that its nonces should arrive without a request."""
+        """Return True if the node has only just approved, so its nonces should arrive without being asked for."""
         approved_at_ms = self.approved_at_ms.get(node)
         return approved_at_ms is not None and now.monotonic_ms - approved_at_ms < NONCES_FOLLOW_MS
 

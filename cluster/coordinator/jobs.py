@@ -43,10 +43,10 @@ _STATES = {"refused": State.REFUSED, "request-expired": State.EXPIRED}  # keyed 
 
 @dataclass(slots=True)
 class JobTrace(Trace):
-    """The outcome of an ended request or, if `request` is set, a request that is stored but not yet parsed.
+    """A compact entry for a signing request that has ended or, if `request` is set, has not been parsed yet.
 
-    `next_indexes` are the wallet's next unused address indexes when the request arrived. Parsing uses them, so
-    that it always recognises the same outputs as the wallet's own.
+    `next_indexes` are the wallet's next unused address indexes when the request arrived. They are saved so that
+    parsing the request at any later time recognises the same outputs as the wallet's own.
     """
 
     request: SignedMessage | None = None
@@ -66,7 +66,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         self._last_invalid: dict[bytes, bytes] = {}
 
     def open(self) -> list[Job]:
-        """Return the open jobs, oldest first."""
+        """Return the open signing requests, oldest first."""
         return [job for job in self.whole.values() if job.state == State.OPEN]
 
     def has_capacity(self, client: bytes, wall_ms: int) -> bool:
@@ -74,11 +74,11 @@ class Jobs(RequestStore[Job, JobTrace]):
         return len(self.open()) < MAX_OPEN and not self.crowded(client, wall_ms)
 
     def given_before(self, job: Job) -> tuple[SignerPart, ...]:
-        """Return any partial signatures already sent to this client for the same spend and external cosigner
-        nonces.
+        """Return the nodes' partial signatures from an earlier request that `job` repeats, or () if there is
+        none.
 
-        The caller reuses them, because a cosigner that signed two different sets with one nonce would leak its
-        key.
+        A repeat has the same client, spend and external cosigner nonces. It must get the same partial
+        signatures, because a cosigner that completed two different sessions with one nonce would leak its key.
         """
         for other in self.waiting(job):
             quorum = frozenset(part.participant for part in other.parts)
@@ -89,7 +89,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         return ()
 
     def waiting(self, job: Job) -> list[Job]:
-        """Return the other requests for the same spend that are waiting for a cosigner."""
+        """Return the other requests for the same transaction as `job` that are waiting for an external cosigner."""
         return [
             other
             for other in self.whole.values()
@@ -112,12 +112,12 @@ class Jobs(RequestStore[Job, JobTrace]):
         return Jobs(self._wallets, self.chain)
 
     def choose(self, wall_ms: int) -> None:
-        """Select the ended requests that the next snapshot archives."""
+        """Select the long-expired ended requests that the next snapshot of the record log will drop from memory."""
         since_ms = wall_ms - self.kept_ms
         self.chosen = frozenset(i for i, trace in self.ended.items() if trace.expires_at_ms < since_ms)
 
     def needs(self, entry: Body) -> bool:
-        """Return True if the next snapshot must keep this record, because a restart needs it."""
+        """Return True if a restart must still replay this log record, so the next snapshot may not leave it out."""
         match entry:
             case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
@@ -196,8 +196,8 @@ class Jobs(RequestStore[Job, JobTrace]):
         )
 
     def _fail(self, request_id: bytes, code: str, at_ms: int) -> None:
-        """Mark a request as failed and count it once against its client's quota. A parsed request is kept for
-        an hour.
+        """Mark a request as failed, and count the failure once against its client's quota. If the request was
+        already parsed, its full state stays in memory for another hour.
         """
         item = self._item(request_id)
         is_new = item.state in {State.OPEN, State.COSIGNING}

@@ -288,8 +288,8 @@ class KeygenHandler:
                 self._replies.brief(keygen, index, node, turn)
 
     def receive_stages(self, node: bytes, wallets: tuple[WalletState, ...], turn: Turn) -> None:
-        """Resend the final key generation message for each complete wallet that a node's `Hello` lists as
-        unfinished.
+        """Resend the final key generation message to a node that missed it. `wallets` is from the node's
+        `Hello`, and shows which completed wallets the node still considers unfinished.
         """
         for state in wallets:
             for keygen in self.makings.values():

@@ -136,7 +136,7 @@ class KeygenReplies:
         keygen: Keygen,
         turn: Turn,
     ) -> None:
-        """Send a message about this key generation immediately, without the retry interval."""
+        """Send a message now, with this key generation's wallet id, charter digest and session id in its header."""
         turn.send(
             kind,
             addressee,

@@ -161,8 +161,8 @@ class Keygens:
         )
 
     def _acknowledged(self, wallet_id: bytes, ack: bytes) -> None:
-        """Apply one acknowledgement of a restored wallet. The other members are asked until all have
-        acknowledged it.
+        """Add one member's signed acknowledgement to a wallet that was restored from the nodes. The coordinator
+        keeps asking the remaining members for theirs.
         """
         wallet, keygen = self.wallets[wallet_id], self.of_wallet(wallet_id)
         for participant in wallet.acknowledging([ack]):
@@ -187,7 +187,7 @@ class Keygens:
         )
 
     def listed(self, *, whole: bool) -> tuple[bytes, ...]:
-        """Return the ids of the newest spendable wallets or, if `whole`, only those that every member acknowledged."""
+        """Return the ids of the newest spendable wallets. With `whole`, omit any that a member has not acknowledged."""
         made = (item for item in self.all.values() if item.stage in {Stage.MADE, Stage.COMPLETE})
         wallets = [self.wallets[item.charter.wallet_id] for item in made]
         usable = [item.wallet_id for item in wallets if item.may_receive or (item.may_sign and not whole)]

@@ -1,6 +1,6 @@
-"""Holds messages for nodes that are offline: each sender's latest one per subject, with the nodes' receipts.
+"""Keeps messages for delivery to offline nodes, and tracks which nodes have confirmed receiving each message.
 
-The messages are approvers' replies to requests, their consents to policy changes, and wallet freezes.
+It keeps each sender's latest reply to a request, consent to a policy change, and freeze of a wallet.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Mailbox:
         return self.of(kind).get(subject_id, {})
 
     def put(self, message: Message, subject_id: bytes) -> Mail:
-        """Store a message with no receipts, replacing its sender's earlier one on the subject."""
+        """Store a message as not yet delivered, replacing its sender's earlier one of this kind about `subject_id`."""
         by_sender = self._mail.setdefault(message.header.kind, {}).setdefault(subject_id, {})
         old = by_sender.get(message.header.sender)
         mail = by_sender[message.header.sender] = Mail(message, 1 if old is None else old.count + 1)

@@ -1,7 +1,7 @@
-"""Notifies nodes of signed payments. A node that was not asked to sign gets the transaction, then the request.
+"""Notifies nodes of signed payments, so that even those not asked to sign learn of every payment.
 
-During a burst of payments, notifications are batched so that such a node wakes and syncs its disk once per
-batch.
+A node that was not asked gets the signed transaction first and then the client's request. During a burst of
+payments, notifications are batched so that such a node wakes and syncs its disk once per batch.
 """
 
 from __future__ import annotations
@@ -54,8 +54,8 @@ class PaymentNotifier:
             self.send_to_all(turn)
 
     def before_asking(self, nodes: Container[bytes], turn: Turn) -> None:
-        """Send the batched notifications now if any is for one of `nodes`, so that its policy sees all past
-        payments.
+        """Flush the queued notifications of signed payments if any is for one of `nodes`. Those nodes are about
+        to judge a new request, and their policies must count all earlier payments.
         """
         if any(node in nodes for job in self._batch for node in job.spared):
             self.send_to_all(turn)

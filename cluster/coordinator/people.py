@@ -134,7 +134,7 @@ class PeopleHandler:
             self._receive(message, body, job, turn)
 
     def _receive(self, message: Message, body: ApproverReply, job: Job, turn: Turn) -> None:
-        """Store and relay a reply if it is newer than the stored one. A rejection wins a tie."""
+        """Store and relay an approver's reply if it is their newest. At equal timestamps, a rejection wins."""
         old = self._replies.get(job.subject.request_id, {}).get(message.header.sender)
         if old is None or (body.said_at_ms, not body.yes) > (_body(old).said_at_ms, not _body(old).yes):
             turn.store(ApproverReplyRecord(turn.now.wall_ms, message.signed, 0), job.subject.wallet.wallet_id)
@@ -168,7 +168,7 @@ class PeopleHandler:
 
     @property
     def busy(self) -> bool:
-        """True while any approver's reply, with the nodes' receipts for it, is still kept in memory."""
+        """True if the coordinator still has any approver's reply in memory for relaying to the nodes."""
         return bool(self._replies)
 
     def who_replied(self, request_id: bytes) -> frozenset[bytes]:
@@ -204,7 +204,7 @@ class PeopleHandler:
         return self._checked_at_ms + REPEAT_MS if self._replies else None
 
     def greeted(self, node: bytes) -> None:
-        """Schedule all replies for resending to a node that restarted or reconnected, in case it was rolled back."""
+        """Arrange to resend all approvers' replies to a node that restarted or reconnected and may have lost them."""
         for replies in self._replies.values():
             for reply in replies.values():
                 reply.receipts.pop(node, None)

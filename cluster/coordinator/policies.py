@@ -51,7 +51,7 @@ _DAY_MS = 24 * 3_600_000
 
 @dataclass(slots=True)
 class _Announced:
-    """The latest announcement of a policy change and, once it has ended, the message that says so."""
+    """A node's latest announcement of a policy change. `ended` is the node's notice that the change is over."""
 
     terms: Terms
     letter: Message
@@ -61,7 +61,7 @@ class _Announced:
 
 
 class PolicyForwarder:
-    """Relays nodes' policy change announcements to other nodes and approvers, and their consents back."""
+    """Relays a node's policy change announcement to the other nodes and approvers, and their replies to that node."""
 
     def __init__(self, roster: Roster, mailbox: Mailbox, offline: Container[bytes] = ()) -> None:
         """Start with no announcements. `offline` holds the air-gapped signers, whose announcements are kept longer."""
@@ -203,7 +203,7 @@ class PolicyForwarder:
                 self._relay(reply.letter, node, turn)
 
     def _add(self, message: Message, at_ms: int, *, is_written: bool = False) -> None:
-        """Add an announcement, replacing its node's earlier one for the same wallet id."""
+        """Keep a node's policy change announcement, replacing that node's earlier one for the same wallet."""
         terms, header = terms_of(message), message.header
         until_ms = min(
             header.expires_at_ms, at_ms + (ROUND_TRIP_MS if header.sender in self._offline else RETENTION_MS)
@@ -260,7 +260,7 @@ class PolicyForwarder:
         return [body.person]
 
     def _ended(self, message: Message, turn: Turn) -> list[bytes]:
-        """Note that a node's change has ended, and return the approvers who replied to it, to be notified."""
+        """Mark a node's policy change as ended. Return the approvers who replied to it and must now be notified."""
         body = message.body
         assert isinstance(body, PolicyEnded)
         node, announced = message.header.sender, self._find(body.change_id)

@@ -35,7 +35,7 @@ class Presence:
         self._wrong_clocks: dict[bytes, SignedMessage] = {}
 
     def receive_clock(self, message: Message, wall_ms: int) -> None:
-        """Keep a node's heartbeat as evidence if its clock is so far off that messages expire on arrival."""
+        """Keep a node's heartbeat as proof of a wrong clock if its time is off by more than MESSAGE_LIFE_MS."""
         if isinstance(message.body, Heartbeat):
             self._wrong_clocks.pop(message.header.sender, None)
             is_wrong = abs(message.body.clock_ms - wall_ms) > MESSAGE_LIFE_MS
@@ -47,7 +47,7 @@ class Presence:
         return self._wrong_clocks.get(who)
 
     def heard(self, who: bytes, boot_id: bytes, now_ms: int) -> bool:
-        """Note a message from a peer. Return True if its boot id shows a new start."""
+        """Note that a peer sent a message. Return True if the peer is new or its boot id shows that it restarted."""
         seen = self._seen.get(who)
         if seen is not None and now_ms - seen.started_at_ms < RESTART_EVERY_MS:
             seen.heard_at_ms = now_ms
@@ -80,8 +80,8 @@ class Presence:
         return seen.hello if seen is not None else None
 
     def may_restore(self, wallet_id: bytes, roster: Roster) -> bool:
-        """Return True if some node may still send a copy of this lost wallet: it lists the wallet or has sent
-        no `Hello`.
+        """Return True if some node may have a copy of a wallet that this coordinator lost. That is any node
+        whose `Hello` lists the wallet, or that has not sent a `Hello` yet.
         """
         hellos = [self.hello(node.identity) for node in roster.nodes]
         return any(

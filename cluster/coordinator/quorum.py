@@ -14,8 +14,8 @@ MAX_SEARCHED = 8
 
 
 class Candidate(Struct, frozen=True):
-    """A node that is ready to sign: its role and policy (`seat`), its conditions on co-signers, and whom it
-    distrusts.
+    """A node that is ready to sign. `seat` is its role and policy digest, `conditions` is what its policy
+    demands of co-signers, and `doubts` lists the nodes that it refuses to sign with.
     """
 
     node: bytes
@@ -25,10 +25,10 @@ class Candidate(Struct, frozen=True):
 
 
 def choose(candidates: list[Candidate], t: int) -> tuple[bytes, ...] | None:
-    """Return a set of at least `t` candidates whose conditions all hold, preferring earlier ones, or None.
+    """Return `t` or more candidates that meet each other's conditions, preferring those listed first, or None.
 
-    The search starts with the first `t` and adds candidates that meet their conditions. If a member cannot be
-    satisfied, one candidate is dropped and the search restarts, so it ends within len(candidates) rounds. If
+    The search starts with the first `t` and adds candidates until every member's conditions hold. If that is
+    impossible, one candidate is dropped and the search restarts, so it ends within len(candidates) rounds. If
     that fails and there are at most MAX_SEARCHED candidates, every set is tried.
     """
     pool = list(candidates)
@@ -72,7 +72,7 @@ def _nodes(chosen: list[Candidate]) -> tuple[bytes, ...]:
 
 
 def _grow(chosen: list[Candidate], pool: list[Candidate]) -> Candidate | None:
-    """Extend `chosen` from `pool` until all conditions hold. Return a member that cannot be satisfied, or None."""
+    """Add nodes from `pool` to `chosen` to meet all co-signer conditions. Return any node left unsatisfied."""
     while True:
         unsatisfied = next((c for c in chosen if _is_unsatisfied(c, chosen)), None)
         if unsatisfied is None or _distrusted(unsatisfied, chosen):
@@ -107,7 +107,7 @@ def _distrusted(candidate: Candidate, chosen: list[Candidate]) -> list[Candidate
 
 
 def _to_drop(unsatisfied: Candidate, chosen: list[Candidate], pool: list[Candidate]) -> Candidate:
-    """Return the candidate to drop: the unsatisfied node or one that it distrusts, whichever has more conflicts."""
+    """Return the node to leave out: `unsatisfied` or a node it refuses to sign with, whichever has more conflicts."""
 
     def pairs(one: Candidate) -> int:
         return sum(one.node in other.doubts or other.node in one.doubts for other in pool)

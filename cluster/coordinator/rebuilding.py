@@ -1,9 +1,9 @@
 """Restores a new or wiped coordinator's state from the nodes.
 
-Nodes list what they hold, and the coordinator requests what it lacks, a few items at a time. Everything is
+Each node lists its wallets and requests, and the coordinator fetches the missing ones, a few at a time. All are
 verified: a wallet by its members' acknowledgements, a request by its client's signature, a reply by its
-approver's signature, and a result by finalising the transaction. A flooding node is asked for no more than any
-other, and can make the coordinator store only what an enrolled client signed, within that client's quota.
+approver's signature, and a result by finalising the transaction. A node that floods the coordinator gets no
+extra queries, and can make it store only what an enrolled client signed, within that client's quota.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ REPEAT_MS = 2_000
 
 @dataclass(frozen=True, slots=True)
 class _Asked:
-    """The node that was asked for an item, and the time until which no other node is asked."""
+    """A pending fetch of a lost wallet or request from `node`. No other node is asked for it before `until_ms`."""
 
     node: bytes
     until_ms: int
@@ -108,10 +108,10 @@ class RebuildingHandler:
             self._lists[node] = HeldList(tuple(lost), held.requests)
 
     def vouch(self, question: Message, turn: Turn) -> None:
-        """Send a client each node's recent signed report of used addresses, and ask for a new report where it
-        is stale.
+        """Send a client each node's signed list of wallets and used addresses. If a node's list is stale, ask
+        that node for a new one instead.
 
-        A node that runs release 1 of Assent ignores the request for a new report.
+        A node that runs release 1 of Assent ignores the request for a new list.
         """
         for node, (signed, heard_at_ms) in self._signed_lists.items():
             if turn.now.monotonic_ms - heard_at_ms > FRESH_MS:
@@ -121,7 +121,7 @@ class RebuildingHandler:
                 turn.reply(question, Kind.STATUS, Status(StatusState.RUNNING, (), (status,)))
 
     def tick(self, turn: Turn) -> int | None:
-        """Request overdue items again, and return the next wake-up time."""
+        """Ask again for lost wallets and requests that a node did not send in time. Return the next wake-up time."""
         now_ms = turn.now.monotonic_ms
         late = {item_id: entry.node for item_id, entry in self._asked.items() if entry.until_ms <= now_ms}
         for item_id, node in late.items():
@@ -135,18 +135,18 @@ class RebuildingHandler:
         return now_ms + REPEAT_MS if self._asked else None
 
     def _was_asked(self, item_id: bytes, message: Message) -> None:
-        """Raise BadMessage unless this wallet or request was asked of the sender. One late reply is still accepted."""
+        """Raise BadMessage unless we asked the sender for this wallet or request. One late reply is accepted."""
         node, asked = message.header.sender, self._asked.get(item_id)
         if asked is not None and asked.node == node:
             del self._asked[item_id]
         elif item_id in self._overdue.get(node, ()):
             self._overdue[node].remove(item_id)
         else:
-            raise BadMessage("held-unasked", "the item was not requested from this node")
+            raise BadMessage("held-unasked", "this node was not asked for that wallet or request")
         self._forget(node, item_id)
 
     def _forget(self, node: bytes, item_id: bytes) -> None:
-        """Stop asking this node for an item, unless it lists the item again."""
+        """Stop asking this node for the wallet or request with this id, until the node lists it again."""
         held = self._lists[node]
         self._lists[node] = HeldList(
             tuple(entry for entry in held.wallets if entry.wallet_id != item_id),

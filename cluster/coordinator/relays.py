@@ -118,7 +118,7 @@ class HeadForwarder:
         return next(reversed(self._newest.get(node, {}).values()), None)
 
     def _beat(self, message: Message, turn: Turn) -> None:
-        """Keep a heartbeat and schedule its answer."""
+        """Keep a node's heartbeat, and schedule a reply that carries the other nodes' heartbeats."""
         node = message.header.sender
         kept = self._newest.setdefault(node, {})
         kept.pop(message.header.boot_id, None)
@@ -128,7 +128,7 @@ class HeadForwarder:
         self._answer_at_ms.setdefault(node, turn.now.monotonic_ms + ANSWER_AFTER_MS)
 
     def tick(self, turn: Turn) -> int | None:
-        """Answer the heartbeats that are due, and return the next monotonic wake-up time."""
+        """Send the other nodes' heartbeats to each node whose reply is due. Return the next monotonic wake-up time."""
         for node in [node for node, at_ms in self._answer_at_ms.items() if at_ms <= turn.now.monotonic_ms]:
             del self._answer_at_ms[node]
             self._answer(node, turn)

@@ -63,7 +63,7 @@ class Sessions:
                 return
 
     def _gather(self, job: Job, nodes: list[bytes], turn: Turn) -> None:
-        """Start a session with a quorum among `nodes` if it has nonces, or else request them."""
+        """Start a signing session if a quorum among `nodes` has sent nonces. Otherwise ask for the missing nonces."""
         now = turn.now
         ready = [node for node in job.arrivals if node in nodes and job.has_nonces(node, now)]
         chosen = self._choice.quorum(job, ready, now)
@@ -220,8 +220,8 @@ class Sessions:
         self._replies.send_to_client(job, job.subject.client, turn)
 
     def held_parts(self, job: Job, message: Message, held: HeldParts, turn: Turn) -> None:
-        """Accept a node's copy of its partial signatures in a lost session, and restore the session once all
-        have come.
+        """Accept a node's copy of its partial signatures for a signing session that this coordinator lost. The
+        session is restored once every node in it has sent its copy.
         """
         subject, session_id = job.subject, message.header.session_id
         me = subject.wallet.charter.participant(message.header.sender)
@@ -278,8 +278,8 @@ class Sessions:
             self.close(job, bad.code, turn)
 
     def _end(self, job: Job, final: Final, turn: Turn) -> None:
-        """Store the signed transaction as the result of this request and of any same-spend request awaiting a
-        cosigner.
+        """Store the signed transaction as the result of this request. Other requests for the same transaction
+        that are waiting for an external cosigner get the same result.
         """
         for affected in (job, *self._jobs.waiting(job)):
             self._end_one(affected, final, turn)
@@ -319,11 +319,11 @@ class Sessions:
         turn.store(record, job.subject.wallet.wallet_id)
 
     def lost(self, job: Job, node: bytes, turn: Turn, about: bytes = NO_ID) -> None:
-        """Abandon the current session if `node` cannot finish it, and prefer other nodes next time. Nobody is
-        blamed.
+        """Abandon the current signing session, which `node` cannot finish, and prefer other signers from now
+        on.
 
-        If the cause is that `node` refuses to sign with the node `about`, then `about` is set aside instead.
-        That happens only for the first peer that `node` refuses in this request.
+        This does not count as misbehaviour. If `node` refuses to sign with the node `about`, then `about` is
+        the one avoided in later sessions, but only if it is the first peer that `node` refused in this request.
         """
         job.nonces.pop(node, None)
         session = job.current
@@ -335,7 +335,7 @@ class Sessions:
             self.pass_over(job, session, [about if first else node], turn)
 
     def pass_over(self, job: Job, session: Session, nodes: Iterable[bytes], turn: Turn) -> None:
-        """Abandon a session because of these nodes, and set them aside until they reply to it."""
+        """Abandon a signing session that `nodes` did not complete, and avoid choosing them until they reply to it."""
         session.open = False
         for node in nodes:
             job.lose(node, session.session_id, turn.now)

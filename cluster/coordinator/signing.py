@@ -115,7 +115,7 @@ class SigningHandler:
         )
 
     def _decline(self, header: Header, code: str, turn: Turn) -> None:
-        """Reject a request, or reply `Busy` if the error may only mean that our list of used addresses is outdated."""
+        """Reject a request, or tell the client to retry if our outdated address indexes may be the cause."""
         if code in BEHIND:
             self._busy(header, turn)
         else:
@@ -196,9 +196,7 @@ class SigningHandler:
         if job.subject.wallet.charter.participant(node) is None:
             raise BadMessage("request-stranger", "the sender is not a member of the request's wallet")
         if message.header.wallet_id != job.subject.wallet.wallet_id:
-            raise BadMessage(
-                "letter-wallet", "wrong wallet id; nodes would reject a signing order with this message"
-            )
+            raise BadMessage("letter-wallet", "the message's wallet id differs from that of its request")
         if job.state != State.OPEN:
             if isinstance(message.body, PartialSignatures):  # a late signature still counts
                 self.sessions.psigs(job, message, message.body, turn)
@@ -279,7 +277,7 @@ class SigningHandler:
                 "the nonces already belong to a signing session and cannot be used for a new one",
             )
         if len(body.pubnonces) != job.subject.nonce_count:
-            raise BadMessage("nonces-count", "expected one nonce per signing task")
+            raise BadMessage("nonces-count", "wrong number of nonces for the request's inputs")
         if not job.subject.route.group.nonces_valid(body.pubnonces):
             if node not in job.culprits:
                 job.culprits[node] = "nonces-invalid"

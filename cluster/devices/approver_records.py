@@ -41,7 +41,7 @@ class ApproverRecords:
         return book
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Update the state from one record."""
+        """Update the approver's stored wallets and replies from one record of its log."""
         match entry:
             case WalletRecord():
                 charter = decode(entry.charter, Charter)

@@ -35,7 +35,7 @@ class ClientRequest:
     parts: tuple[SignerPart, ...] = ()
 
     def apply(self, entry: Body) -> None:
-        """Update the request from a record, either newly written or replayed from the log."""
+        """Update the request's outcome (partly signed, signed or closed) from one record of the client's log."""
         match entry:
             case CosigningRecord(parts=parts):
                 self.parts = parts

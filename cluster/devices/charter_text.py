@@ -35,7 +35,7 @@ _HELP = (
 
 @dataclass(frozen=True, slots=True)
 class Parts:
-    """A new wallet's external keys (`outsiders`), recovery leaves and key-path quorum (`favourite`, as indexes)."""
+    """A new wallet's parsed external keys, recovery leaves and key-path signers (participant indexes, `favourite`)."""
 
     outsiders: tuple[Outsider, ...] = ()
     leaves: tuple[LeafPlan, ...] = ()
@@ -43,7 +43,7 @@ class Parts:
 
     @property
     def cosigning(self) -> int:
-        """The number of external keys that are cosigners, as opposed to heirs."""
+        """The number of external keys that cosign ordinary payments, rather than appear only in recovery leaves."""
         return sum(outsider.cosigns for outsider in self.outsiders)
 
 
@@ -82,7 +82,7 @@ class Shape:
 
     @property
     def spec(self) -> str:
-        """The specification versions that this program uses for the scheme."""
+        """The specification versions that this program implements for the wallet's signing scheme (FROST or MuSig2)."""
         return spec_of(self.scheme)
 
     def favourite(self, members: int) -> tuple[int, ...]:

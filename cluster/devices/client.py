@@ -77,7 +77,7 @@ class Client(Device):
     FAILOVER_CODES = frozenset({"final-invalid", "parts-invalid", "keygen-acks", "status-verdict"})
 
     def __init__(self, *, book: ClientWallets, **enrolled: Unpack[Enrolled]) -> None:
-        """Resume from the state in `book` (see `ClientWallets.of`)."""
+        """Create a client with the wallets in `book`, which `ClientWallets.of` loads from its record log."""
         super().__init__(**enrolled)
         self.book = book
         self.signing: dict[bytes, SigningView] = {}
@@ -197,7 +197,7 @@ class Client(Device):
         return trial, self._said(turn)
 
     def look_for_wallets(self, now: Now, entropy: bytes) -> tuple[WalletSearch, Step]:
-        """Ask every coordinator for the cluster's wallets. The results arrive in the returned search."""
+        """Ask every coordinator for the cluster's wallets. The returned `WalletSearch` collects the replies."""
         turn = self._turn(now, entropy)
         self.search = WalletSearch(self.roster, turn.random(), self._turning.all)
         self.search.ask(turn)
@@ -254,7 +254,7 @@ class Client(Device):
         return any(view.open for view in self.signing.values()) or any(drilled)
 
     def _turned(self) -> None:
-        """Mark unfinished requests as unsent, so that the next coordinator receives the identical messages."""
+        """After a failover, mark open requests and wallet proposals for resending unchanged to the new coordinator."""
         for view in self.signing.values():
             if view.open:
                 view.reset_claims()
@@ -387,7 +387,7 @@ class Client(Device):
         return drill.whole or (sender == self.coordinator and self._asked_all(drill))
 
     def _asked_all(self, view: SigningView | DrillView) -> bool:
-        """Note a failure at the current coordinator. Return True if all were tried; otherwise fail over to the next."""
+        """Note that this coordinator reported a failure. Return True if all have been tried, or schedule a failover."""
         since = view.given_up_by.setdefault(self.coordinator, self._turning.turned)
         if since < self._turning.turned or len(view.given_up_by) == len(self._turning.all):
             return True

@@ -61,7 +61,7 @@ class NodeView:
         return self.verdict is not None and self.verdict.decision is Decision.REFUSE
 
     def clock_off_ms(self, wall_ms: int) -> int:
-        """Return how far an online node's clock is ahead of ours, or 0 if the offset is within a message's lifetime."""
+        """Return how many ms an online node's clock is ahead of ours, or 0 if it is off by at most MESSAGE_LIFE_MS."""
         off_ms = 0 if self.beat is None or self.reach != "online" else self.beat.clock_ms - wall_ms
         return off_ms if abs(off_ms) > MESSAGE_LIFE_MS else 0
 
@@ -70,9 +70,9 @@ class NodeView:
 class SigningView:
     """A client's view of one signing request.
 
-    `given_up_by` maps each coordinator that reported a failure to the number of failovers before that report.
-    `fault` is set if the two independent PSBT parsers disagree about the request; no reply is accepted after
-    that.
+    `given_up_by` holds the coordinators that reported the request as failed, each with the client's failover
+    count at the time. `fault` is set if the two independent PSBT parsers disagree about the request; no reply
+    is accepted after that.
     """
 
     asked: ClientRequest
@@ -121,7 +121,7 @@ class SigningView:
 
     @property
     def open(self) -> bool:
-        """True until the request fails or valid signatures arrive. An unproven `final` status does not count."""
+        """True until the request fails or valid signatures arrive, even if the coordinator claims that it is signed."""
         return self.final is None and not self.parts and self.state not in ENDED
 
     @property
@@ -213,7 +213,7 @@ class KeygenView:
 
 @dataclass(slots=True)
 class ClusterView:
-    """Which nodes the coordinator reports as online. `greeted` is set by its `Hello`; earlier messages may be stale."""
+    """The coordinator's report of which nodes are online. It may be stale until its `Hello` arrives (`greeted`)."""
 
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     heard: bool = False
@@ -251,11 +251,10 @@ def receive_nodes(
 
 @dataclass(slots=True)
 class DrillView:
-    """A client's view of one drill (test signature). `said` holds the result code from each node's signed
-    reply.
+    """A client's view of one drill (test signature).
 
-    `given_up_by` maps each coordinator that reported an incomplete drill to the number of failovers before that
-    report.
+    `said` holds the result code from each node's signed reply. `given_up_by` holds the coordinators that
+    reported the drill as incomplete, each with the client's failover count at the time.
     """
 
     wallet: Wallet

@@ -62,7 +62,7 @@ class Proposed:
 
     @property
     def stage(self) -> str:
-        """The wallet's stage: `complete` once every member has acknowledged its backup, and `copied` before that."""
+        """`complete` once every member has acknowledged the wallet's backup, and the stage name `copied` until then."""
         return "complete" if self.wallet is not None and self.wallet.may_receive else "copied"
 
 
@@ -125,7 +125,7 @@ class ClientWallets:
         return [p for p in self.proposed.values() if p.charter.wallet_id == wallet_id][-1]
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Update the wallets from one record."""
+        """Update the client's wallets and wallet proposals from one record of its log."""
         match entry:
             case CharterRecord(charter=exact, request=request):
                 expires = open_inner(request, Kind.KEYGEN_REQUEST).header.expires_at_ms
@@ -168,7 +168,7 @@ class ClientWallets:
                 pass
 
     def _put_last(self, finished: Proposed) -> None:
-        """Move a newly finished wallet to the end, so that an older wallet with the same name keeps the plain name."""
+        """Move a newly finished wallet to the end of `proposed`, so that the older wallet wins a name collision."""
         self.proposed.pop(digest(finished.exact), None)
         self.proposed[digest(finished.exact)] = finished
 

@@ -100,7 +100,7 @@ class Device(ABC):
 
     @abstractmethod
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Apply a record as it is written. Only this method may change state that survives a restart."""
+        """Update the device from a record being written to its log. Nothing else may change its durable state."""
 
     @abstractmethod
     def _handle(self, message: Message, turn: Turn) -> None:
@@ -108,7 +108,7 @@ class Device(ABC):
 
     @abstractmethod
     def _repeat(self, turn: Turn) -> Iterable[Outgoing]:
-        """Query for missing data, and return the signed messages to resend unchanged."""
+        """Ask the coordinator again for missing data. Return the unacknowledged signed messages, to be resent."""
 
     @abstractmethod
     def _turned(self) -> None:
@@ -133,7 +133,7 @@ class Device(ABC):
         self._turned()
 
     def _said(self, turn: Turn) -> Step:
-        """Finish a step that sends a new message, and restart the retry timer."""
+        """Return the `Step` with this turn's records and outgoing messages, and restart the retry timer."""
         self._said_at_ms = turn.now.monotonic_ms
         return turn.step(turn.now.monotonic_ms + REPEAT_MS)
 

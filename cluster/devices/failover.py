@@ -47,7 +47,7 @@ class Failover:
         self._doubted = self._doubted or sender == self.current
 
     def turns(self, now_ms: int, *, stalls: bool) -> bool:
-        """Fail over if that is due, and return True if so. Pass `stalls` as True while work is pending."""
+        """Switch coordinator and return True if it is silent, distrusted, or slow with pending work (`stalls`)."""
         if self._since_ms is None:
             self._since_ms = self._heard_at_ms = now_ms
         is_silent = now_ms - self._heard_at_ms >= SILENT_MS

@@ -65,7 +65,7 @@ class Person(Device):
     """An approver's device. It shows the open requests that one coordinator at a time reports."""
 
     def __init__(self, *, book: ApproverRecords, read_texts: ReadTexts, **enrolled: Unpack[Enrolled]) -> None:
-        """Resume from the state in `book` (see `ApproverRecords.of`)."""
+        """Create an approver with the wallets and replies in `book`, which `ApproverRecords.of` loads from its log."""
         super().__init__(**enrolled)
         self.book = book
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
@@ -140,13 +140,13 @@ class Person(Device):
 
     @property
     def is_loaded(self) -> bool:
-        """True once every wanted wallet and request in the list was fetched or found to be invalid."""
+        """True once the coordinator's wallets and the wanted open requests were all fetched or found to be invalid."""
         return self.listed is not None and not self._missing_wallets() and not self._missing_requests()
 
     @property
     def clock_differs_ms(self) -> int:
-        """How far this machine's clock is ahead of the coordinator whose clock is nearest to it (another one
-        may lie).
+        """How many ms this machine's clock is ahead of the coordinators' clocks. The smallest difference is
+        used, because some coordinators may lie about the time.
         """
         return min(self._ahead_ms.values(), key=abs, default=0)
 
@@ -166,7 +166,7 @@ class Person(Device):
         self._asked_ms.clear()
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
-        """Fetch missing data and poll the answered requests. Return the replies that no node has acknowledged."""
+        """Fetch missing data and poll the requests that we replied to. Return our unconfirmed replies to resend."""
         self._fetch(turn)
         self.changes.ask(turn)
         self.freezes.ask(turn)
@@ -182,7 +182,7 @@ class Person(Device):
         return again
 
     def _fetch(self, turn: Turn) -> None:
-        """Request the list or its missing entries, at most MAX_FETCHED at once, retrying each after REPEAT_MS."""
+        """Fetch the list of open requests, then up to MAX_FETCHED missing wallets and requests, with retries."""
         wanted: list[tuple[str, bytes, bytes]] = [
             ("wallet", missing_id, NO_ID) for missing_id in self._missing_wallets()
         ]
@@ -275,7 +275,7 @@ class Person(Device):
         self.wallets[wallet_id] = known.with_used(*used)
 
     def _awaited_wallets(self, charter: Charter) -> set[bytes]:
-        """Return the ids of the wallets that the charter's leaves refer to and that the coordinator may still send."""
+        """Return the ids of wallets that this charter's recovery leaves use and that the coordinator can supply."""
         return {
             wallet_id
             for wallet_id in charter.named_wallets

@@ -155,11 +155,11 @@ class PolicyChangeViews:
 
     @property
     def is_loaded(self) -> bool:
-        """True once every wanted change in the list was fetched or found to be invalid."""
+        """True once the coordinator has listed the policy changes and each wanted one was fetched or found invalid."""
         return self.listed is not None and not self._missing()
 
     def ask(self, turn: Turn) -> None:
-        """Request the list or its missing entries, and resend unacknowledged replies, each at most every REPEAT_MS."""
+        """Fetch missing policy changes and resend the approver's unconfirmed replies, each at most every REPEAT_MS."""
         now_ms = turn.now.monotonic_ms
         missing = [entry.change_id for entry in self._missing()]
         wanted = [] if not self._asked else [b""] if self.listed is None else missing
@@ -210,7 +210,7 @@ class PolicyChangeViews:
         return any(entry.change_id == change_id for entry in self.listed or ())
 
     def receive_unknown(self, change_id: bytes, code: str) -> None:
-        """Note that the coordinator no longer has a change. One that was already fetched is kept."""
+        """Note that the coordinator no longer has a policy change, unless this device has already fetched it."""
         if change_id not in self.views:
             self.unread[change_id] = code
 
@@ -265,7 +265,7 @@ class PolicyChangeViews:
         """Return the (node, change id) key of a message. Raise BadMessage unless the coordinator listed that change."""
         key = (message.header.sender, change_id)
         if key not in {(entry.node, entry.change_id) for entry in self.listed or ()}:
-            raise BadMessage("change-node", "the message is not about a listed change of its sender")
+            raise BadMessage("change-node", "the coordinator did not list this policy change for its sender")
         return key
 
     def _update_view(self, change_id: bytes) -> None:

@@ -30,8 +30,8 @@ class FreezeView:
 
     @property
     def liars(self) -> int:
-        """How many frozen nodes would have to ignore the freeze for a quorum to sign; 0 if unfrozen nodes are
-        enough.
+        """The number of nodes that would have to break their confirmed freeze for the wallet to sign. It is 0
+        if the nodes that are not frozen can form a quorum by themselves.
         """
         charter = self.wallet.charter
         return max(0, charter.t - (charter.n - len(self.holding)))

@@ -41,8 +41,8 @@ class RequestView:
 
     @property
     def fault(self) -> str:
-        """A coordinator's error code for the approver's reply, or "" if no coordinator rejected it or any
-        accepted it.
+        """The error code with which a coordinator rejected the approver's reply. It is "" if there was no
+        rejection, or if another coordinator accepted the reply.
         """
         return "" if self.taken_by else next(iter(self.faults.values()), "")
 
@@ -74,7 +74,7 @@ class RequestView:
         return len(self.acknowledged_nodes()) >= enough or (is_approval and is_signed)
 
     def says(self, signed: SignedMessage, body: ApproverReply, told: int) -> None:
-        """Note that a new reply is being sent to `told` coordinators, and clear their earlier responses."""
+        """Keep the approver's new reply, sent to `told` coordinators, and forget responses to the previous one."""
         self.said, self.body, self.told = signed, body, told
         self.taken_by.clear()
         self.faults.clear()

@@ -66,7 +66,7 @@ def lacks(book: ClientWallets, backup: Backup, wallet: Wallet) -> bool:
 
 
 def unambiguous(book: ClientWallets, new: Sequence[Read]) -> list[Read]:
-    """Return the wallets in `new` whose name and id no other stored or new wallet shares.
+    """Return the wallets in `new` that have a unique name and a unique id among all stored and new wallets.
 
     Collisions are possible because a wallet's creator chooses both freely.
     """

@@ -108,7 +108,7 @@ class _Case:
         return participant
 
     def found(self, message: Message, why: str) -> Finding:
-        """Return a finding against the sender of this message."""
+        """Return a `Finding` that names the sender of `message` as the culprit, with `why` as the explanation."""
         who = message.header.sender
         return Finding(who, self.roster.name_of(who), self.roster.role_of(who), why)
 

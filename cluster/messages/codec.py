@@ -76,7 +76,7 @@ _frames = msgspec.msgpack.Decoder(_Frame)
 
 @cache
 def _body_decoder(kind: Kind) -> msgspec.msgpack.Decoder[Body]:
-    """Return the decoder for a kind. Decoders are built lazily, because most commands need few or none."""
+    """Return the body decoder for a message kind. Decoders are built lazily, as most commands need few or none."""
     return msgspec.msgpack.Decoder(KINDS[kind].body)
 
 

@@ -57,7 +57,7 @@ class Beats(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class HeadAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A starting node's request for the log heads that it signed earlier, to check itself for a rollback."""
+    """A starting node's request that peers return its earlier signed log heights and hashes, to detect a rollback."""
 
     attempt: Count
 

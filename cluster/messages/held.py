@@ -33,7 +33,7 @@ class HeldWalletId(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class HeldList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's list for restoring a coordinator: its wallets, and open requests that no coordinator seems to have."""
+    """The wallets and open requests that a node offers to resend, for a coordinator that may have lost them."""
 
     wallets: Annotated[tuple[HeldWalletId, ...], Meta(max_length=MAX_HELD_WALLETS)]
     requests: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_HELD_REQUESTS)]
@@ -73,7 +73,7 @@ class HeldReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 class HeldParts(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A session awaiting external signers, resent to a coordinator: all nonces and this node's partial signatures."""
+    """A node's partial signatures and all nonces of a partly signed session, resent to a coordinator that lost it."""
 
     signers: Annotated[tuple[SignerPart, ...], Meta(max_length=MAX_NODES)]
 

@@ -29,10 +29,10 @@ class Payment(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Intent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A device's signed payment intent: exactly these payments, at most this fee, and spending this outpoint.
+    """A device's signed statement that it wants exactly these payments, for at most this fee, from `outpoint`.
 
-    It is valid only inside a Request, whose id covers it, and its addressee is 32 zero bytes. The expiry in its
-    header is the expiry of the intent.
+    It is valid only inside a Request, whose id commits to it, and only until the expiry in its own header. It
+    has no addressee, so that header field is 32 zero bytes.
     """
 
     made_at_ms: Millis

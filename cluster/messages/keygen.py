@@ -34,7 +34,7 @@ class KeygenStart(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class KeygenMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One serialised ChillDKG message: participant message 1 or 2, coordinator message 1, or an investigation."""
+    """One serialised ChillDKG message: a participant's first or second, the coordinator's first, or blame data."""
 
     message: Annotated[bytes, Meta(max_length=64 * 1024)]
 
@@ -58,7 +58,7 @@ class KeygenFault(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class RecoveryAck(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's signed acknowledgement that its owner has verified a backup. It also signs the first addresses."""
+    """A node's signature on a new wallet and its first addresses, confirming that its owner has verified a backup."""
 
     ack: Ack
 

@@ -42,7 +42,7 @@ class Reserve(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """How long an online node has known of an air-gapped signer's policy change, and that node's consent or veto."""
+    """An online node's report on an air-gapped signer's policy change: how long ago it learned of it, and its reply."""
 
     change_id: Bytes32
     known_ms: Millis
@@ -50,11 +50,11 @@ class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An online node's contribution to an air-gapped signer's bundle, signed whole so that no part can be
-    omitted.
+    """An online node's part of a bundle for an air-gapped signer, signed whole so the coordinator can omit
+    nothing.
 
     `entry` is the online node's approval, with nonces that it keeps until the request expires. `statement` is
-    the highest signed log head that it has received from the air-gapped signer.
+    the air-gapped signer's latest signed log height and hash that this node has seen, for rollback detection.
     """
 
     node: Bytes32
@@ -75,8 +75,8 @@ class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One set of co-signers for an air-gapped signer: the `online` participants and, if several signers are
-    air-gapped, the index of each one's first pre-generated nonce in `drawn`.
+    """A quorum offered to an air-gapped signer. `online` lists its online participants. If several signers are
+    air-gapped, `drawn` gives for each of them the index of the first pre-generated nonce to use.
     """
 
     online: Participants
@@ -100,7 +100,7 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An air-gapped signer's Nonces and PartialSignatures for one session. Both name that session."""
+    """An air-gapped signer's signed Nonces and PartialSignatures messages for one signing session with `signers`."""
 
     signers: Participants
     nonces: SignedMessage

@@ -76,7 +76,7 @@ class PolicyRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class OpenChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A change that an approver may inspect: its id as computed by the coordinator, its node and its wallet."""
+    """An entry in the coordinator's list of policy changes for approvers: the change's id, its node and its wallet."""
 
     change_id: Bytes32
     node: Bytes32

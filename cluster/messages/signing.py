@@ -108,7 +108,7 @@ class Nonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class OrderEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One signer of a session: its signed approval and its signed nonces."""
+    """One signer's entry in the coordinator's order to sign: its signed approval and its signed nonces."""
 
     verdict: SignedMessage
     nonces: SignedMessage
@@ -126,9 +126,9 @@ class Order(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class PartialSignatures(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's partial signatures for one session, one per input, and the digest of the policy that approved.
+    """A node's partial signatures for one session, one per input, and the digest of the policy it signed under.
 
-    Each is 32 bytes, or a complete 64-byte signature for a single key in a script leaf.
+    Each signature is 32 bytes, or a complete 64-byte signature for a single key in a script leaf.
     """
 
     psigs: Annotated[tuple[Psig, ...], Meta(min_length=1, max_length=MAX_INPUTS)]
@@ -153,7 +153,7 @@ class Busy(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Withdraw(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's withdrawal of its approval."""
+    """A node's withdrawal of its earlier approval of a signing request. `code` gives the reason."""
 
     code: Code
 

@@ -17,8 +17,8 @@ KINDS_OF_STATEMENTS = (Kind.HEARTBEAT, Kind.VERDICT)
 class Statement(Struct, frozen=True):
     """A node's signed claim that its record log had `height` records and the hash `head`.
 
-    `lineage` is the log's generation, which rises after each accepted rollback. `deeds` is the record count
-    without records of peers' log heads, or None if the message does not include it.
+    `lineage` rises each time the owner accepts a rollback of the log. `deeds` counts the records other than
+    those that store peers' log hashes, and is None if the message does not include that count.
     """
 
     node: bytes

@@ -10,7 +10,7 @@ from enum import StrEnum
 
 
 class StatusState(StrEnum):
-    """The request states that a client or approver acts on. The first two apply until a `Status` message arrives."""
+    """A request's state as a client or approver sees it. UNSENT and ASKED_BEFORE mean that no `Status` has arrived."""
 
     UNSENT = "unsent"
     ASKED_BEFORE = "asked-before"

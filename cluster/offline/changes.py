@@ -21,7 +21,7 @@ from policy.profile.wording import remaining
 
 
 def advance_changes(run: OfflineRun, owner: Owner) -> None:
-    """Apply the other nodes' reports to each pending policy change, and show the owner its status."""
+    """Apply the online nodes' consents and cooldown times to this signer's policy changes, and show their status."""
     changes = run.node.policies.own
     for pending in list(changes.pending.values()):
         known_ms = run.do(partial(_witnessed, run, pending))
@@ -59,10 +59,10 @@ def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
 
 
 def _witnessed(run: OfflineRun, pending: Pending, turn: Turn) -> int | None:
-    """Record and return for how many ms enough other nodes have known of a pending policy change, or None if
-    too few do.
+    """Record and return how long, in ms, enough other nodes have known of this signer's pending policy change.
 
-    Enough means min(t, n-1) other members of each wallet, the same number that it takes to confirm a clock.
+    Return None if fewer than min(t, n-1) other members of any t-of-n wallet know of it. The same number of
+    nodes is needed to confirm a clock.
     """
     changes, known = run.node.policies.own, {}
     for peer, report in run.brought.reserved.items():

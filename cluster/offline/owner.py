@@ -18,8 +18,8 @@ class Owner(Protocol):
         """Show one line of text."""
 
     def accepts_loss(self, why: str) -> bool:
-        """Ask whether to continue despite a possible rollback of the records. If so, all spending limits count
-        as used up.
+        """Ask the owner whether to continue although this device's record log may have been rolled back. If the
+        owner agrees, all spending limits count as used up.
         """
 
     def shown(self, ticket: Ticket, others: Sequence[str]) -> None:
@@ -29,15 +29,15 @@ class Owner(Protocol):
         """Ask the owner to approve or reject the payment that was shown."""
 
     def pool_words(self, words: str) -> bool:
-        """Ask for the nonce pool's last code, kept on paper, and return True if it equals `words`. Never
-        display `words`.
+        """Ask the owner for the nonce pool's two-word code, which they wrote down after its last use. Return
+        True if it equals `words`; a mismatch suggests a disk rollback. Never display `words`.
         """
 
     def wants_wallet(self, plan: WalletProposal, question: ApprovalPrompt) -> bool:
         """Ask the owner to approve a proposed wallet."""
 
     def keeps_copy(self, plan: WalletProposal) -> bytes:
-        """Write the wallet's backup, read it back, and return the value with which the node confirms that backup."""
+        """Write a new wallet's backup, read it back, and return the value by which the node verifies that copy."""
 
     def consents(self, question: ApprovalPrompt) -> bool | None:
         """Ask the owner to consent to another node's looser policy. Return None to postpone the decision."""

@@ -104,7 +104,7 @@ class Pools:
         return Pool((turn.lineage, turn.head.height), pubnonces)
 
     def use_up(self, wallet: Wallet, first: int, count: int, turn: Turn) -> bytes:
-        """Return the encrypted seed of `count` nonces starting at index `first`, after erasing them from disk.
+        """Erase `count` nonces from index `first` of the pool on disk, and return their encrypted seed.
 
         All earlier nonces are erased too. Raise ValueError if the pool no longer has the requested ones.
         """

@@ -78,7 +78,7 @@ class VerifiedBundle:
 
 @dataclass(frozen=True, slots=True)
 class RunContext:
-    """The node and its dependencies. `commit` returns once records are durable; `entropy` returns 32 random bytes."""
+    """An air-gapped node and its I/O. `commit` returns once records are durable; `entropy` returns 32 random bytes."""
 
     node: Node
     vault: Vault
@@ -109,8 +109,8 @@ class OfflineRun:
         self.pools = Pools(premises.vault, premises.drawer, premises.chain)
 
     def check_age(self) -> None:
-        """Raise UsageError if a newer bundle was already processed for this request, or was created after this
-        one expired.
+        """Raise UsageError if this bundle is outdated. That is so if this device has already processed a newer
+        bundle for the same request, or any bundle that was created after this one expired.
         """
         header = self.brought.header
         same = [run for run in self._earlier_runs if run.request_id == header.request_id]
@@ -123,7 +123,7 @@ class OfflineRun:
             )
 
     def begin(self) -> bool:
-        """Start the node. Return True if neither its anchor file nor the other nodes show a rollback of its records."""
+        """Start the node. Return False if its anchor file or its peers show that its record log was rolled back."""
         node = self.node
         node.policies.own.is_offline = True
         self._apply_step(node.start(self.now, self.premises.entropy()))
@@ -150,7 +150,7 @@ class OfflineRun:
         self._apply_step(self.node.answer(reply, self.now, self.premises.entropy()))
 
     def do(self, act: Callable[[Turn], T]) -> T:
-        """Run `act` as one node step, and commit its records before returning its result or raising its BadMessage."""
+        """Call `act`, commit the records that it wrote, and only then return its result or raise its BadMessage."""
         outcomes: list[T | BadMessage] = []
 
         def caught(turn: Turn) -> None:

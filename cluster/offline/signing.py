@@ -24,7 +24,7 @@ _NEW_POOL = "create a new pool (`assent offline export`, then `assent offline si
 
 
 def sign(run: OfflineRun, owner: Owner) -> None:
-    """Sign or refuse the bundle's request, which the node has already received, and set the run's verdict."""
+    """Judge the payment in the bundle, ask the owner, and store the verdict and any partial signatures in `run`."""
     ticket, roster = _ticket(run), run.node.roster
     brought = run.brought
     quorums = verify_quorums(
@@ -143,7 +143,7 @@ def _stored_signature(ticket: Ticket, quorum: VerifiedQuorum) -> SignedRecord | 
 
 
 def _sign_quorums(run: OfflineRun, ticket: Ticket, chosen: Sequence[VerifiedQuorum]) -> list[SignedOffline]:
-    """Sign for each quorum, skipping any that fails (as with cancelling nonces). Raise BadMessage if all fail."""
+    """Make partial signatures for each quorum in `chosen`, skipping any that fails. Raise BadMessage if all fail."""
     parts, faults = [], []
     for quorum in chosen:
         try:

@@ -35,12 +35,12 @@ class VerifiedQuorum:
     digest: bytes
 
     def lacks(self, demands: Conditions, mine: Seat, route: Route) -> list[str]:
-        """Return the policy conditions on co-signers that this quorum fails, as text.
+        """Describe each condition on co-signers in `demands` that this quorum does not meet.
 
         Another air-gapped signer is represented only by its pregenerated nonces, which do not prove that it
-        approves. In FROST, a third signer can choose nonces that cancel those, and finish with any t shares.
-        Where that attack is possible, the other air-gapped signer counts towards the threshold but towards no
-        other condition.
+        approves. In FROST, a third signer can choose nonces that cancel those nonces, and then finish with any
+        t shares. Where that attack is possible, the other air-gapped signer counts towards the threshold but
+        towards no other condition.
         """
         problems = [text for _, text in demands.faults((mine, *self.seats))]
         if problems or self.first is None or route.quorums is not None:

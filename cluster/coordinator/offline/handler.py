@@ -38,7 +38,7 @@ class OfflineHandler:
         signing: SigningHandler,
         receive: Callable[[Message, Turn], None],
     ) -> None:
-        """Start with nothing pending. `receive` handles a node's message as if it had come over the network."""
+        """Create the handler. `receive` is called with each message imported from an air-gapped signer."""
         self._packer = packer
         self._roster = packer.roster
         self._presence = presence
@@ -208,7 +208,7 @@ class OfflineHandler:
     # Timers.
 
     def tick(self, turn: Turn) -> int | None:
-        """Answer finished exports and imports, and retry partly signed sessions. Return the next wake-up time."""
+        """Reply to finished bundle exports and imports, retry partly signed sessions, and return when to wake up."""
         if not self._bundle_jobs and not self._round_trips:
             return None
         now_ms = turn.now.monotonic_ms

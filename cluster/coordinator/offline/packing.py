@@ -108,10 +108,10 @@ class Packer:
 
 
 def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage, ...]:
-    """Return the online nodes' nonce reservations that are still valid, and drop the others from the round
-    trip.
+    """Return the online nodes' messages that reserve nonces for a bundle, discarding any that are no longer
+    valid.
 
-    One expired or superseded reservation would make the air-gapped signer reject the whole bundle.
+    A single expired or superseded reservation would make the air-gapped signer reject the whole bundle.
     """
     round_trip, valid = bundle_job.round_trip, []
     if round_trip is not None:
@@ -128,7 +128,7 @@ def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage,
 
 
 def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
-    """Drop the longest messages until the rest fit, so that one node's announcements cannot block every bundle."""
+    """Drop the longest messages until the rest fit in a bundle, so that one node cannot block every export."""
     kept = list(messages)
     while len(kept) > MAX_BUNDLED or sum(len(signed.letter) for signed in kept) > _MAX_MESSAGES_BYTES:
         kept.remove(max(kept, key=lambda signed: len(signed.letter)))

@@ -1,4 +1,4 @@
-"""Lists the quorums that an air-gapped signer signs for. It signs for several, so that any one can finish later."""
+"""Lists alternative quorums for an air-gapped signer. It signs once for each, so any of them can finish later."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def _sets(round_trip: RoundTrip, away: frozenset[int]) -> Iterator[tuple[int, ..
 def _meets_conditions(
     round_trip: RoundTrip, online: Sequence[int], offline: Sequence[bytes], roster: Roster
 ) -> bool:
-    """Return True if the quorum meets the online nodes' conditions, ignoring those on which policy the signers run."""
+    """Return True if the quorum meets each online node's co-signer conditions, except those on co-signers' policies."""
     approvals = [round_trip.reserved[item].approval for item in online]
     seats = [seat_of(roster, item.identity, item.verdict.policy_digest) for item in approvals]
     seats += [seat_of(roster, node, NO_ID) for node in offline]
@@ -61,7 +61,7 @@ def from_pools(
     known: OfflineSigners,
     turn: Turn,
 ) -> list[Quorum]:
-    """Return the smallest quorums, each with its own nonces from every air-gapped signer's pool, while nonces last."""
+    """Assign pregenerated nonces of the air-gapped signers to each smallest quorum. Return those that got nonces."""
     subject, wallet_id = round_trip.job.subject, round_trip.job.wallet_id
     members = subject.wallet.charter.members
     nodes = {item: members[item].identity for item in sorted(subject.wallet.charter.participants(offline))}

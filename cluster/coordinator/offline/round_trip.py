@@ -119,7 +119,7 @@ class RoundTrip:
         return next(filter(self._try, possible), None)
 
     def _try(self, session: Session) -> bool:
-        """Count an attempt, and return True if the air-gapped signers' partial signatures are valid.
+        """Count an attempt at `session`. Return True if its air-gapped signers' partial signatures are valid.
 
         Checking first keeps the online nodes from using up their nonces on a session that cannot finish.
         """
@@ -151,7 +151,7 @@ class RoundTrip:
 
 
 def _meets_conditions(given: list[SessionPart], roster: Roster) -> bool:
-    """Return True if this quorum meets the conditions of all the nodes that have yet to sign."""
+    """Return True if the signers in `given` meet the co-signer conditions in each online signer's verdict."""
     seats = [seat_of(roster, part.approval.identity, part.approval.verdict.policy_digest) for part in given]
     online = (part.approval.verdict for part in given if part.answer is None)
     return not any(fault for verdict in online for fault in conditions_of(verdict).faults(seats))
