@@ -9,7 +9,7 @@ from chain.source import ChainFault, ChainTx, Disagreement, NoEvidence, NotTaken
 
 
 def _merged(versions: Sequence[Sequence[ChainTx]]) -> tuple[ChainTx, ...]:
-    """Merge the backends' versions of one block, preferring a full block for its ordering and verified witnesses."""
+    """Merge the backends' transactions for one block, taking order and witnesses from a full block if there is one."""
     merged: dict[bytes, ChainTx] = {}
     for version in sorted(versions, key=len, reverse=True):
         for tx in version:
@@ -19,7 +19,7 @@ def _merged(versions: Sequence[Sequence[ChainTx]]) -> tuple[ChainTx, ...]:
 
 
 class CrossChecked:
-    """A `chain.source.Source` that requires several backends to agree. Each keeps its own header file."""
+    """A chain backend that queries several backends and requires them to agree. Each has its own block header file."""
 
     def __init__(self, sources: Sequence[Source]) -> None:
         self._sources = sources

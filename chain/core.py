@@ -99,7 +99,7 @@ class Core(Server):
         self._utxos_by_height, self._searched = dict[int, list[ChainTx]](), set[bytes]()
         self._filters, self._warned = FilterCache(), False
         if self._state()["chain"] != wanted:
-            raise ChainFault(f"{url}: it follows another chain than {wanted}")
+            raise ChainFault(f"{url}: the node follows another chain, not {wanted}")
         super().__init__(file, network, url, reporter)
 
     @contextmanager
@@ -144,7 +144,7 @@ class Core(Server):
             self.stored_from = int(state.get("pruneheight") or 0)
             if state["initialblockdownload"] and self._network is not Network.REGTEST:
                 raise ChainFault(
-                    f"{self.where}: it is still in initial block download, at block {state['blocks']}"
+                    f"{self.where}: the node is still in initial block download, at block {state['blocks']}"
                 )
             return {"chain": str(state["chain"]), "blocks": int(state["blocks"])}
 
@@ -178,7 +178,7 @@ class Core(Server):
     def blocks(
         self, scripts: Sequence[bytes], first: int, last: int
     ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
-        """Yield the blocks in the range that may involve `scripts`. For pruned blocks, yield only the UTXOs."""
+        """Yield (height, transactions) for blocks that may involve `scripts`. A pruned block gives only its UTXOs."""
         for start in range(first, last + 1, _FILTERS_AT_ONCE):
             heights = range(start, min(start + _FILTERS_AT_ONCE, last + 1))
             filters = self._filters.get(heights, self._header_store.hash_at, self._fetch_filters)

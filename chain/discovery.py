@@ -25,7 +25,7 @@ class PublicPeers:
         self._file, self._network, self._connector = file, network, connector
 
     def __iter__(self) -> Iterator[Address]:
-        """Alternate between stored and new addresses, so that two colluding peers are not kept for ever."""
+        """Yield stored peers and new ones from DNS seeds in turn, so that two colluding peers are not kept for ever."""
         new = seed_addresses(self._network, self._connector)
         for host, port in self._run("SELECT host, port FROM peer ORDER BY rowid DESC"):
             yield host, port

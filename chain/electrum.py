@@ -93,7 +93,7 @@ class Electrum(Server):
     def blocks(
         self, scripts: Sequence[bytes], first: int, last: int
     ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
-        """Yield the verified transactions of `scripts` in the height range, grouped by block."""
+        """Yield (height, transactions) for each block in the range that involves `scripts`, checking merkle proofs."""
         entries = [entry for entry in self._histories.of(scripts) if max(1, first) <= entry[0] <= last]
         for height, proven in groupby(self._proven(sorted(entries)), key=lambda item: item[0]):
             yield height, [tx for _, _, tx in sorted(proven, key=lambda item: item[1])]

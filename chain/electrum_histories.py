@@ -25,7 +25,7 @@ def script_hash(script: bytes) -> str:
 
 
 class Histories:
-    """One connection's cache of script histories. Scripts without a subscription are polled after each block."""
+    """A cache of each script's transaction list from an Electrum server. Unsubscribed scripts are polled per block."""
 
     def __init__(self, session: Session, reporter: Reporter) -> None:
         self._session, self._reporter = session, reporter
@@ -35,7 +35,7 @@ class Histories:
         self._can_subscribe = True
 
     def changed(self, key: str) -> None:
-        """Mark the history of this script hash as stale."""
+        """Mark the cached transaction history of the script hash `key` as stale, so that it is fetched again."""
         if key in self._known:
             self._stale.add(key)
 

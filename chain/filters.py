@@ -40,7 +40,7 @@ def matches(block_hash: bytes, data: bytes, scripts: Sequence[bytes]) -> bool:
 
 
 def _decode(count: int, encoded: bytes) -> Iterator[int]:
-    """Return the values of a Golomb-coded set, by rewriting its codes as 32-bit integers in a string of bits."""
+    """Decode the `count` hashed items of a BIP 158 filter (a Golomb-coded set), in ascending order."""
     bits = bin(int.from_bytes(b"\x01" + encoded))[3:]  # the 1 keeps leading zeros
     parts = _REMAINDER.split(bits, maxsplit=count)
     parts.pop()  # the padding
@@ -51,7 +51,7 @@ def _decode(count: int, encoded: bytes) -> Iterator[int]:
 
 
 class _BinaryQuotients(dict[str, str]):
-    """Maps a quotient in unary to binary. A filter has thousands of quotients, but only about 15 distinct ones."""
+    """A cache that converts Golomb-Rice quotients from unary to binary. A filter has only about 15 distinct ones."""
 
     def __missing__(self, unary: str) -> str:
         if len(unary) >> _QUOTIENT_BITS:

@@ -23,7 +23,7 @@ def double_sha256(data: bytes) -> bytes:
 
 
 class HeaderBackend:
-    """The part of `chain.source.Source` that is answered from the local header store."""
+    """A base class for chain backends that looks up block hashes, times and heights in locally stored headers."""
 
     stored_from = 0
     """The lowest height for which the backend has the full block."""
@@ -53,7 +53,7 @@ class HeaderBackend:
         return self._header_store.height_at(time_s)
 
     def indexed(self) -> Iterable[tuple[int, bytes]]:
-        """Return nothing: only an Electrum server lists transactions by script."""
+        """Return an empty list of transactions, because only an Electrum server indexes transactions by script."""
         return ()
 
     def recheck(self, scripts: Iterable[bytes]) -> None:
@@ -65,7 +65,7 @@ class HeaderBackend:
 
 
 class Server(HeaderBackend):
-    """A backend with a single server that is queried by height. Its headers are checked for proof of work."""
+    """A base class for chain backends with one server, whose headers are fetched by height and checked for work."""
 
     def __init__(self, file: Path, network: Network, where: str, reporter: Reporter) -> None:
         super().__init__(file, network, reporter)

@@ -311,7 +311,7 @@ class Nodes(HeaderBackend):
     # Fees and broadcast.
 
     def rate(self) -> float:
-        """Return the median of the newest blocks' average fee rates (sat/vB), raised to the peers' `feefilter`."""
+        """Estimate the fee rate (sat/vB): the median over recent blocks, or the peers' minimum (capped) if higher."""
         tip = min(self._tips.values(), default=self._header_store.height)
         heights, rates = range(max(self.first, tip - _FEE_SAMPLE_BLOCKS + 1), tip + 1), []
         for height, (coinbase, *others) in self._fetch_blocks(heights) if heights else ():
@@ -323,7 +323,7 @@ class Nodes(HeaderBackend):
         return max(paid, min(self.least_rate_kvb() / 1000, trusted))
 
     def least_rate_kvb(self) -> int:
-        """Return the lowest `feefilter` (sat/kvB) of the peers that accept transactions, as one relay is enough."""
+        """Return the lowest fee rate (sat/kvB) that at least one connected peer relays, from BIP 133 `feefilter`."""
         return min(
             (peer.fee_filter_kvb for peer in self._peers.connections if not peer.takes_no_transactions),
             default=0,
@@ -338,6 +338,6 @@ class Nodes(HeaderBackend):
         broadcast(raw, self._peers.addresses(), connect, self._reporter)
 
     def close(self) -> None:
-        """Close the connections and the file."""
+        """Close the peer connections and the block header file."""
         self._peers.close()
         super().close()

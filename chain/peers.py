@@ -124,8 +124,8 @@ class Peers:
     ) -> _Answer:
         """Return `ask(peer)` from the first peer that succeeds, dropping those that fail.
 
-        Use it only for data that `ask` can verify. `lacks(peer)` returns why a peer cannot have the data, or
-        "".
+        Use this only for data that `ask` can verify. A peer is skipped if `lacks(peer)` returns a reason why it
+        cannot have the data, rather than "".
         """
         while (peer := self._next_capable(lacks)) is not None:
             try:

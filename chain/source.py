@@ -29,7 +29,7 @@ class Reporter:
     """Receives a backend's progress and warnings. This base class discards them."""
 
     def progress(self, step: Step, done: int, total: int) -> None:
-        """Report that `step` has reached `done` of `total`, counted in heights or addresses."""
+        """Report that the sync phase `step` has processed `done` of `total` blocks or addresses."""
 
     def warn(self, text: str) -> None:
         """Show one line to the user."""

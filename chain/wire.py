@@ -17,7 +17,7 @@ _WAIT_S = 10.0
 
 
 class TextConnection:
-    """A line-based TCP or TLS connection. The certificate must have the SHA-256 `pinned`, or else be CA-signed."""
+    """A line-based TCP or TLS connection. A certificate must hash to `pinned` (SHA-256) if set, else be CA-signed."""
 
     def __init__(
         self, host: str, port: int, *, secure: bool, pinned: bytes = b"", connector: Connector = DIRECT

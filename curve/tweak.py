@@ -63,7 +63,7 @@ class TweakContext(Struct, frozen=True):
         return self.Q.has_even_y() == (self.gacc != _ONE)
 
     def secret_offset(self) -> Scalar:
-        """Return the amount that the tweaks add to the secret key of the x-only key (g · tacc)."""
+        """Return the tweaks' total contribution (g · tacc) to the secret key that signs for the tweaked x-only key."""
         return self.tacc if self.Q.has_even_y() else -self.tacc
 
     def xonly(self) -> bytes:
@@ -77,7 +77,7 @@ class TweakContext(Struct, frozen=True):
 
 @lru_cache(maxsize=_CACHE_SIZE)
 def tweaked_key(point: Point, tweaks: tuple[Tweak, ...]) -> TweakContext:
-    """Return the context of `point` with `tweaks` applied.
+    """Apply `tweaks` to the public key `point`, and return the tweaked key with its accumulated sign and tweak.
 
     Cached, because address validation, nonce generation and signing all need the same result. The first tweak
     is cached separately, since all addresses of a branch share it.

@@ -68,9 +68,9 @@ class ParticipantState1:
 
 
 class ParticipantState2:
-    """A participant's state after signing, while it awaits the certificate. Holds the share until `wipe()`.
+    """A ChillDKG participant's state from signing the transcript until the certificate (all n signatures) arrives.
 
-    Only a valid certificate consumes the state, since one may still arrive after an invalid one.
+    It holds the share until `wipe()`. An invalid certificate does not consume it, as a valid one may follow.
 
     Attributes:
         transcript: the signed bytes. With the parameters, they are enough to finish after a restart.

@@ -71,7 +71,7 @@ def _encaps_multi(
 def decaps_multi(
     deckey: SecretScalar, pubnonces: Sequence[bytes], context: bytes, participant_id: int
 ) -> tuple[SecretScalar, ...]:
-    """Derive the pad that each sender used to encrypt our share.
+    """Derive the one-time pad with which each participant encrypted its contribution to our secret share.
 
     Raises:
         FaultyParticipantOrCoordinatorError: a sender's encryption nonce is not a valid point.
@@ -95,7 +95,7 @@ def decaps_multi(
 def decrypt_sum(
     sum_ciphertexts: Scalar, pads: Sequence[SecretScalar], participant_id: int
 ) -> SecretScalar | None:
-    """Return a sum of ciphertexts minus all pads, or None if the result is zero.
+    """Decrypt our secret share by subtracting all one-time pads from the summed ciphertexts. Return None if zero.
 
     The sum starts from our own pad, which no one else knows, so that senders cannot choose theirs to make an
     intermediate sum zero.

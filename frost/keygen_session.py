@@ -58,7 +58,7 @@ class Started:
 
 @dataclass(frozen=True, slots=True)
 class Failed:
-    """The state after step 2 found a fault. Message 2 was never created, so no participant can complete the session.
+    """A participant's state after it found a fault in key generation. It never signed, so no one can finish the key.
 
     Attributes:
         error: the fault.
@@ -75,9 +75,9 @@ class Failed:
 
 @dataclass(frozen=True, slots=True)
 class Undecided:
-    """The state after signing, in which others may already hold a certificate. Contains no secrets.
+    """A participant's state after it signed the key generation transcript. Others may already have finished the key.
 
-    Store it durably *before* sending `pmsg2`.
+    The state contains no secrets. Store it durably *before* sending the signature, `pmsg2`.
 
     Attributes:
         transcript: the signed bytes. Appending a certificate gives the recovery data.
@@ -90,7 +90,7 @@ class Undecided:
 
 @dataclass(frozen=True, slots=True)
 class Finished:
-    """The state in which the key exists. Store `recovery_data` durably *before* acknowledging it."""
+    """A participant's state once the key is generated. Store `recovery_data` durably *before* acknowledging it."""
 
     params: SessionParams
     output: DKGOutput

@@ -120,7 +120,7 @@ def sign_with_values(
     *,
     check: SessionValues | None,
 ) -> bytes:
-    """Sign like `sign`, with precomputed session values and a share already known to be this signer's.
+    """Return a partial signature from precomputed session values, without checking that the share is this signer's.
 
     Args:
         check: the values to verify the result against. Pass `values` for a random nonce, or an independent

@@ -41,7 +41,7 @@ def pop_prove(secret: SecretScalar, participant_id: int, aux_rand: bytes) -> byt
 
 
 def pop_verify(pop: bytes, com_to_secret: Point, participant_id: int) -> bool:
-    """Return True if `pop` (64 bytes) is this participant's proof for `com_to_secret`, which must not be infinity."""
+    """Return True if `pop` (64 bytes) proves possession of the secret key of `com_to_secret`, which is not infinity."""
     try:
         s = Scalar.from_bytes(pop[32:])
     except ValueError:

@@ -89,9 +89,9 @@ class VSS:
 
 
 class VSSCommitment(Struct, frozen=True):
-    """The public commitment to a polynomial: t points.
+    """The public commitment to a secret polynomial: each of its t coefficients times G.
 
-    Infinity is allowed, so that no participant can make the sum of valid commitments an invalid one.
+    A point may be infinity. Otherwise a participant could invalidate the sum by cancelling the others' points.
     """
 
     ges: tuple[Point, ...]

@@ -42,7 +42,7 @@ class Draft:
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The parameters of a transaction: fee rate (sat/kvB), change path, and the recovery leaf to spend by, if any."""
+    """The settings for drafting a transaction: fee rate (sat/kvB), change address path and optional recovery leaf."""
 
     wallet: PublicWallet
     rate_kvb: int

@@ -113,14 +113,14 @@ def _derivations(
 
 
 def signing_key(key: WalletKey, path: WalletPath, wallet: PublicWallet, leaf: Leaf | None) -> bytes:
-    """Return the key (33 bytes) that indexes BIP 373 nonces and partial signatures at `path`."""
+    """Return the derived aggregate key (33 bytes) under which BIP 373 fields for the address at `path` are stored."""
     return wallet.tweaked(path).plain() if leaf is None else key.child(path)[0].to_bytes()
 
 
 def read_contributions(
     psbt: bytes, wallet: PublicWallet, spend: Spend, key: WalletKey, leaf: Leaf | None
 ) -> tuple[Contribution, ...]:
-    """Return the contributions to an aggregate key that the PSBT holds, in participant order.
+    """Return the MuSig2 nonces and partial signatures that a PSBT holds for an aggregate key, in participant order.
 
     Participants that have contributed nothing are omitted. Fields of other aggregates and leaves are ignored.
 
@@ -167,7 +167,7 @@ def _has_contributions(document: Psbt, wallet: PublicWallet, spend: Spend, way: 
 
 
 def _suffix(wallet: PublicWallet, coin: SpendInput, key: WalletKey, leaf: Leaf | None) -> bytes:
-    """Return the part of a BIP 373 field key after the participant: the signing key and any leaf hash."""
+    """Return the bytes that follow the participant's key in a BIP 373 field key: the signing key and any leaf hash."""
     path = _path(coin)
     return signing_key(key, path, wallet, leaf) + (b"" if leaf is None else wallet.leaf_at(path, leaf).hash)
 
@@ -243,7 +243,7 @@ def write_contributions(
     leaf: Leaf | None,
     contributions: Sequence[Contribution],
 ) -> bytes:
-    """Return the PSBT with these contributions added, replacing earlier ones from the same participants.
+    """Return the PSBT with MuSig2 nonces and partial signatures added, replacing those participants' earlier ones.
 
     Raises:
         PsbtRefused: the PSBT cannot be parsed.

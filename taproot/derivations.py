@@ -60,7 +60,7 @@ _Candidate = tuple[WalletKey | ExtendedKey, WalletPath | None]
 
 
 def _candidates(wallet: PublicWallet, fingerprint: bytes, path: tuple[int, ...]) -> list[_Candidate]:
-    """Return the wallet keys that a key origin may refer to: derived keys with their paths, or MuSig2 participants."""
+    """Return the wallet's keys that a PSBT key origin could mean, each with its address path or None if it has none."""
     candidates: list[_Candidate] = []
     for prefix, known in wallet.origins.get(fingerprint, ()):
         rest = path[len(prefix) :]

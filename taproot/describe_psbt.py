@@ -1,4 +1,4 @@
-"""Summarises any PSBT: amounts, wallet paths and signing progress. Only swap proofs are verified."""
+"""Summarises any PSBT for display: amounts, wallet paths and signing progress. Only swap outputs are verified."""
 
 from __future__ import annotations
 

@@ -51,7 +51,7 @@ TAPROOT_SIGNATURES = frozenset({0x08, 0x13, 0x14})
 
 
 class Document(Struct, frozen=True):
-    """A parsed PSBT not yet checked against a wallet: btclib's parse, ours, and the transaction they agree on."""
+    """A PSBT as parsed by btclib and by our own parser, with its unsigned transaction. Not checked against a wallet."""
 
     psbt: Psbt
     frame: Frame

@@ -24,7 +24,7 @@ _LEAF_EXTENSION = b"\x00" + b"\xff" * 4
 def signing_tasks(
     psbt: bytes, spend: Spend, wallet: PublicWallet, leaf: Leaf | None = None
 ) -> tuple[SigningTask, ...]:
-    """Return one signing task per input, in order.
+    """Return, for each input in order, the sighash to sign and the tweaks that derive its signing key.
 
     Args:
         psbt: the bytes that `spend` was parsed from.

@@ -93,7 +93,7 @@ class Swap(Struct, frozen=True):
 
 
 class Unproven(Struct, frozen=True):
-    """Why an output could not be verified as a swap: a code (policy tag without `policy-`) and a message."""
+    """The reason why a claimed Lightning swap output failed verification: a policy tag without `policy-`, and text."""
 
     code: str
     text: str
@@ -143,7 +143,7 @@ class SpendOutput(Struct, frozen=True):
 
     @property
     def payee(self) -> bytes:
-        """The recipient: the output script, or for a swap `NODE` followed by the invoice's node ID."""
+        """The recipient: the output script or, for a Lightning swap, the prefix `NODE` plus the payee's node ID."""
         return self.script_pubkey if self.swap is None else NODE + self.swap.invoice.payee
 
 
@@ -207,7 +207,7 @@ class Spend(Struct, frozen=True, dict=True):
 
     @cached_property
     def swaps(self) -> tuple[tuple[SpendOutput, Swap], ...]:
-        """The outputs with a valid swap proof, each paired with its swap."""
+        """The outputs that are verified to fund a Lightning submarine swap, each paired with the swap's terms."""
         return tuple((output, output.swap) for output in self.outputs if output.swap is not None)
 
     @property

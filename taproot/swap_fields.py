@@ -1,4 +1,4 @@
-"""Proprietary PSBT fields for swaps: a proof on the lockup output, and the swap's terms on a refund input."""
+"""Proprietary PSBT fields with which a signer verifies an output that funds a swap, or an input that refunds one."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def is_about_swap(fields: Map) -> bool:
 def with_proofs(
     psbt: bytes, wallet: PublicWallet, swaps: Mapping[int, Swap], height: int, receipts: Sequence[bytes] = ()
 ) -> bytes:
-    """Return the PSBT with a proof on each output in `swaps` (by index). `height` is the current chain height."""
+    """Return the PSBT with the fields that let a signer verify each swap output. `height` is the chain tip's."""
     frame = read_frame(psbt)
     for index, swap in swaps.items():
         lockup = lockup_of(swap, wallet)
@@ -57,14 +57,14 @@ def with_proofs(
 
 
 def without_receipts(psbt: bytes) -> bytes:
-    """Return the PSBT without the preimages of earlier swaps that its swap proofs carry."""
+    """Return the PSBT with the Lightning preimages of earlier swaps removed from its outputs' swap fields."""
     frame = read_frame(psbt)
     outputs = ({key: value for key, value in fields.items() if key != RECEIPTS} for fields in frame.outputs)
     return write_frame([frame.global_map, *frame.inputs, *outputs])
 
 
 def proven(output: SpendOutput, fields: Map, wallet: PublicWallet, *, by_recovery: bool) -> SpendOutput:
-    """Verify an output's swap proof and return the output with `swap` or `unproven` set, for policy to judge."""
+    """Verify from its PSBT fields that an output funds a swap. Return it with `swap` set, or `unproven` on failure."""
     try:
         invoice = read_invoice(fields.get(INVOICE, b"").decode("ascii", errors="replace"), wallet.network)
         if by_recovery:

@@ -140,7 +140,7 @@ class _Derived:
         return by_name
 
     def find(self, script: bytes, spans: tuple[range, ...]) -> WalletPath | None:
-        """Return the path of `script` if it lies in its branch's index range, or None. Ranges must never move back."""
+        """Return the path of `script` within `spans` (an index range per branch), or None. Spans may only advance."""
         for branch in BRANCHES:
             self._forget(branch, spans[branch].start)
         path = self._paths.get(script)
@@ -265,8 +265,8 @@ class PublicWallet:
     def origins(self) -> Mapping[bytes, Sequence[tuple[tuple[int, ...], WalletKey | ExtendedKey]]]:
         """The wallet's keys with their origin paths, by master fingerprint, for matching derivation fields.
 
-        A `WalletKey` needs two more steps to reach an address. An `ExtendedKey` is an underived MuSig2
-        participant.
+        A `WalletKey` still needs the branch and index steps to reach an address. An `ExtendedKey` is a MuSig2
+        participant's key, which is used without further derivation.
         """
         return self._derived.origins
 

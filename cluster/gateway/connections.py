@@ -62,7 +62,7 @@ class PhoneConnection:
         return len(self.arrived) >= MAX_QUEUED_MESSAGES or self.arrived_bytes >= MAX_QUEUED_BYTES
 
     def set_event(self, event: asyncio.Event) -> None:
-        """Set one of this connection's events from the coordinator's thread. Do nothing if the gateway has closed."""
+        """Set an asyncio event of the gateway's thread from the coordinator's thread, unless the gateway has closed."""
         with suppress(RuntimeError):
             self.loop.call_soon_threadsafe(event.set)
 
@@ -121,7 +121,7 @@ class PhoneConnections:
         return True
 
     def show(self, phone: bytes, messages: Sequence[SignedMessage]) -> None:
-        """Send a phone those of `messages` (display-only copies) that its current connection has not yet received.
+        """Send a phone display-only copies of other parties' `messages`, each at most once per connection.
 
         The copies fill at most a quarter of the queue, which leaves space for messages addressed to the phone.
         """

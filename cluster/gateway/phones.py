@@ -20,7 +20,7 @@ __all__ = ["Phones"]
 
 
 class Phones:
-    """A running gateway, with the interface of `cluster.transport.Links`."""
+    """A running WebSocket gateway between the coordinator and phones, with the methods of `transport.Links`."""
 
     def __init__(
         self,

@@ -44,7 +44,7 @@ class PushNotifier:
         clock: Callable[[], float] = time.monotonic,
         on_trouble: Callable[[str], None] = lambda text: None,
     ) -> None:
-        """Start the thread. `names` maps identity keys to roster names, and `tell` is the command, or () for none."""
+        """Start the sender thread. `names` maps identity keys to names; `tell` is a notification command to run."""
         self._names, self._command, self._push = dict(names), tuple(tell), push
         self._clock, self._on_trouble = clock, on_trouble
         self._since: dict[tuple[bytes, bytes], float] = {}

@@ -23,7 +23,7 @@ Roles = tuple[tuple[str, int], ...]
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """A set of payments: up to `max_sats`, to `payees` (policy names), within `budgets`. None means no limit."""
+    """The payments that an approval table row applies to, by amount, payee names and budgets. None means no limit."""
 
     max_sats: int | None = None
     payees: frozenset[str] | None = None
@@ -40,7 +40,7 @@ class Scope:
 
 @dataclass(frozen=True, slots=True)
 class Approvers:
-    """A set of approvals that suffices: the approvers counted in `roles`, plus `owners` of the owners of `nodes`."""
+    """One sufficient set of approvals: a number of approvers per role, plus the owners of any `owners` of `nodes`."""
 
     roles: Roles = ()
     owners: int = 0
@@ -49,7 +49,7 @@ class Approvers:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A set of payments, and the alternative approvals that get them signed. No alternatives means refusal."""
+    """An approval table row: a class of payments, and the sets of approvals of which one is needed (empty: refused)."""
 
     scope: Scope
     alternatives: tuple[Approvers, ...]
@@ -64,10 +64,10 @@ class _Demand:
 
 
 def approval_table(policies: Mapping[str, Profile | None], threshold: int) -> tuple[Row, ...]:
-    """Return the rows for a wallet that needs `threshold` of these nodes. The last row fits every payment.
+    """Return the table of who must approve which payments, if `threshold` nodes must sign. The last row fits any.
 
-    A node whose policy is None is assumed to sign everything. Budgets are then left out, because they bound the
-    wallet only if the nodes enforce their parts.
+    A node whose policy is None is assumed to sign everything. Spending budgets are then left out of the table,
+    because such a node might not enforce its part of a budget.
     """
     has_budgets = all(policy is not None for policy in policies.values())
     tiers = [tier for policy in policies.values() if policy is not None for tier in _tiers(policy)]
@@ -90,7 +90,7 @@ def _tiers(policy: Profile) -> tuple[Tier, ...]:
 
 
 def _scope(tier: Tier, has_budgets: bool) -> Scope:
-    """Return the narrowest scope that contains every payment that fits the tier."""
+    """Return the amount, payee and budget limits that a policy tier sets, ignoring its other conditions."""
     values = {clause.key: clause.value for clause in tier.clauses}
     amount, payees, budget = values.get("sent_up_to"), values.get("pays_only"), values.get("velocity")
     return Scope(
@@ -134,7 +134,7 @@ def _demand(policy: Profile, scope: Scope, earlier: Sequence[Scope], has_budgets
 
 
 def _common(demands: Sequence[Roles]) -> Roles:
-    """Return, for each role, the smallest number of approvers that any of the demands requires."""
+    """Return, for each role, the lowest number of approvers that is required across all of `demands`."""
     counts = {role: min(dict(roles).get(role, 0) for roles in demands) for role, _ in demands[0]}
     return tuple(sorted((role, count) for role, count in counts.items() if count))
 

@@ -1,8 +1,8 @@
 """The handshake between a phone and the gateway, and the link that tells a phone where the gateway is.
 
-A browser can only use WebSocket, so TLS replaces CURVE. The machine that terminates TLS, even a proxy, can read
-messages and see who sends them, but cannot forge them. It cannot read pairing traffic, which is encrypted under
-the invitation's secret.
+A browser can only use WebSocket, so TLS replaces ZeroMQ's CURVE encryption. The machine that terminates TLS,
+even a proxy, can read messages and see who sends them, but cannot forge them. That machine cannot read pairing
+traffic, which is encrypted under the invitation's secret.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ DECLINED = "keygen-declined"
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """A node's state of each key generation attempt, by charter digest. The caller may omit what it cannot see."""
+    """The progress of each key generation attempt on one node, by charter digest. Unknown details may be omitted."""
 
     proposed: frozenset[bytes]
     """The unexpired proposals that wait for the owner's approval."""
@@ -49,7 +49,7 @@ class NodeView:
 
 
 class Awaited(Enum):
-    """What a node is waiting for."""
+    """The event that a node is waiting for during key generation. Each value describes the event to the user."""
 
     PROPOSAL = "the first device to propose the wallet"
     KEY = "the other devices to generate the key"
@@ -78,7 +78,7 @@ class ConfirmBackup:
 
 @dataclass(frozen=True, slots=True)
 class Finish:
-    """The last action: store and check the backup, now with all acknowledgements, and show the first address."""
+    """The last key generation action: store and check the backup that all members confirmed, and show an address."""
 
 
 class Keygen:
@@ -117,7 +117,7 @@ class Keygen:
         return self._wait(Awaited.KEY if self._has_approved else Awaited.PROPOSAL, now_ms)
 
     def check_backup(self, wallet: Wallet) -> Wallet:
-        """Return `wallet`. Raise Misbehaviour unless its charter is the approved one or a retry derived from it."""
+        """Return `wallet`, read from a backup. Raise Misbehaviour unless it has the approved charter or a retry's."""
         if wallet.charter not in self.attempts.values():
             raise Misbehaviour(
                 f"the wallet {self.wallet_name} on this node is not the one that you approved; do not send funds to it",

@@ -122,7 +122,7 @@ class ServerReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 def approval_message(plan: bytes) -> bytes:
-    """Return the bytes that an owner signs to approve the plan with this digest.
+    """Return the bytes that an owner signs to approve the pairing plan whose hash is `plan`.
 
     Every device verifies every approval, so the server cannot forge one.
     """
@@ -130,7 +130,7 @@ def approval_message(plan: bytes) -> bytes:
 
 
 def is_approval(identity: bytes, plan: bytes, yes: bytes) -> bool:
-    """Return True if `yes` is the signature with which `identity` approves the plan with this digest."""
+    """Return True if `yes` is a valid signature by `identity` that approves the pairing plan whose hash is `plan`."""
     return _verifies(identity, approval_message(plan), yes)
 
 

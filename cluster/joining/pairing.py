@@ -58,14 +58,14 @@ class DevicesPresent:
 
 @dataclass(frozen=True, slots=True)
 class ApprovalsMissing:
-    """The devices whose owners have not approved the plan yet."""
+    """A notice that lists the devices whose owners have not approved the pairing plan yet."""
 
     names: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class PlanNotStored:
-    """A notice of the devices that have not stored the approved plan, for the device that ran `assent start`."""
+    """A notice that lists the devices yet to store the approved pairing plan. Shown where `assent start` runs."""
 
     names: tuple[str, ...]
 
@@ -77,7 +77,7 @@ class ServerSilent:
 
 @dataclass(frozen=True, slots=True)
 class RepeatedOpenings:
-    """A warning that `count` pairing attempts ended without approval, so an attacker may be guessing the codes."""
+    """A warning that `count` pairing attempts ended unapproved, so an attacker may be guessing confirmation codes."""
 
     count: int
 
@@ -105,7 +105,7 @@ class Compare:
 
     @property
     def assumes_one_owner(self) -> bool:
-        """True if the owner checks only one of several other devices, and so must confirm owning all of them.
+        """True if the user types the code of only one of several other devices, so must confirm owning them all.
 
         Without that confirmation, a malicious pairing server could falsely claim a single owner, so that the
         real owners check too few codes to detect it.
@@ -115,7 +115,7 @@ class Compare:
 
 @dataclass(frozen=True, slots=True)
 class Accept:
-    """An action: store the plan's roster and policy, store `progress` no earlier than those, then call `accepted`."""
+    """An action: store the agreed roster and policy, then (or atomically) `progress`, and call `Pairing.accepted`."""
 
     plan: CheckedPlan
     progress: Progress
@@ -149,7 +149,7 @@ class Pairing:
     """One device's pairing, from its first message until it has stored the plan that all owners approved."""
 
     def __init__(self, participant: Participant, progress: Progress, *, is_revealed: bool = False) -> None:
-        """Wrap a participant. `is_revealed` means that this attempt is already counted in `progress.unanswered`."""
+        """Set up the state machine. Pass `is_revealed` if `progress` already counts this attempt as unapproved."""
         self.participant = participant
         self.progress = progress
         participant.kept = progress.accepted
@@ -194,7 +194,7 @@ class Pairing:
 
     @property
     def is_rejected(self) -> bool:
-        """True once this device's owner has rejected the plan."""
+        """True once this device's owner has rejected the pairing plan (roster, charter and policies)."""
         return self.participant.refuses
 
     def step(self) -> Step:
@@ -255,12 +255,12 @@ class Pairing:
         return True
 
     def reject(self) -> None:
-        """Reject the plan, which aborts the pairing on all devices. This has no effect once the plan is stored."""
+        """Reject the pairing plan, aborting the pairing on all devices. Do nothing if the plan is already stored."""
         if not self.progress.accepted:
             self.participant.refuses = True
 
     def accepted(self) -> None:
-        """Record that the caller has stored the plan and progress, as an `Accept` action asked."""
+        """Record that the caller has stored the approved roster and policy, as the `Accept` action requires."""
         self.progress = replace(self.progress, accepted=True)
         self.participant.kept = True
 
@@ -374,6 +374,6 @@ def check_name(name: str, max_length: int = MAX_NAME) -> str:
 
 
 def _is_code(typed: str, code: Sequence[str]) -> bool:
-    """Return True if `typed` matches `code`. Only four characters per word count, which identify a BIP 39 word."""
+    """Return True if `typed` matches the confirmation code, comparing only each word's first four characters."""
     words = typed.lower().replace(",", " ").replace("-", " ").split()
     return [word[:4] for word in words] == [word[:4] for word in code]

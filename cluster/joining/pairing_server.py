@@ -69,7 +69,7 @@ class PairingServerRecord(Struct, array_like=True, frozen=True, forbid_unknown_f
 
 @dataclass(slots=True)
 class PairingServer:
-    """The server side of one pairing. It calls `make` to build the plan once all devices have joined."""
+    """The server side of one pairing. Once all devices have joined, `make` builds the roster, charter and policies."""
 
     meeting: bytes
     wanted: ExpectedDevices
@@ -101,7 +101,7 @@ class PairingServer:
 
     @property
     def is_agreed(self) -> bool:
-        """True if every owner has approved, after which the pairing cannot be aborted."""
+        """True if every owner has approved the pairing plan, after which the pairing cannot be aborted."""
         return bool(self.plan) and all(device.yes for device in self._devices.values())
 
     @property
@@ -148,7 +148,7 @@ class PairingServer:
     def _admit(
         self, known: DeviceState | None, said: DeviceMessage, part: PublicPart, now_ms: int
     ) -> Trouble:
-        """Admit a device or update its commitment, and build the plan once the last device has joined."""
+        """Add or update a device, and build the pairing plan once all have joined. Return an error code or ""."""
         error = self._admission_error(now_ms) if known is None else ""
         if not error and (known is None or known.file != said.part):
             error = self._conflict(part)
@@ -226,5 +226,5 @@ class PairingServer:
 
 
 def _order_of(plan: bytes) -> tuple[bytes, ...]:
-    """Return the identity keys of an encoded plan's devices, in order."""
+    """Return the identity keys of the devices in an encoded pairing plan: the nodes, then the approvers."""
     return tuple(seat.identity for seat in devices_of(decode(decode(plan, Plan).roster, Roster)))

@@ -80,7 +80,7 @@ class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 @dataclass(slots=True)
 class Participant:
-    """One device's state in a pairing. Its `opening` (random bytes) is revealed for one plan only, and never stored."""
+    """One device's state in a pairing. Its random bytes for the confirmation codes are single-use and never stored."""
 
     meeting: bytes
     me: OwnIdentity
@@ -108,7 +108,7 @@ class Participant:
         return cls(pairing, me, profile_of, b"", agreed.commitment, read, yes=agreed.yes)
 
     def send(self) -> bytes:
-        """Return the next signed message for the server. Once a plan has arrived, it reveals the random `opening`."""
+        """Return the next signed message for the server. After the plan arrives, it includes our random bytes."""
         plan, opening = (b"", b"") if self.read is None else (self.read.digest, self.opening)
         said = DeviceMessage(
             JOINING_VERSION,
@@ -164,7 +164,7 @@ class Participant:
         return tuple((self.read.seats[index].name, self.words.own[index]) for index in self.read.asked)
 
     def agree(self) -> Agreed:
-        """Sign the owner's approval of the plan, and return a record that must be stored before the next `send`."""
+        """Sign the owner's approval of the pairing plan, and return a record to store before the next `send`."""
         assert self.read is not None
         assert self.heard is not None
         self.yes = self.me.identity.sign(approval_message(self.read.digest))
@@ -172,7 +172,7 @@ class Participant:
 
     @property
     def missing(self) -> tuple[str, ...]:
-        """The names of the devices whose valid approval of this plan has not arrived."""
+        """The names of the devices from which no valid approval of the pairing plan has arrived."""
         if self.read is None:
             return ("everybody",)
         yes = () if self.heard is None else self.heard.yes
@@ -185,7 +185,7 @@ class Participant:
 
     @property
     def awaited(self) -> tuple[str, ...]:
-        """The names of the devices that, according to the server, have not stored the plan yet."""
+        """The names of the devices that, according to the server, have not stored the approved pairing plan yet."""
         if self.read is None or self.heard is None or len(self.heard.kept) != len(self.read.seats):
             return ("everybody",)
         return tuple(

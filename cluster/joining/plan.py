@@ -54,7 +54,7 @@ ProfileOf = Callable[[str], Profile]
 
 
 class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The pairing plan that owners approve: roster, charter, one policy per node and one commitment per device."""
+    """The pairing plan that owners approve: roster, charter, node policies, and hashes of the devices' random bytes."""
 
     version: int
     set_up: Name
@@ -89,7 +89,7 @@ class CheckedPlan:
 
     @property
     def asked(self) -> tuple[int, ...]:
-        """The indexes of the devices whose codes this owner types: the next one, or two with several owners."""
+        """The indexes of the devices whose confirmation codes are typed here: the next one, or two if owners differ."""
         count = 1 if self.plan.set_up == ONE_OWNER or len(self.seats) == 2 else 2
         return tuple((self.place + step) % len(self.seats) for step in range(1, count + 1))
 
@@ -135,7 +135,7 @@ def read_plan(
 
 
 def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> None:
-    """Raise ValueError if the plan has anything that its summary would not show, or that needs manual set-up."""
+    """Raise ValueError if the pairing plan has settings that owners would not be shown, or that need manual set-up."""
     devices = len(roster.nodes) + len(roster.people)
     if plan.version != PLAN_VERSION:
         raise ValueError(f"the plan has version {plan.version}, expected {PLAN_VERSION}")

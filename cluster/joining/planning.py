@@ -1,4 +1,4 @@
-"""Build the plan for the devices that joined: the roster, the charter and each node's built-in policy."""
+"""Builds the pairing plan for the devices that joined: the roster, the charter and each node's built-in policy."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class RequestedWallet:
 
 @dataclass(frozen=True, slots=True)
 class PairingSetup:
-    """What the device that ran `assent start` expects in the pairing plan: wallet, device counts, coordinator, client.
+    """The settings requested with `assent start`, against which that device checks the pairing plan it receives.
 
     Unauthenticated peers can reach the server process that builds the plan. If that process sent the same wrong
     plan to all devices, the confirmation codes would match, and only this comparison would reveal it.
@@ -124,7 +124,7 @@ def make_plan(
 def _policies(
     wish: RequestedWallet, latest: str, roster: Roster, profiles: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """Return each node's policy text. `latest` is the last node to join. Air-gapped signers get a clockless policy."""
+    """Return each node's policy text. Air-gapped signers (no clock) and the last node to join get special ones."""
     each, last = SET_UPS[wish.set_up]
     has_last = len(roster.nodes) > 2 and not (wish.offline and last == _DRAWER)
     kinds = ({latest: last} if has_last else {}) | dict.fromkeys(wish.offline, _DRAWER)
@@ -164,7 +164,7 @@ def ready_policy(profile: str, name: str, roster: Roster) -> str:
 def built_in_name(
     set_up: str, node: NodeEntry, text: str, roster: Roster, profiles: Mapping[str, str]
 ) -> str:
-    """Return the name of the set-up's built-in policy that equals `text` once adapted to `node`, or "" if none does."""
+    """Return the name of the built-in policy that `text` is, as filled in for `node`, or "" for a custom policy."""
     treasurers = sum(TREASURER in person.roles for person in roster.people)
     if set_up == COMPANY and treasurers < LEAST_TREASURERS:
         return ""  # there are too few treasurers to approve a payment

@@ -1,7 +1,7 @@
 """The charters of a paired wallet: the approved one, and its replacements in case key generation fails.
 
-A failed key generation may have used up the members' host keys at its index, so each retry uses the next index. No
-party chooses anything in a retry: every device derives it from the charter that its owner approved.
+A failed key generation may have used up the members' ChillDKG host keys, so each retry derives new ones at the
+next key index. No party chooses anything in a retry: every device derives its charter from the approved one.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ MAX_ATTEMPTS = 4
 
 
 def tries(charter: Charter, roster: Roster) -> dict[bytes, Charter]:
-    """Return the charters that may be proposed for an approved wallet, in order, keyed by digest."""
+    """Return the approved charter, then the charters to retry with if key generation fails, keyed by digest."""
     charters: dict[bytes, Charter] = {}
     while True:
         charters[subject := digest(encode(charter))] = charter

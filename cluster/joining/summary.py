@@ -17,7 +17,7 @@ __all__ = ["built_in_policies", "custom_policies", "policy_words"]
 
 
 def policy_words(profile: Profile) -> tuple[str, ...]:
-    """Return one description per tier of a policy: what the node signs automatically, and when it asks."""
+    """Describe each tier (rule) of a policy in words: which payments it matches, and if the node signs or asks."""
     if profile.receive_only.value:
         return ("Shows addresses, and signs nothing.",)
     return tuple(tier_words(tier, profile.zone).partition(": ")[2] for tier in profile.tiers)

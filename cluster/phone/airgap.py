@@ -43,7 +43,7 @@ class RoundTripRecord(Struct, array_like=True, frozen=True):
 
 
 class Carrying:
-    """A running phone's round trips to air-gapped signers, keyed by request id in hex."""
+    """Carries signing requests from a phone to air-gapped signers, and their answers back. Request ids are hex."""
 
     def __init__(self, node: PhoneNode, journal: Journal, world: PhoneHost) -> None:
         self._node, self._roster, self._journal, self._world = node, node.roster, journal, world
@@ -95,7 +95,7 @@ class Carrying:
         }
 
     async def frame(self, request: str, form: str, version: int, step: int) -> Facts:
-        """Return QR frame `step` of a bundle, and `count`, the frames a scanner needs (0 if too many to show)."""
+        """Return frame `step` of the animated QR code for an air-gapped signer, and the frame count (0 if too many)."""
         key = request, form, version
         if key not in self._frames:
             with suppress(TooManyFrames):

@@ -162,7 +162,7 @@ class BrowserPhone:
 def round_trip_acts(
     carrying: Callable[[], Carrying], arguments: dict[str, Any]
 ) -> dict[str, Callable[[], Awaitable[dict[str, object]]]]:
-    """Return the actions for round trips to an air-gapped signer. `carrying` is called only when one of them runs."""
+    """Return the page's handlers for exchanging data with an air-gapped signer. Each calls `carrying` lazily."""
     request = arguments.get("request", "")
     return {
         "export": lambda: carrying().export(request, arguments["to"]),

@@ -17,10 +17,10 @@ ROUND_TRIP = "trip/"
 
 
 class PhoneHost(Protocol):
-    """The phone's I/O. Messages sent before the connection is up are queued for a while."""
+    """The phone app's storage, network, clocks and randomness. Messages sent before it connects are queued briefly."""
 
     async def commit(self, records: Sequence[Record], things: Mapping[str, bytes]) -> None:
-        """Append the records and set the named values in one transaction that is durable on return."""
+        """Append `records` to the record log and store the key-value pairs `things`, atomically and durably."""
 
     async def ask_table(self, where: str, message: bytes) -> bytes:
         """Send a message to the pairing server at the gateway `where` (`host:port`), and return its reply.

@@ -52,7 +52,7 @@ _MAKING = frozenset({Stage.AGREED, Stage.RUNNING, Stage.UNDECIDED})
 
 
 class AnchorRecord(Struct, array_like=True, frozen=True):
-    """The record log's last known head, for rollback detection. With it, a restarted phone need not ask its peers."""
+    """The record log's last known height and hash, with which a restarted phone detects rollback without its peers."""
 
     lineage: int
     height: int
@@ -60,7 +60,7 @@ class AnchorRecord(Struct, array_like=True, frozen=True):
 
 
 def new_anchor() -> dict[str, bytes]:
-    """Return the storage entry for a new phone's rollback anchor, which holds the head of an empty record log."""
+    """Return the storage entry that a new phone uses to detect rollback: the height and hash of an empty record log."""
     return {ANCHOR: encode(AnchorRecord(0, 0, GENESIS))}
 
 
@@ -110,7 +110,7 @@ class PhoneNode:
         self.running = Running(self.node, roster.coordinators[0].identity, journal, world, self._anchor)
 
     async def start(self) -> None:
-        """Start the node, and take a snapshot if many records were added since the last one."""
+        """Start the node, and snapshot its state if many records were logged since the last snapshot."""
         await self.running.do(self.node.start)
         since = next(
             (n for n, record in enumerate(reversed(self._journal.records)) if record.kind == "snapshot"), None
@@ -143,7 +143,7 @@ class PhoneNode:
             return await self._proven(request)
 
     async def call(self, request: Request[R]) -> R:
-        """Handle a typed request that needs no proof of ownership, and return its typed reply."""
+        """Run a node control request that does not need the owner's signature, and return the parsed reply."""
         return request.parse_reply(await self._answered(request.to_json()))
 
     async def approve_wallet(self, subject: bytes) -> None:
@@ -187,7 +187,7 @@ class PhoneNode:
 
     @contextmanager
     def lent(self, seed: Seed) -> Iterator[None]:
-        """Unlock the shares during a `with` block, and until requests approved in it are signed or time out.
+        """Unlock the key shares for a `with` block, and keep them unlocked until its approvals are signed or expire.
 
         The node wipes `seed` afterwards. Raise AuthenticationError if the seed belongs to another device.
         """
@@ -251,7 +251,7 @@ class PhoneNode:
         return reply
 
     def _anchor(self) -> dict[str, bytes]:
-        """Return the storage entry with the current log head, or {} while a rollback has not been ruled out."""
+        """Return the storage entry with the record log's height and hash, or {} until a rollback is ruled out."""
         if not self.node.heads.settled:
             return {}
         head = self.node.head

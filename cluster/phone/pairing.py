@@ -95,7 +95,7 @@ class PhonePairing:
         self._machine = Pairing.begin(me, progress, world.random(32), profile_of_text)
 
     async def join(self) -> dict[str, object]:
-        """Wait for all devices, and return the pairing plan's summary and, unless already approved, the codes."""
+        """Wait for all devices. Return the pairing plan's summary, with the confirmation codes if not yet approved."""
         plan = self._machine.participant.read
         if plan is not None and self._machine.progress.agreed is not None:
             return {"agreed": True, **self._describe(plan)}
@@ -176,7 +176,7 @@ class PhonePairing:
             await self._world.pause(POLL_MS)
 
     def _first_records(self, plan: CheckedPlan) -> Sequence[Record]:
-        """Return the records of the roster and, for a node, of its policy."""
+        """Return the first entries of this phone's record log: the agreed roster and, for a node, its policy."""
         now_ms = self._world.now().wall_ms
         records = [note(RosterRecord(now_ms, plan.plan.roster))]
         if self._machine.participant.me.part.role == "node":

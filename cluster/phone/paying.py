@@ -116,7 +116,7 @@ class Paying:
         }
 
     def _signed_s(self, paid: SpendOutput, spend: Spend) -> int:
-        """Return the Unix time when this phone last recorded signing the same payment from other coins, or 0.
+        """Return the Unix time when this phone last signed the payment `paid` with other inputs than `spend`, or 0.
 
         A dishonest wallet service could report that earlier payment as failed, so that the owner pays twice.
         Invoices are compared by payment hash, because the amount locked for an invoice depends on the swap
@@ -137,7 +137,7 @@ class Paying:
         return 0
 
     async def pay(self, draft_id: str, seed: Seed) -> Facts:
-        """Approve the displayed draft, and return its request id ("" if none arrived in time). `seed` gets wiped."""
+        """Approve the displayed payment and wipe `seed`. Return the signing request's id, or "" on a timeout."""
         node, shown, self._shown = self.running, self._shown, None
         if shown is None or shown[0].psbt_id.hex() != draft_id or not isinstance(node, PhoneNode):
             seed.wipe()
@@ -162,11 +162,11 @@ class Paying:
         return {"id": request_id.hex()}
 
     async def _request(self, node: PhoneNode, shown: Subject, since: int) -> bytes:
-        """Wait for a request with exactly the displayed PSBT and leaf. Return its id, or b"" if none arrives.
+        """Wait for the signing request with the PSBT and leaf that the owner saw. Return its id, or b"" on a timeout.
 
-        The request must be open, be recorded after the first `since` records, or have been rejected by the
-        owner. A request for the same transaction in another PSBT does not match, and prompts the owner as
-        usual.
+        A request counts if it is still open, was logged after the first `since` records, or was rejected by the
+        owner. A request for the same transaction in a different PSBT does not count, so the owner is prompted
+        for that one as usual.
         """
         end_ms, wanted = self.world.now().monotonic_ms + PATIENCE_MS, shown.psbt_id
         while self.world.now().monotonic_ms < end_ms:

@@ -201,7 +201,7 @@ class Phone:
         await self.keep()
 
     async def differ(self) -> Facts:
-        """Reject the plan, which aborts the pairing on all devices."""
+        """Reject the pairing plan, as when confirmation codes differ. This aborts the pairing on all devices."""
         if self._pairing is not None:
             await self._pairing.reject()
         self._pairing = None
@@ -223,7 +223,7 @@ class Phone:
         return {"needs_secret": False}
 
     async def ask(self, request: Mapping[str, object], secret: bytes | None) -> Facts:
-        """Handle a control-socket request. With the passkey's `secret`, the request is signed as the owner."""
+        """Run a control request, such as `status`, on this phone. With the passkey's `secret`, sign it as the owner."""
         return await self._need_running().ask(request, None if secret is None else self._unsealed(secret))
 
     @property
@@ -263,12 +263,12 @@ class Phone:
         return {"key": (await self._call("/push", subscription.encode())).decode(errors="replace")}
 
     async def ready(self) -> Facts:
-        """Return the built-in policies for this phone's network, to offer when it has no policy."""
+        """Return the text of each built-in policy for this phone's network, for an owner who has yet to choose one."""
         named = f"network: {self._device().network}"
         return {name: text.replace("network: regtest", named) for name, text in self._ready.items()}
 
     async def move(self, link: str, secret: bytes) -> Facts:
-        """Change the gateway's address. This needs the passkey, because the encrypted backup will be sent there."""
+        """Switch to the gateway in `link`. This needs the passkey, as the encrypted phone backup will be sent there."""
         self._unsealed(secret).wipe()
         self._uploaded = b""
         where = GatewayLink.read(link).where

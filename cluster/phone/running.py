@@ -24,7 +24,7 @@ class Machine(Protocol):
     """The state machine of a node or an approver."""
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """Return the first step after start-up."""
+        """Start the state machine, and return the records to store and the messages to send."""
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """Process a signed message."""
@@ -48,14 +48,14 @@ class Running:
         world: PhoneHost,
         beside: Callable[[], dict[str, bytes]] = _nothing,
     ) -> None:
-        """Connect the state machine. `beside` returns extra named values to store with each step's records."""
+        """Wrap `machine`. `beside` returns extra key-value pairs to store whenever the machine's records are stored."""
         self._machine, self._coordinator = machine, coordinator
         self._journal, self._world, self._extra_values = journal, world, beside
         self._lock = asyncio.Lock()
         self._wake_at_ms: int | None = None
 
     async def do(self, act: Callable[[Now, bytes], Step]) -> Step:
-        """Call `act` for the machine's next step, then store its records and send its messages."""
+        """Call `act(now, entropy)` to advance the state machine, then store the resulting records and send messages."""
 
         def step(now: Now, entropy: bytes) -> tuple[Step, Step]:
             result = act(now, entropy)
@@ -64,7 +64,7 @@ class Running:
         return await self.answer(step)
 
     async def answer(self, act: Callable[[Now, bytes], tuple[Reply, Step | None]]) -> Reply:
-        """Call `act`, which returns (reply, step). Store and send the step, if there is one, and return the reply."""
+        """Call `act` for a (reply, step) pair. Store the step's records, send its messages, and return the reply."""
         async with self._lock:
             self._journal.check()
             reply, step = act(self._world.now(), self._world.random(ENTROPY_BYTES))

@@ -61,7 +61,7 @@ class Typed:
         return (paid.script_pubkey, paid.amount_sats) == (self.script, self.sats)
 
     def check(self, spend: Spend) -> SpendOutput:
-        """Return the output that makes this payment. Raise Misbehaviour if it is missing or others are not change."""
+        """Return the output that makes the entered payment. Raise Misbehaviour unless all other outputs are change."""
         paid = [
             output
             for output in spend.outputs

@@ -23,7 +23,7 @@ __all__ = ["AskingJudge", "LentVault", "locked"]
 
 
 def locked(index: int) -> Secrets:
-    """Always raise KeygenError. A locked vault uses this function in place of the one that derives secrets."""
+    """Always raise KeygenError. This replaces the secret key derivation function while the phone's seed is locked."""
     raise KeygenError("keygen-locked")
 
 
@@ -68,7 +68,7 @@ class AskingJudge(PolicyJudge):
     vault: LentVault
 
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
-        """Apply the policy, but prompt instead of approving until the owner has approved and unlocked the share."""
+        """Evaluate the policy, but turn "approve" into "ask" until the owner has approved and unlocked the share."""
         judgement = super().judge(subject, words, now)
         is_approved = words.owner is not None and words.owner.yes
         if not judgement.approves or (is_approved and self.vault.is_open):

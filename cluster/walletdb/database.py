@@ -197,9 +197,9 @@ class WalletDb:
         return [script for (script,) in self._db.execute("SELECT script FROM script")]
 
     def prepare_payment(self, next_change: int) -> None:
-        """Give the wallet the stored scripts as a cache, so that it need not derive every script within the gap limit.
+        """Load the stored output scripts into the wallet's cache, so that a payment need not derive them all again.
 
-        The next change script is verified first, because a wrong one would make the change go unnoticed.
+        The next change script is checked first, because with a wrong one the wallet would not see its own change.
         """
         rows = self._db.execute("SELECT branch, place, script FROM script")
         stored = {(branch, index): script for branch, index, script in rows}
@@ -289,7 +289,7 @@ class WalletDb:
         return True
 
     def _after_conflicts(self, txid: bytes) -> int:
-        """Return a timestamp one second after the newest conflicting transaction, or 0 if there is none."""
+        """Return a Unix time just after the newest transaction that shares an input with `txid`, or 0 if none does."""
         return self._scalar(
             "SELECT coalesce(max(t.at_s) + 1, 0) FROM spend s JOIN spend o USING (txid, vout)"
             " JOIN tx t ON t.txid = o.by WHERE s.by = ? AND o.by <> s.by",
@@ -386,7 +386,7 @@ class WalletDb:
         return {descendant for (descendant,) in self.rows(query, txid)}
 
     def spenders(self, points: Iterable[OutPoint]) -> dict[bytes, bool]:
-        """Map each unreplaced transaction that spends one of these outpoints to True if it is confirmed."""
+        """Return {txid: is confirmed} for the transactions that spend any of `points`, omitting replaced ones."""
         query = (
             "SELECT t.txid, t.height IS NOT NULL FROM spend s JOIN tx t ON t.txid = s.by"
             " WHERE s.txid = ? AND s.vout = ? AND t.txid NOT IN dead"
@@ -396,7 +396,7 @@ class WalletDb:
         }
 
     def state(self, txid: bytes) -> OnChain:
-        """Return the chain state of a transaction."""
+        """Return the state of a transaction: confirmed, unconfirmed, replaced or unknown."""
         row = self._db.execute("SELECT height FROM tx WHERE txid = ?", (txid,)).fetchone()
         if row is None:
             return OnChain.UNKNOWN

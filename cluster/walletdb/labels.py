@@ -33,7 +33,7 @@ class Labels:
         book.lay_out(_TABLES)
 
     def put(self, kind: str, ref: str, label: str, *, spendable: bool | None = None) -> None:
-        """Set an item's label or its `spendable` flag. An empty label without the flag removes the label."""
+        """Set the label or `spendable` flag of an address, output or transaction. With neither, remove its label."""
         self._store([(kind, ref, label, spendable)])
 
     def _store(self, rows: Iterable[tuple[str, str, str, bool | None]]) -> None:
@@ -42,7 +42,7 @@ class Labels:
             db.execute("DELETE FROM label WHERE label = '' AND spendable IS NULL")
 
     def of(self, kind: str) -> dict[str, str]:
-        """Return the labels of one record type, by the reference that they label."""
+        """Return the labels of one BIP 329 type (such as `addr` or `tx`), by address, outpoint or txid."""
         return dict(self._database.rows("SELECT ref, label FROM label WHERE kind = ?", kind))
 
     def addresses_named(self, name: str) -> list[str]:

@@ -19,7 +19,7 @@ _LEAF, _ALL = " leaf:", "all"
 
 
 class Purpose(StrEnum):
-    """The kind of a payment. A fee bump keeps the kind of the payment that it replaces, or is BUMP if unknown."""
+    """The kind of a payment. A fee bump has the kind of the payment that it replaces, or BUMP if that is unknown."""
 
     PAY = "pay"
     INVOICE = "invoice"
@@ -30,7 +30,7 @@ class Purpose(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PaymentKey:
-    """An identifier for detecting repeats of a payment: its kind, its terms, and its recovery leaf ("" for none).
+    """An identifier that is equal for repeats of a payment: its kind, payees and amounts, and recovery leaf, if any.
 
     `terms` holds `SCRIPT:SATS` or `SCRIPT:all` for each payee, an invoice's payment hash, or the replaced txid.
     """

@@ -110,7 +110,7 @@ class Payments:
     def begin(
         self, payment_key: str, psbt: bytes, txid: bytes, coins: Iterable[OutPoint], *, replaces: bytes = b""
     ) -> PendingPayment:
-        """Store a new payment. Raise StateError if another was stored since the last `open` or `replacing` call."""
+        """Store a new payment. Raise StateError if another command stored one since this object last looked one up."""
         with self._database.writing() as db:
             if self._newest() != self._looked_at:
                 raise StateError(
@@ -124,7 +124,7 @@ class Payments:
             )
 
     def store(self, earlier: Iterable[tuple[str, bytes, bytes, Iterable[OutPoint]]]) -> None:
-        """Restore earlier attempts (payment key, PSBT, txid, coins) as failed payments, if no payment is stored yet."""
+        """Restore earlier payment attempts after a data loss, marked as failed. Do nothing if any payment is stored."""
         with self._database.writing() as db:
             for payment_key, psbt, txid, coins in earlier if self.is_empty else ():
                 self._write(
@@ -162,7 +162,7 @@ class Payments:
             )
 
     def open(self, payment_key: str) -> PendingPayment | None:
-        """Return the unfinished payment with this identifier, or None.
+        """Return the unfinished payment with the payees and amounts that `payment_key` encodes, or None.
 
         The chain overrides the stored state: a Bitcoin node may report a rejection yet relay the transaction,
         and a miner may confirm a transaction that was replaced.
@@ -181,7 +181,7 @@ class Payments:
         return payment.state is State.ASKED and conflicts in ({}, {payment.replaces: False})
 
     def shared(self, payment_key: str, coins: Iterable[OutPoint]) -> list[set[OutPoint]]:
-        """Return a set of conflicting `coins` for each earlier attempt at this payment that could still confirm.
+        """Return, per earlier attempt at this payment that could still confirm, the `coins` that would double-spend it.
 
         A new payment that spends a coin from each set cannot confirm together with any earlier attempt, so the
         payee is paid only once.
@@ -230,13 +230,13 @@ class Payments:
         ]
 
     def last_paid_s(self, payment_key: str) -> int:
-        """Return the Unix time of the latest confirmed payment with this identifier, or 0 if there is none."""
+        """Return the Unix time of the latest confirmed payment with the same payees and amounts, or 0 if none."""
         query = "SELECT max(t.at_s) FROM payment JOIN tx t USING (txid) WHERE intention = ? AND height IS NOT NULL"
         return int(self._database.rows(query, payment_key)[0][0] or 0)
 
     @property
     def looked_at(self) -> int:
-        """The newest payment's number when `open` or `replacing` was last called. It detects concurrent payments."""
+        """The newest payment's row number at the last `open` or `replacing` call, to detect concurrent payments."""
         return self._looked_at
 
     def unfinished(self) -> list[PendingPayment]:
@@ -263,9 +263,9 @@ class Payments:
         return next(self._select("SELECT * FROM payment WHERE txid = ? ORDER BY number DESC", txid), None)
 
     def replacing(self, txid: bytes, *, cancels: bool) -> PendingPayment | None:
-        """Return a fee bump (a cancellation if `cancels`) that is not yet broadcast, or None.
+        """Return the stored RBF fee bump (or cancellation, if `cancels`) for `txid` that is not yet broadcast, or None.
 
-        It either awaits signatures and replaces `txid`, or is signed and itself has the id `txid`.
+        `txid` is the transaction being replaced or, once the replacement is signed, the replacement itself.
         """
         self._looked_at = self._newest()
         candidates = self._select(
@@ -281,7 +281,7 @@ class Payments:
         return int(self._database.rows("SELECT coalesce(max(number), 0) FROM payment")[0][0])
 
     def _unconfirmed(self, payment_key: str) -> Iterator[PendingPayment]:
-        """Return the payments with this identifier that are not marked confirmed, newest first."""
+        """Return the stored attempts at the payment `payment_key` that are not marked confirmed, newest first."""
         query = "SELECT * FROM payment WHERE intention = ? AND state <> ? ORDER BY number DESC"
         return self._select(query, payment_key, State.CONFIRMED.value)
 
@@ -314,5 +314,5 @@ class Payments:
 
 
 def _live_request_params() -> tuple[str, int, int]:
-    """Return the SQL parameters that select unexpired requests: state, air-gapped cutoff time, online cutoff time."""
+    """Return the SQL parameters that select payments still awaiting signatures: the state and two expiry cutoffs."""
     return State.ASKED.value, int(time.time()) - ROUND_TRIP_S, int(time.time()) - ASKED_FOR_S

@@ -98,7 +98,7 @@ class Swaps:
         return [terms for (terms,) in self._database.rows("SELECT terms FROM swap ORDER BY rowid DESC")]
 
     def receipts(self) -> list[bytes]:
-        """Return the newest preimages, which prove to a node that those swaps are complete."""
+        """Return the Lightning preimages of the newest paid swaps, to prove to a signing node that they completed."""
         query = "SELECT preimage FROM swap WHERE preimage <> x'' ORDER BY rowid DESC LIMIT ?"
         return [preimage for (preimage,) in self._database.rows(query, MOST_RECEIPTS)]
 
@@ -237,8 +237,8 @@ class Swaps:
     def claims_without_receipt(self, offered: StoredSwap) -> list[bytes]:
         """Return the txids of the provider's claim transactions if the swap's preimage is still unknown.
 
-        A claim must reveal the preimage, so the chain backend removed or altered its witness, which no txid
-        covers.
+        A valid claim has the preimage in its witness, so any result means that the chain backend removed or
+        altered that witness. The txid does not cover the witness, so it cannot reveal this.
         """
         if offered.preimage:
             return []
@@ -254,7 +254,7 @@ class Swaps:
         return [seen for seen in self._transactions(offered) if not coins.isdisjoint(seen.spends)]
 
     def _is_refund(self, offered: StoredSwap, seen: ChainTx) -> bool:
-        """Return True if `seen` pays only this wallet, and is our own refund PSBT or returns over half the value.
+        """Return True if `seen` refunds the swap: it pays only this wallet, and is our PSBT or returns over half.
 
         Only outputs are examined, because the txid covers them but not the witness.
         """

@@ -46,9 +46,9 @@ def follow(database: WalletDb, source: Source, used: Sequence[int], since_s: int
 
 
 def _scan_missed(database: WalletDb, source: Source, used: Sequence[int], since_s: int, tip: int) -> None:
-    """Read blocks again in which the source lists a transaction that the wallet lacks.
+    """Rescan from the first block in which the backend lists a wallet transaction that the database lacks.
 
-    An Electrum server announces a block before the scripts that it changed, so a scan can come too early.
+    An Electrum server announces a block before it reports which scripts it affects, so a scan can miss payments.
     """
     tried: set[int] = set()
     while listed := {
@@ -65,7 +65,7 @@ def _scan_missed(database: WalletDb, source: Source, used: Sequence[int], since_
 
 
 def _scan(database: WalletDb, source: Source, used: Sequence[int], first: int, last: int) -> None:
-    """Scan a height range, and repeat for the further addresses that any coins found bring within the gap limit."""
+    """Scan blocks `first` to `last` for the wallet's addresses, and again for more if finds extend the gap limit."""
     asked: set[bytes] = set()
     while True:
         gap = database.wallet.gap_limit

@@ -139,7 +139,7 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class _Acks(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The members' signed backup confirmations. They have separate QR codes, as they arrive after the first print."""
+    """The members' signed backup confirmations. They get separate QR codes, as they arrive after the printout."""
 
     acks: Annotated[tuple[Ack, ...], Meta(max_length=128)]
 
@@ -233,7 +233,7 @@ def in_order(wallets: Iterable[T], charter_of: Callable[[T], Charter]) -> list[T
 
 
 def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) -> bytes:
-    """Serialise a backup as JSON, with the wallet's creation date (omitted if `made_ms` is 0) and newest swaps."""
+    """Serialise a backup as JSON, with the wallet's creation date (unless `made_ms` is 0) and the latest swap terms."""
     wallet = backup.read_wallet()
     encoded = encode(backup)
     file = _File(

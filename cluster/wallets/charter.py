@@ -110,7 +110,7 @@ class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def is_tree(self) -> bool:
-        """True for a MuSig2 wallet with a threshold below its cosigner count, whose quorums need a script tree."""
+        """True for a t-of-n MuSig2 wallet with t < n, which needs a script tree to cover every possible signer set."""
         return self.scheme == MUSIG2_SCHEME and self.t < len(self.cosigners)
 
     @property

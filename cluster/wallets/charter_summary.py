@@ -44,10 +44,10 @@ def charter_lines(
 
 
 def leaf_warning(charter: Charter, leaf: LeafPlan, thresholds: Mapping[bytes, int]) -> str:
-    """Return a warning if the leaf needs fewer signers than the wallet's threshold, or else "".
+    """Return a warning if a recovery leaf needs fewer signers than the wallet's threshold, or else "".
 
-    A timelock suppresses this warning. The exception is a leaf that refers to another wallet, because the owner
-    cannot see that wallet's threshold in the charter.
+    A timelocked leaf gets no warning, unless it is spent by another FROST wallet's key: the owner cannot see
+    that wallet's threshold in this charter.
     """
     if leaf.kind == "frost":
         needed = thresholds.get(leaf.wallet, charter.t)

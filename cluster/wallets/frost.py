@@ -43,7 +43,7 @@ SPEC = "BIP445/0.12.1 ChillDKG/0.3.0"
 
 
 class FrostNonces:
-    """A batch of secret nonces, held as one `SignerSession` per signing task."""
+    """One signer's secret FROST nonces for a transaction, held as one `SignerSession` per input."""
 
     def __init__(
         self,
@@ -69,7 +69,7 @@ class FrostNonces:
         self.pubnonces = tuple(session.pubnonce for session in self._sessions)
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """Return one partial signature per task, each verified to catch fault attacks, and wipe the nonces."""
+        """Return one partial signature per input, each verified to catch fault attacks, and wipe the nonces."""
         try:
             if tuple(tasks) != self._tasks:
                 raise ValueError("the nonces were generated for different signing tasks")
@@ -107,19 +107,19 @@ class FrostShare:
     def nonces(
         self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes
     ) -> FrostNonces:
-        """Generate one nonce per task, each from its own 32 bytes derived from `entropy`."""
+        """Generate one nonce per transaction input, each from its own 32 bytes derived from `entropy`."""
         if tasks is None or len(tasks) != count:
             raise ValueError("FROST needs all signing tasks before it generates nonces")
         return FrostNonces(self._share, self._ids, tasks, extra, entropy)
 
     def ahead(self, seed: bytes) -> PregeneratedNonce:
-        """Derive a nonce from `seed` before the message is known. It is bound only to this share."""
+        """Derive a nonce from `seed` and this share alone, for use before the message to sign is known."""
         return PregeneratedNonce(self._share, self._ids, seed)
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
-        """Sign statelessly, after all other signers have committed to their nonces."""
+        """Sign as the last signer, given all the other signers' public nonces, so that no secret nonce is stored."""
         return sign_last(self._share, self._ids, others, tasks, entropy)
 
     def under(self, ids: Mapping[int, int]) -> FrostShare:
@@ -138,7 +138,7 @@ class FrostKeygenParticipant:
         self._error: UnknownFaultyParticipantOrCoordinatorError | None = None
 
     def second(self, message: bytes, entropy: bytes) -> bytes:
-        """Run ChillDKG `participant_step2` and return the reply. Once it is sent, others may complete the key."""
+        """Run ChillDKG `participant_step2` and return its message. Once that is sent, others can finish without us."""
         try:
             self._state2, answer = participant_step2(self._host_key, self._state1, message, entropy)
         except UnknownFaultyParticipantOrCoordinatorError as error:
@@ -257,7 +257,7 @@ class FrostGroup:
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """Return one verified signature per task. If one is invalid, raise Blame for the bad partial signatures."""
+        """Combine partial signatures into one verified signature per input. Raise Blame if a signer's is invalid."""
         signatures = []
         for i, session in enumerate(self._sessions(signers, tasks)):
             self._add(session, psigs, i)
@@ -326,7 +326,7 @@ class FrostKey:
         return FrostGroup(self._key, ids)
 
     def check(self, public: PublicWallet) -> None:
-        """Do nothing. A FROST key's recovery data holds no descriptor that could differ from `public`."""
+        """Do nothing. Unlike MuSig2's, FROST recovery data has no descriptor to compare with the derived wallet."""
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
         """Return True if `ack` is the participant's valid ChillDKG recovery acknowledgement."""

@@ -17,7 +17,7 @@ def sign_last(
     tasks: Sequence[SigningTask],
     entropy: bytes,
 ) -> Part:
-    """Run BIP 445 DeterministicSign for each task, with fresh randomness. Raise ValueError for an invalid session."""
+    """Sign each input as the last signer (BIP 445 DeterministicSign). Raise ValueError for an invalid session."""
     if any(len(other.pubnonces) != len(tasks) for other in others):
         raise ValueError("expected one nonce per signing task")
     try:
@@ -50,7 +50,7 @@ class PregeneratedNonce:
         self.pubnonces = (pubnonce,)
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """Return the partial signature for exactly one task, and wipe the nonce."""
+        """Return the partial signature for the single transaction input in `tasks`, and wipe the nonce."""
         try:
             [task], key = tasks, self._share.key
             pubnonces = {self._ids[signer.participant]: signer.pubnonces[0] for signer in signers}

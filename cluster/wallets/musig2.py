@@ -55,13 +55,13 @@ class Musig2Keys:
 
 
 def ordered_nonces(signers: Sequence[Signer], order: Sequence[int], i: int) -> list[bytes]:
-    """Return each signer's public nonce for task `i`, in the key order of the aggregate key."""
+    """Return each signer's public nonce for transaction input `i`, in the order of the keys in the aggregate key."""
     by_participant = {signer.participant: signer.pubnonces for signer in signers}
     return [by_participant[participant][i] for participant in order]
 
 
 class Musig2Nonces:
-    """A batch of secret nonces, held as one `SignerSession` per signing task.
+    """One signer's secret MuSig2 nonces for a transaction, held as one `SignerSession` per input.
 
     If all participants must sign, the aggregate key and message are known in advance and the nonces are bound
     to them. In a t-of-n script tree, the key and message depend on who signs, so the nonces are not bound to
@@ -93,7 +93,7 @@ class Musig2Nonces:
         self.pubnonces = tuple(session.pubnonce for session in self._sessions)
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """Return one partial signature per task, each verified first, and wipe the nonces."""
+        """Return one verified partial signature per transaction input, and wipe the nonces."""
         try:
             counts = {len(tasks), *(len(signer.pubnonces) for signer in signers)}
             if counts != {len(self._sessions)}:
@@ -128,7 +128,7 @@ class Musig2Share:
         return Musig2Nonces(self._share, self._keys, count, tasks, extra, entropy)
 
     def ahead(self, seed: bytes) -> Musig2Nonces:
-        """Derive a nonce from `seed` before the message is known. It is bound only to this key."""
+        """Derive a nonce from `seed` and this key alone, for use before the message to sign is known."""
         return self.nonces(1, None, b"ahead", seed)
 
     def sign_last(
@@ -175,7 +175,7 @@ class Musig2Group:
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """Return one verified signature per task. If one is invalid, raise Blame for the bad partial signatures."""
+        """Combine partial signatures into one verified signature per input. Raise Blame if a signer's is invalid."""
         signatures = []
         for i, task in enumerate(tasks):
             session, order = self._session(signers, task, i)
@@ -242,7 +242,7 @@ class Musig2KeygenParticipant:
             raise KeygenError("keygen-descriptor-or-coordinator", others)
 
     def investigate(self, message: bytes) -> KeygenError:
-        """Report that there is nothing to investigate: a mismatch already identifies the members who differ."""
+        """Return a "nothing to investigate" error, as a wrong descriptor hash already identifies the faulty member."""
         del message
         return KeygenError("keygen-nothing-to-investigate")
 
@@ -274,7 +274,7 @@ class Musig2KeygenCoordinator:
         return self._join(messages), self._descriptor
 
     def investigation(self, participant: int) -> bytes:
-        """Return an empty message, as MuSig2 members never request an investigation."""
+        """Return b"". Only FROST key generation needs an extra message to identify a faulty party."""
         del participant
         return b""
 
@@ -290,7 +290,7 @@ class Musig2Key:
         self.threshold = charter.t
 
     def group(self, ids: Mapping[int, int]) -> Musig2Group:
-        """Return the signing group. `ids` maps each signer's index to its participant index in this wallet."""
+        """Return the partial signature verifier and aggregator. `ids` maps signer indexes to this wallet's indexes."""
         keys = participant_keys(self._charter)
         return Musig2Group({participant: keys[own].public_key for participant, own in ids.items()})
 

@@ -41,7 +41,7 @@ class KeygenError(Exception):
 
 
 class Signer(Struct, frozen=True):
-    """A signer in a session: its participant index and one 66-byte public nonce per signing task.
+    """A signer in a session: its participant index and one 66-byte public nonce per transaction input.
 
     `pubnonces` is empty if the scheme needs no nonce exchange.
     """
@@ -59,10 +59,10 @@ class Nonces(Protocol):
 
     @property
     def pubnonces(self) -> tuple[bytes, ...]:
-        """One 66-byte public nonce per signing task, or none if the scheme needs no nonce exchange."""
+        """One 66-byte public nonce per transaction input, or none if the scheme needs no nonce exchange."""
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """Return one partial signature per task. The nonces are wiped even if signing fails.
+        """Return one partial signature per transaction input. The nonces are wiped even if signing fails.
 
         Raises:
             ValueError: the signers, nonces or tasks do not form a valid session, or the nonces were already
@@ -77,7 +77,7 @@ class Share(Protocol):
     """One participant's secret share of one key."""
 
     def nonces(self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes) -> Nonces:
-        """Generate fresh nonces for `count` signing tasks.
+        """Generate fresh nonces for signing `count` transaction inputs (`tasks`).
 
         Args:
             tasks: the tasks to bind the nonces to, or None if they depend on who signs.
@@ -86,12 +86,12 @@ class Share(Protocol):
         """
 
     def ahead(self, seed: bytes) -> Nonces:
-        """Derive the nonce for one future task. The same seed gives the same nonce, so a seed must sign only once."""
+        """Derive a nonce before the message is known. Never sign twice with one `seed`, as that reuses the nonce."""
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
-        """Sign after all other signers have committed, keeping no nonce. Raise ValueError for an invalid session."""
+        """Sign last, given the others' public nonces, storing no nonce. Raise ValueError if the session is invalid."""
 
 
 def sign_at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]) -> Part:
@@ -100,7 +100,7 @@ def sign_at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Seque
 
 
 def session_binding(others: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
-    """Hash the other signers' nonces and the tasks, so that the last signer's nonce differs even if entropy repeats."""
+    """Hash the others' nonces and the sighashes. Mixed into the last signer's nonce, this guards against a bad RNG."""
     committed = (item.participant.to_bytes(4) + b"".join(item.pubnonces) for item in others)
     signed = (task.sighash + b"".join(item.tweak for item in task.tweaks) for task in tasks)
     return tagged_hash("assent/last", *(len(part).to_bytes(4) + part for part in (*committed, *signed)))
@@ -160,7 +160,7 @@ class Group(Protocol):
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """Return each task's verified signatures in the form that `taproot.finish` takes, or raise Blame."""
+        """Combine partial signatures into each input's verified signatures. Raise Blame if a signer's is invalid."""
 
 
 class Key(Protocol):
@@ -179,10 +179,10 @@ class Key(Protocol):
         """The minimum number of signers."""
 
     def group(self, ids: Mapping[int, int]) -> Group:
-        """Return the signing group. `ids` maps each signer's index to its participant index in this key."""
+        """Return the partial signature verifier and aggregator. `ids` maps signer indexes to this key's indexes."""
 
     def check(self, public: PublicWallet) -> None:
-        """Raise KeygenError unless the recovery data matches the wallet that was derived from it."""
+        """Raise KeygenError if this key's recovery data contradicts the descriptor of the derived wallet `public`."""
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
         """Return True if `ack` is the participant's scheme-specific acknowledgement of this key's recovery data."""
@@ -197,7 +197,7 @@ class Scheme(Protocol):
 
     @property
     def spec(self) -> str:
-        """The exact versions of the specifications. Parties with different versions never share a session."""
+        """The implemented versions of the scheme's standards, such as BIP 445. A session's parties must all match."""
 
     def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> KeygenCoordinator:
         """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""

@@ -1,4 +1,4 @@
-"""The supported signature schemes, and the specification versions whose wallets can still sign."""
+"""The supported signature schemes (FROST, MuSig2), and the versions of their standards that wallets may use."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Add an entry for each new version. Never remove one, or the wallets that it crea
 
 
 def spec_of(scheme: str) -> str:
-    """Return the specification versions that new wallets of this scheme use."""
+    """Return the versions of the standards (such as BIP 445 and ChillDKG) that new wallets of `scheme` use."""
     return next(known.partition(" ")[2] for known in SCHEMES if known.startswith(f"{scheme} "))
 
 
@@ -42,7 +42,7 @@ def secret_scheme_of(charter: Charter) -> SecretScheme:
 
 
 def check_new(charter: Charter) -> None:
-    """Raise ValueError, naming both versions, unless the charter uses a current specification version."""
+    """Raise ValueError unless the charter uses the FROST or MuSig2 version that is supported for new wallets."""
     if f"{charter.scheme} {charter.spec}" not in SCHEMES:
         raise ValueError(
             f"{charter.scheme} {charter.spec} is not supported for new wallets; this program uses {', '.join(SCHEMES)}"

@@ -10,7 +10,7 @@ from taproot import ExtendedKey, SigningTask, TapLeaf, WalletKey
 
 
 class SingleNonces:
-    """The `Nonces` of a plain key: no public nonces, only single-use auxiliary randomness for the signatures."""
+    """The stand-in for nonces when one key signs alone: single-use BIP 340 auxiliary randomness, nothing public."""
 
     pubnonces: tuple[bytes, ...] = ()
 
@@ -20,7 +20,7 @@ class SingleNonces:
         self._entropy = entropy
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """Return one complete 64-byte signature per task, made with this signer's child key in the leaf."""
+        """Return one complete 64-byte signature per input, made with this signer's child key in the script leaf."""
         del signers
         entropy, self._entropy = self._entropy, b""
         if not entropy:
@@ -111,7 +111,7 @@ class SingleGroup:
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """Return each task's signatures in the leaf's key order, with b"" for absent signers, or raise Blame."""
+        """Return each input's signatures in the leaf's key order (b"" if absent). Raise Blame if any is invalid."""
         self.check(signers, psigs, tasks)
         return tuple(self._in_key_order(psigs, task, i) for i, task in enumerate(tasks))
 

@@ -32,7 +32,7 @@ _ACK_BYTES = 64
 
 @dataclass(frozen=True, slots=True)
 class Wallet:
-    """A wallet whose key has been generated. `acked` holds the indexes of the members that acknowledged it.
+    """A wallet whose key has been generated. `acked` holds the indexes of the members that confirmed their backup.
 
     `next_receive` and `next_change` are one past the highest indexes known to be used. Scripts up to the gap
     limit beyond them count as the wallet's own.
@@ -56,8 +56,8 @@ class Wallet:
     def may_sign(self) -> bool:
         """True if the wallet may be spent from, because at least one backup acknowledgement has been recorded.
 
-        A node records its own owner's acknowledgement. A coordinator waits for a signing quorum's, and a client
-        device for those of all members.
+        A node records a confirmation when its own owner has a backup, a coordinator when enough members to sign
+        have one, and a client when all members do.
         """
         return bool(self.acked)
 
@@ -86,7 +86,7 @@ class Wallet:
         )
 
     def with_claimed_use(self, next_receive: int, next_change: int) -> Wallet:
-        """Return a copy with the user-supplied next indexes. Raise ValueError for a jump large enough to be a typo."""
+        """Return a copy with the next unused address indexes that a user gave. Raise ValueError if implausibly high."""
         for known, claimed in zip(self.next_indexes, (next_receive, next_change), strict=True):
             if claimed > known + FURTHER:
                 raise ValueError(
@@ -128,7 +128,7 @@ class Wallet:
         )
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
-        """Return True if `ack` is the participant's valid acknowledgement of this wallet.
+        """Return True if `ack` is the participant's valid signed confirmation that it has backed up this wallet.
 
         An ack is the scheme-specific part followed by the host key's BIP 340 signature of `acknowledgement`.
         """
@@ -141,14 +141,14 @@ class Wallet:
         )
 
     def acknowledging(self, acks: Sequence[bytes]) -> frozenset[int]:
-        """Return the participants who signed `acks`, or an empty set if any ack is invalid or out of charter order."""
+        """Return the members who signed the backup confirmations `acks`, or none if any is invalid or out of order."""
         remaining, signers = iter(range(self.charter.n)), []
         for ack in acks:
             signers += [next((i for i in remaining if self.acknowledged_by(i, ack)), -1)]
         return frozenset() if -1 in signers else frozenset(signers)
 
     def acknowledged(self, acks: Sequence[bytes]) -> bool:
-        """Return True if `acks` holds a valid acknowledgement from every member, in charter order."""
+        """Return True if `acks` holds a valid signed backup confirmation from every member, in charter order."""
         return len(acks) == self.charter.n == len(self.acknowledging(acks))
 
 
@@ -158,7 +158,7 @@ def known_keys(wallets: Mapping[bytes, Wallet]) -> Known:
 
 
 def finished(wallets: Mapping[bytes, Wallet]) -> dict[bytes, Wallet]:
-    """Return the wallets that every member has acknowledged."""
+    """Return the wallets for which every member has confirmed that it has a backup."""
     return {wallet_id: wallet for wallet_id, wallet in wallets.items() if wallet.may_receive}
 
 
