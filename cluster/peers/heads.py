@@ -55,7 +55,7 @@ _FIRST_SECOND = 1_700_000_000
 """The Unix time from which log generation numbers (lineages) count seconds, so that they fit in 31 bits."""
 
 _LAST_BY_CLOCK = 2_000_000_000
-"""The cap on a log generation number derived from the clock (the year 2087), which leaves room for later ones."""
+"""The cap on a log generation number derived from the clock (the year 2087), so that later ones still fit."""
 
 _RELAYED_KINDS = frozenset({Kind.HEAD_ASK, Kind.HEAD_SAID})
 

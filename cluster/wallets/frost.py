@@ -74,7 +74,7 @@ class FrostNonces:
             if tuple(tasks) != self._tasks:
                 raise ValueError("the nonces were generated for different signing tasks")
             if any(len(signer.pubnonces) != len(self._sessions) for signer in signers):
-                raise ValueError("expected one nonce per signing task")
+                raise ValueError("expected one nonce for each signature to make")
             chosen = self._key.signers([self._ids[signer.participant] for signer in signers])
             return tuple(
                 session.sign(

@@ -19,7 +19,7 @@ def sign_last(
 ) -> Part:
     """Sign each input as the last signer (BIP 445 DeterministicSign). Raise ValueError for an invalid session."""
     if any(len(other.pubnonces) != len(tasks) for other in others):
-        raise ValueError("expected one nonce per signing task")
+        raise ValueError("expected one nonce for each signature to make")
     try:
         theirs = [ids[other.participant] for other in others]
         signers = share.key.signers([*theirs, share.signer_id])

@@ -97,7 +97,7 @@ class Musig2Nonces:
         try:
             counts = {len(tasks), *(len(signer.pubnonces) for signer in signers)}
             if counts != {len(self._sessions)}:
-                raise ValueError("expected one nonce per signing task")
+                raise ValueError("expected one nonce for each signature to make")
             key, order = self._keys.of(signers)
             return tuple(
                 session.sign(key, ordered_nonces(signers, order, i), tweaks=task.tweaks, msg=task.sighash)
