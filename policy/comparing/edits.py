@@ -95,7 +95,7 @@ def _listed(old: Profile, new: Profile, before: Layers, after: Layers) -> Iterat
     listed = after[0].ground.listed
     layers = tuple(replace(layer, ground=replace(layer.ground, listed=listed)) for layer in before)
     more, fewer = listed - old.listed_scripts, old.listed_scripts - listed
-    text = _more_fewer(len(more), len(fewer), "destination")
+    text = _more_fewer(len(more), len(fewer), "place")
     if old.missing_payees or new.missing_payees:
         text = _MISSING_PAYEES
     elif old.payee_files or new.payee_files:  # payees in files do not appear in the profile's text
@@ -388,7 +388,7 @@ def _differing(was: Value, now: Value) -> str:
             return _MISSING_PAYEES
         case Destinations(), Destinations():
             more, fewer = len(now.scripts - was.scripts), len(was.scripts - now.scripts)
-            return _more_fewer(more, fewer, "destination") or "different destinations"
+            return _more_fewer(more, fewer, "place") or "different destinations"
         case CoinSet(), CoinSet():
             have, had = (
                 {*now.outpoints, *now.paths},

@@ -75,5 +75,5 @@ def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe):
         root_of(devices, "home").beside("coordinator")
     ]
     audited = devices.run("home", "audit", *(str(place.path) for place in places))
-    assert "policies allow: holds (2 spends signed)" in audited.stdout
+    assert "policy limits: holds (2 spends signed)" in audited.stdout
     assert audited.returncode == 3, "no rule is broken (8), and without transcripts not all is proven"

@@ -47,4 +47,4 @@ def test_a_command_for_a_person_at_another_party_says_so(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run(["requests", "--datadir", str(tmp_path)]) == 3
-    assert "assent init" in capsys.readouterr().err
+    assert "assent join" in capsys.readouterr().err

@@ -83,7 +83,7 @@ def test_a_person_sets_up_a_node(tmp_path: Path) -> None:
     code, shown = converse(tmp_path, POLICY, [("Passphrase", "wrong\n"), ("Passphrase", "hush one\n")])
     assert code == 0, shown
     assert "wrong passphrase" in shown
-    assert "wait 1 s" in shown
+    assert "try again in 1 s" in shown
     code, shown = converse(
         tmp_path, POLICY, [("Passphrase", "a\n"), ("Passphrase", "b\n"), ("Passphrase", "c\n")]
     )

@@ -66,7 +66,7 @@ def test_what_cannot_go_stays_and_is_named(
 @pytest.mark.parametrize(
     ("coins", "more", "code", "named"),
     [
-        ([], {}, "no-coins", "block 301"),
+        ([], {}, "wallet-empty", "block 301"),
         ([], {"success": False}, "scan-aborted", "scan"),
         ([("50.00000000", 300, True)], {}, "coins-unspendable", "coins"),
     ],

@@ -144,4 +144,4 @@ def test_the_node_command_loads_no_recovery_pairing_or_payment_code() -> None:
     code = "import sys, assent.cli.run; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
     workflows = {name for name in loaded.split() if name.startswith(("assent._device.", "assent._client"))}
-    assert workflows == {"assent._device.hardened_keys"}
+    assert workflows == {"assent._device.hardened_keys", "assent._device.locating"}

@@ -95,7 +95,9 @@ def test_a_restored_backup_burns_the_pool(restored):
         keeper.pools = pools
     if restored == "pool":
         keeper.paper = paper  # the records alone must detect the reuse
-    with pytest.raises(NonceError, match="--pool 256", check=has_code("pool-destroyed")):
+    # If pool and records disagree, the pool is destroyed before the bundle is read.
+    code = "pool-destroyed" if restored == "pool records" else "pool-missing"
+    with pytest.raises(NonceError, match="--pool 256", check=has_code(code)):
         world.visit(second, "node3")
     assert not any(keeper.pools.values())
 

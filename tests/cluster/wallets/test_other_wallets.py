@@ -247,8 +247,8 @@ def test_a_coordinator_outlives_a_wallet_that_cannot_be_read(
 ) -> None:
     """Even without the earlier check, creating the wallet fails, and still fails after a restart."""
     world, charter, _ = wrong
-    for room in ("coordinator", "node"):
-        monkeypatch.setattr(f"cluster.{room}.plans.check_named_wallets", lambda charter, known: None)
+    for module in ("coordinator.keygens", "node.wallet_proposals"):
+        monkeypatch.setattr(f"cluster.{module}.check_named_wallets", lambda charter, known: None)
     view = world.propose(charter)
     subject = digest(encode(charter))
     agreed: set[str] = set()
