@@ -31,7 +31,7 @@ Retains = Callable[[Booking], bool]
 
 @dataclass(frozen=True, slots=True)
 class _CachedBook:
-    """A wallet's cached ledger of spends since `since_ms`, in wall time (the budget clock minus `ahead_ms`)."""
+    """A cached ledger of a wallet's spends since `since_ms`. Its dates have `ahead_ms` subtracted."""
 
     book: Book
     since_ms: int
@@ -60,13 +60,13 @@ class Books:
             self._cached[wallet_id] = replace(cached, book=book)
 
     def add_unheard(self, record: UnrequestedSpend, wallet_id: bytes) -> None:
-        """Charge the budgets for an on-chain spend that this node was never asked to sign. It is never archived."""
+        """Charge the budgets for a spend seen on chain but never requested here. The entry stays in memory."""
         booking = self._booking(record)
         self._unrequested.setdefault(wallet_id, {}).setdefault(booking.spend_id, booking)
         self._cached.pop(wallet_id, None)
 
     def move(self, moved: SpendsMoved) -> None:
-        """Redate the spends that were signed while the clock was untrusted, by the offset in `moved`."""
+        """Correct the dates of spends signed while the system time was untrusted, now that it is confirmed."""
         self._moves.append(moved)
         self._cached.clear()
         for bookings in (*self._bookings.values(), *self._unrequested.values()):
@@ -81,7 +81,7 @@ class Books:
         return reduce(_moved, self._moves, _booking(record))
 
     def of(self, wallet_id: bytes, since_ms: int, ahead_ms: int = 0) -> Book:
-        """Return a wallet's ledger of spends since `since_ms`, with `ahead_ms` subtracted to give wall times."""
+        """Return a wallet's ledger of spends since `since_ms`. Each date is moved earlier by `ahead_ms`."""
         cached = self._cached.get(wallet_id)
         if cached is None or since_ms < cached.since_ms or ahead_ms != cached.ahead_ms:
             bookings: Mapping[bytes, Booking] = self._bookings.get(wallet_id, {})
@@ -107,10 +107,11 @@ class Books:
     def choose(
         self, looks_back_to: Callable[[bytes], int], grants: frozenset[bytes], now_ms: int
     ) -> dict[bytes, int]:
-        """Select the signed spends that stay in memory after the next log snapshot. Return each wallet's cut-off.
+        """Decide which signed spends stay in memory when old log records are next archived.
 
-        Retained are all spends since the cut-off (which covers the policy's windows), those under one of
-        `grants` (pre-approvals) or a recent payment intent, and the newest spend.
+        Return, per wallet, the time since which all spends stay, which covers the budget windows. The newest
+        spend also stays, as does any made under `grants` (pre-approvals) or a recent payment intent (signed
+        payee list).
         """
         since = {
             wallet_id: max(self._since_ms.get(wallet_id, 0), looks_back_to(wallet_id))
@@ -133,7 +134,7 @@ class Books:
         return wallet_id in self._retains and self._retains[wallet_id](self._booking(record))
 
     def put_away(self, since: Iterable[tuple[bytes, int]]) -> None:
-        """Drop from memory the spends that the snapshot does not retain. `since` has each wallet's cut-off time."""
+        """Free the memory of archived spends. `since` gives, per wallet, the time since which all spends stay."""
         self._since_ms.update(since)
         for wallet_id, retains in self._retains.items():
             retained = {i: booking for i, booking in self._bookings[wallet_id].items() if retains(booking)}

@@ -73,7 +73,7 @@ def facts_for(
 def _unconfirmed_sats(
     news: ChainReport, wallet: WalletOnChain, book: Book, spend_id: bytes, outpoints: set[OutPoint]
 ) -> int:
-    """Sum the other unconfirmed spends that this node signed, counting only the largest of any that conflict."""
+    """Return the total of this node's other signed but unconfirmed spends. Of double spends, the largest counts."""
     newest = [
         pending
         for pending in book.newest(news.tip_ms - _MEMPOOL_EXPIRY_MS)

@@ -21,10 +21,10 @@ ONCE_IN_MS = 30 * 86_400_000
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """A timed wallet freeze issued by another node or an approver, with its start and end on the policy clock.
+    """A temporary block on a wallet's spending, requested by another node or an approver (`issuer`).
 
-    `issuer` is an identity key. `sure` is True if peers, not only the owner, had confirmed this node's clock.
-    Only then does downtime that peers confirm later count as time served on the freeze.
+    `sure` is True if peers had confirmed this node's clock when the freeze arrived. If they had not, a later
+    forward correction of the clock does not bring the end of the freeze closer.
     """
 
     freeze_id: bytes
@@ -94,7 +94,7 @@ class Holds:
         return max(mine, key=lambda hold: hold.heard_ms, default=None)
 
     def lasting(self, policy_ms: int) -> tuple[tuple[bytes, Hold], ...]:
-        """Return (wallet id, freeze) for each freeze that is active, or so recent that its issuer may not repeat it."""
+        """Return (wallet id, freeze) for each timed freeze that is still active or began in the last 30 days."""
         return tuple(
             (wallet_id, hold)
             for wallet_id, holds in self._by_others.items()

@@ -39,7 +39,7 @@ MAX_AGE_MS = 10 * 60_000
 
 
 class GrantBody(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A grant's signed pre-approval: pay `script` up to `sum_sats` before `until_ms`, in at most `payments` spends."""
+    """The terms of a pre-approval: up to `payments` spends to `script`, totalling `sum_sats`, until `until_ms`."""
 
     wallet_id: Bytes32
     script: Annotated[bytes, Meta(min_length=1, max_length=10_000)]
@@ -97,7 +97,7 @@ class Grants:
     # Records.
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Add or revoke a grant from a log record. Raise ValueError for a bad signature, wallet or grant id."""
+        """Replay a record that adds or revokes a grant (pre-approval). Raise ValueError if the record is invalid."""
         match entry:
             case GrantRecord(grant=exact, signature=signature):
                 active = self._verify(exact, signature)

@@ -46,10 +46,10 @@ class _Request:
 def history_of(
     records: Iterable[Record], wallet: Wallet, judge: PolicyJudge, newest: int | None = None
 ) -> tuple[Event, ...]:
-    """Return a wallet's past requests (at most the `newest` latest), oldest first, as policy simulation events.
+    """Rebuild a wallet's past requests from the log, oldest first, so that a policy can be tested on them.
 
-    `judge` must be a fresh instance, because the records are replayed into it. Raise ValueError if a record is
-    invalid.
+    `newest` limits the result to that many recent requests. `judge` must be unused, because the records are
+    replayed into it. Raise ValueError if a record is invalid.
     """
     requests: deque[_Request] = deque(maxlen=newest)
     outcomes: dict[bytes, Outcome] = {}

@@ -92,7 +92,7 @@ class Judgement(Struct, frozen=True):
         )
 
     def lacks(self, quorum: tuple[Seat, ...]) -> tuple[str, ...]:
-        """Return the policy tags of the conditions that `quorum` does not meet."""
+        """Check the proposed signers against the policy's co-signer rules. Return the codes of the rules broken."""
         return tuple(tag for tag, _ in self.conditions.faults(quorum))
 
 
@@ -110,7 +110,7 @@ class OwnerReply(Struct, frozen=True):
 
 
 class PersonReply(Struct, frozen=True):
-    """An approver's approval or rejection of a spend, with their identity key and the policy clock time."""
+    """An approver's approval or rejection of a spend. `identity` is the approver's public key."""
 
     identity: bytes
     yes: bool
@@ -118,7 +118,7 @@ class PersonReply(Struct, frozen=True):
 
 
 class Replies(Struct, frozen=True):
-    """The approvals and rejections of one spend at this node, and when its policy delay began, if it has one."""
+    """The owner's and approvers' answers about one spend, plus the start of any delay that the policy imposed."""
 
     owner: OwnerReply | None = None
     people: tuple[PersonReply, ...] = ()
@@ -147,7 +147,7 @@ class Judge(Protocol):
         """The Lightning swaps (on-chain payments of invoices) that this node has stored."""
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
-        """Return True if the policy would treat this spend no more strictly after an equal one from other UTXOs."""
+        """Return True if a second payment like this one, from other UTXOs, would get no stricter a verdict."""
 
     def book(self, record: SignedRecord, wallet_id: bytes) -> None:
         """Charge a signed spend to the budgets. Each spend counts once."""
@@ -156,14 +156,14 @@ class Judge(Protocol):
         """Return the current time in ms on the policy clock, the tamper-resistant clock that budgets use."""
 
     def see_clock(self, now: Now) -> None:
-        """Update the policy clock from a reading of the system clocks."""
+        """Advance the tamper-resistant clock that budgets use, given the current system time `now`."""
 
     def see_chain(self, news: ChainReport | None) -> None:
         """Use this blockchain report from now on. None means that there is no trusted report."""
 
     @property
     def clock_in_doubt(self) -> bool:
-        """True if the wall clock shows a jump, or a gap across a restart, that has not been confirmed."""
+        """True if the system time is untrusted: nobody has confirmed it since a jump or a restart."""
 
     @property
     def clock_vouched(self) -> bool:
@@ -184,10 +184,10 @@ class Judge(Protocol):
         """Return the unused part of a grant (pre-approval), or None if the wallet has no policy."""
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """Select the spends that stay in memory after the next log snapshot. Return each wallet's cut-off time."""
+        """Decide which spends stay in memory when the log is archived. Return each wallet's keep-since time."""
 
     def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
-        """Return True if start-up must still replay this signed spend after the next snapshot. Call `choose` first."""
+        """Return True if this signed spend must not be archived, as budgets still need it. Call `choose` first."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the judge's state from one log record, live or during replay."""
@@ -196,10 +196,10 @@ class Judge(Protocol):
         """Return the digest (32 bytes) of the wallet's active policy."""
 
     def clock_entry(self, now: Now) -> Body | None:
-        """Return the next record of the clock's state to store, or None. Call and store repeatedly until None."""
+        """Return the next record needed to restore the budget clock after a restart, or None if all are stored."""
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
-        """Return the record that restarts the budgets once a restored node's clock is confirmed, or None if not due."""
+        """Return a record that dates this node's restore, once its clock is trusted. Budgets refill from then."""
 
     def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:
-        """Accept the wall clock as correct, on the authority of the owner or, with `by_peers`, of peers."""
+        """Trust the current system time. `by_peers` is True if other nodes confirmed it, False if the owner did."""

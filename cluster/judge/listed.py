@@ -1,7 +1,7 @@
-"""The time since which each payee has been in one of a policy's lists, as stored in its policy record.
+"""Storage of the date on which each payee was added to a policy's payee lists.
 
-Payee files can be very long, so each of their scripts is stored as a two-byte index into a short table of
-dates.
+Payee files can be very long. To save space, each payee's date is stored as a two-byte index into a short table
+of dates.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ __all__ = ["ShiftedDates", "pack_dates", "listed_in"]
 
 
 def pack_dates(scripts: Iterable[bytes], since: Callable[[bytes], int]) -> tuple[tuple[int, ...], bytes]:
-    """Return the distinct listing dates that `since` gives for `scripts`, and each script's two-byte date index."""
+    """Compress payees' dates. Return a table of the distinct dates and a two-byte table index for each script."""
     date_indexes, indexes = dict[int, int](), bytearray()
     for script in scripts:
         indexes += date_indexes.setdefault(since(script), len(date_indexes)).to_bytes(2, "big")
@@ -23,12 +23,12 @@ def pack_dates(scripts: Iterable[bytes], since: Callable[[bytes], int]) -> tuple
 
 
 def listed_in(record: PolicyRecord, scripts: Callable[[], Iterable[bytes]]) -> Mapping[bytes, int]:
-    """Return when each payee script joined the policy's lists. `scripts` returns all scripts in those lists."""
+    """Map each payee's script to the time it was added to the policy. `scripts()` yields the policy's payees."""
     return _PackedDates(record, scripts()) if isinstance(record, PolicyListsRecord) else dict(record.listed)
 
 
 class _PackedDates(Mapping[bytes, int]):
-    """Maps each payee script in a `PolicyListsRecord` to when it joined the policy's lists, by binary search."""
+    """A read-only map from a payee's script to the time it was added to the policy, read from compressed dates."""
 
     __slots__ = ("_record", "_scripts")
 
@@ -51,7 +51,7 @@ class _PackedDates(Mapping[bytes, int]):
 
 
 class ShiftedDates(Mapping[bytes, int]):
-    """A view of the times at which payee scripts joined a policy's lists, each moved earlier by `by_ms`."""
+    """A read-only view of `dates` (payee script to time added) that subtracts `by_ms` from every time."""
 
     __slots__ = ("_by_ms", "_dates")
 

@@ -146,7 +146,7 @@ class PolicyJudge:
             self._clock = PolicyClock.restarted(last_ms=last_ms, monotonic_ms=now.monotonic_ms, hour=hour)
 
     def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:
-        """Accept the wall clock as correct, on the authority of the owner or, with `by_peers`, of peers."""
+        """Trust the current system time. `by_peers` is True if other nodes confirmed it, False if the owner did."""
         before_ms = self.budget_time(now)
         assert self._clock is not None  # created by budget_time
         self._asleep_ms = now.asleep_ms
@@ -159,7 +159,7 @@ class PolicyJudge:
         self._written_ms = 0  # store the confirmed time at once
 
     def recovery_entry(self, now: Now) -> RecoveredRecord | None:
-        """Return the record that restarts the budgets once a restored node's clock is confirmed, or None if not due."""
+        """Return a record that dates this node's restore, once its clock is trusted. Budgets refill from then."""
         if not self._recovery_open or self.clock_in_doubt:
             return None
         return RecoveredRecord(self.budget_time(now), confirmed=True)
@@ -172,7 +172,7 @@ class PolicyJudge:
 
     @property
     def clock_in_doubt(self) -> bool:
-        """True if the wall clock shows a jump, or a gap across a restart, that has not been confirmed."""
+        """True if the system time is untrusted: nobody has confirmed it since a jump or a restart."""
         return self._clock is None or self._clock.in_doubt
 
     @property
@@ -181,10 +181,10 @@ class PolicyJudge:
         return self._clock is not None and self._clock.vouched and not self._clock.in_doubt
 
     def clock_entry(self, now: Now) -> ClockRecord | HourRecord | SpendsMoved | None:
-        """Return the next clock record to store, or None.
+        """Return the next record needed to restore the budget clock after a restart, or None if all are stored.
 
-        In order of priority, that is a time adjustment for spends signed under an untrusted clock, a newly
-        confirmed wall time, or the hourly reading of the policy clock.
+        Corrected dates for spends signed under an untrusted clock come first. Next comes a newly confirmed
+        system time, and last the hourly reading of the budget clock.
         """
         if self._pending_move is not None:
             return self._pending_move
@@ -199,7 +199,7 @@ class PolicyJudge:
         return ClockRecord(now.wall_ms, policy_ms)
 
     def budget_time(self, now: Now) -> int:
-        """Return the policy clock's time in ms, which dates a spend signed now in the budgets."""
+        """Return the current time in ms on the tamper-resistant clock by which budgets date spends."""
         self.see_clock(now)
         assert self._clock is not None  # created by see_clock
         return self._clock.now_ms
@@ -259,7 +259,7 @@ class PolicyJudge:
         )
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
-        """Return True if the policy would treat this spend no more strictly after an equal one from other UTXOs."""
+        """Return True if a second payment like this one, from other UTXOs, would get no stricter a verdict."""
         profile = self.profiles.profile_for(subject.wallet.wallet_id)
         if profile is None:
             return False
@@ -304,7 +304,7 @@ class PolicyJudge:
 
     @property
     def _ahead_ms(self) -> int:
-        """How far the policy clock is ahead of the wall time."""
+        """The milliseconds by which the tamper-resistant clock that budgets use is ahead of the system time."""
         return self._hour.ahead_ms if self._clock is None else self._clock.hour.ahead_ms
 
     def _listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:
@@ -368,16 +368,16 @@ class PolicyJudge:
         return book.exhausted(self._exhausted_ms - self._ahead_ms, self._rebuilt_at_ms)
 
     def choose(self, now: Now) -> Mapping[bytes, int]:
-        """Select the spends that stay in memory after the next log snapshot. Return each wallet's cut-off time."""
+        """Decide which spends stay in memory when the log is archived. Return each wallet's keep-since time."""
         grants = frozenset(active.grant.id for active in self.grants.all)
         return self._books.choose(self._window_start, grants, self.budget_time(now))
 
     def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
-        """Return True if start-up must still replay this signed spend after the next snapshot. Call `choose` first."""
+        """Return True if this signed spend must not be archived, as budgets still need it. Call `choose` first."""
         return self._books.needs(record, wallet_id)
 
     def _window_start(self, wallet_id: bytes) -> int:
-        """Return the start of the longest budget window in the wallet's active policy and its draft (shadow)."""
+        """Return the earliest time at which a spend still counts against a budget of the active or draft policy."""
         now_ms = self._clock.now_ms if self._clock is not None else self._last_ms or 0
         profiles = (self.profiles.profile_for(wallet_id), self.shadow.draft_for(wallet_id))
         windows = [window for profile in profiles if profile is not None for window in profile.windows]

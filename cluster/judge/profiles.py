@@ -24,7 +24,7 @@ class ReadPolicy(Protocol):
     """A parser of profiles."""
 
     def __call__(self, text: str, base: str, payees: PayeeLists = NO_PAYEES, /) -> Profile:
-        """Parse a profile with its base's text (empty if none) and payee lists. Raises ValueError if it is invalid."""
+        """Parse the profile `text`. `base` is the text of its parent profile, if any. Raise ValueError if invalid."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class Texts:
 
 @dataclass(frozen=True, slots=True)
 class ProfileComparison:
-    """The effect of a proposed profile: the diff, its digest, and the active profile's digest (zeros if none)."""
+    """A proposed profile compared with the active one. `base_digest` is the active one's hash, or zeros if none."""
 
     diff: Diff
     digest: bytes
@@ -81,7 +81,7 @@ class Profiles:
         self._listed.pop(wallet_id, None)
 
     def supersede(self, record: PolicyRecord) -> None:
-        """Continue version numbering from `record`, a formerly active profile whose text can no longer be parsed."""
+        """Number future profiles after `record`, an earlier profile that is not loaded because it no longer parses."""
         self._base_version = record.version
 
     def settle(self) -> None:
@@ -102,7 +102,7 @@ class Profiles:
         return self._records
 
     def place(self, wallet_id: bytes) -> bytes | None:
-        """Return the key of the profile that applies to a wallet: its own id, `NO_WALLET`, or None if none applies."""
+        """Return `wallet_id` if the wallet has its own profile, `NO_WALLET` if it uses the default, else None."""
         if wallet_id in self._records:
             return wallet_id
         return NO_WALLET if NO_WALLET in self._records else None
@@ -133,7 +133,7 @@ class Profiles:
         return 1 + (self._base_version if own is None else own.version)
 
     def listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:
-        """Return when, by the policy clock, each payee script joined the lists of the wallet's active profile."""
+        """Map each payee script in the wallet's active profile to the time at which it was added."""
         key = self.place(wallet_id)
         if key is None:
             return {}
@@ -173,7 +173,7 @@ class Profiles:
         return tuple(sorted(payees for payees in self._lists_for(texts) if payees[0] in named))
 
     def _lists_for(self, texts: Texts) -> PayeeLists:
-        """Return the payee lists supplied with the text, together with those of the active profiles."""
+        """Return every payee list that `texts` could refer to: its own, plus the lists of all active profiles."""
         if "file:" not in texts.text + texts.base:
             return NO_PAYEES
         known = {

@@ -26,7 +26,7 @@ FAILED = "shadow-failed"
 
 @dataclass(frozen=True, slots=True)
 class ShadowVerdict:
-    """The `decision` of a draft (shadow) policy on a request, and that of the active policy (`said`)."""
+    """A draft policy's result for a request. `decision` is the draft's, and `said` is the active policy's."""
 
     decision: Decision
     said: Decision
@@ -61,7 +61,7 @@ class SetShadow:
 
 
 class Shadow:
-    """A node's draft policies, evaluated without effect beside the active ones, and where their decisions differed."""
+    """A node's draft policies, which are tried on real requests without effect, and their differing verdicts."""
 
     def __init__(self, read: ReadPolicy) -> None:
         """Start with no draft policies. `read` parses a draft's text."""
@@ -104,7 +104,7 @@ class Shadow:
         return dict(self._records)
 
     def said(self, wallet_id: bytes) -> tuple[ShadowDifference, ...]:
-        """Return the recent decisions in which this wallet id's draft differed from the policy, oldest first."""
+        """Return the recent cases in which the wallet's draft and active policies disagreed, oldest first."""
         return tuple(self._differences.get(wallet_id, ()))
 
     def count(self, wallet_id: bytes) -> int:
@@ -119,9 +119,9 @@ class Shadow:
     def look(
         self, request_id: bytes, wallet_id: bytes, active: Decision, facts: Facts
     ) -> ShadowVerdict | None:
-        """Evaluate the draft policy. Return its verdict if that is an error or differs from `active`.
+        """Try the draft policy on a request, and return its verdict if it fails or disagrees with `active`.
 
-        Return None if there is no draft or the same difference is already recorded. Never raises.
+        `active` is the real decision. Return None if there is no draft or nothing new to record. Never raises.
         """
         key = self._key_for(wallet_id)
         if key is None:

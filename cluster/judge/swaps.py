@@ -1,4 +1,4 @@
-"""A node's Lightning swaps. Start-up replays only the open ones; the others are read from the record log."""
+"""A node's records of swaps, which pay Lightning invoices on chain. Only open swaps are loaded at start-up."""
 
 from __future__ import annotations
 
@@ -43,13 +43,13 @@ class NodeSwaps:
         return self._open.get(wallet_id, {}).get(entry.payment_hash) == entry
 
     def open_of(self, wallet_id: bytes) -> dict[bytes, int]:
-        """Return the timeout height of each of the wallet's open swaps by payment hash, for `Facts.open_swaps`."""
+        """Map the payment hash of each of the wallet's unfinished swaps to the block height at which it times out."""
         return {
             payment_hash: lockup.timeout for payment_hash, lockup in self._open.get(wallet_id, {}).items()
         }
 
     def lockups_for(self, spend: Spend) -> dict[bytes, tuple[frozenset[OutPoint], ...]]:
-        """Map each Lightning invoice that `spend` pays to the inputs of each transaction already signed for it."""
+        """Find earlier payments of the invoices in `spend`. Map each payment hash to those payments' input sets."""
         return {
             payment_hash: tuple(
                 frozenset(OutPoint(*coin) for coin in record.outpoints)
@@ -66,7 +66,7 @@ class NodeSwaps:
         )
 
     def new_records(self, facts: Facts, wallet_id: bytes, at_ms: int, *, is_signed: bool) -> list[Body]:
-        """Return the records about a spend's swaps that are not yet stored."""
+        """Return the log records still to be written for a spend's Lightning swaps: terms and, if signed, funding."""
         coins = tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in facts.spend.inputs)
         records: list[Body] = []
         for _, swap in facts.spend.swaps:

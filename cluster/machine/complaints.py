@@ -36,7 +36,11 @@ class Complaints:
         self.dropped: dict[tuple[bytes, str], int] = {}
 
     def add(self, about: bytes, code: str, turn: Turn, proof: tuple[SignedMessage, ...] = ()) -> None:
-        """Count an invalid message from `about`. Store a roster member's first one per error code, with `proof`."""
+        """Count an invalid message from the sender `about`.
+
+        A roster member's first offence with each error code is also logged, with the signed messages in
+        `proof`.
+        """
         known = bool(self._roster.role_of(about))
         key = (about if known else NO_ID, code)
         counts = self.dropped if code in HARMLESS else self.counts
@@ -51,7 +55,10 @@ class Complaints:
 
 
 def proof_in(sender: bytes, message: bytes, signature: bytes, code: str) -> tuple[SignedMessage, ...]:
-    """Return an invalid order to sign or final transaction as evidence against its sender, or () if inconclusive."""
+    """Return the rejected message as signed evidence of its sender's misbehaviour, or () if it proves nothing.
+
+    Only an order to sign or a report of a final transaction counts as evidence.
+    """
     if code in INCONCLUSIVE:
         return ()
     try:

@@ -1,4 +1,4 @@
-"""Requests to the coordinators to fetch a bundle (an air-gapped signer's input) or to submit that signer's answer."""
+"""Exchange of an air-gapped signer's files with the coordinators: fetching its input and submitting its answer."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ _BEST_FIRST = tuple(Outcome)
 
 
 class Courier:
-    """Tracks the coordinators' replies to the current request for an air-gapped signer's bundle. Nothing is stored."""
+    """Asks the coordinators for a file to carry to an air-gapped signer, and keeps their replies in memory."""
 
     def __init__(self) -> None:
         self.errand = NO_ID
         self._replies: dict[bytes, BundleReply | None] = {}
 
     def ask(self, ask: BundleAsk, coordinators: Iterable[bytes], turn: Turn) -> None:
-        """Send a request for an air-gapped signer's bundle to every coordinator.
+        """Ask every coordinator for a bundle (file for an air-gapped signer), or submit that signer's answer.
 
-        If `ask` instead submits the signer's answer, it goes only to the coordinator that made the bundle,
-        because the online nodes reserved their nonces for that coordinator.
+        An answer goes only to the coordinator that made the bundle, because the online nodes reserved their
+        nonces for that coordinator.
         """
         self.errand = turn.random()
         maker = None if ask.answer is None else header_of(ask.answer.letter).addressee
@@ -38,12 +38,12 @@ class Courier:
 
     @property
     def told(self) -> BundleReply | None:
-        """The most favourable coordinator reply so far (the earliest in the `Outcome` enum), or None."""
+        """The best reply from any coordinator so far, or None. Replies rank in the order of the `Outcome` enum."""
         replies = (reply for reply in self._replies.values() if reply is not None)
         return min(replies, key=lambda reply: _BEST_FIRST.index(reply.outcome), default=None)
 
     @property
     def is_done(self) -> bool:
-        """True once every coordinator has replied or a bundle is ready."""
+        """True once a coordinator has supplied the air-gapped signer's file, or all coordinators have replied."""
         best = self.told
         return None not in self._replies.values() or (best is not None and best.outcome is Outcome.READY)

@@ -15,7 +15,7 @@ _REPLAY_ERRORS = (ValueError, LookupError, StopIteration, BadMessage, BadRequest
 
 @contextmanager
 def replaying(record: Record, height: int) -> Iterator[None]:
-    """Turn an error raised while replaying `record` into a ValueError that names its height and kind."""
+    """Wrap the replay of one log record, so that a failure raises ValueError with the record's number and kind."""
     try:
         yield
     except _REPLAY_ERRORS as error:

@@ -24,7 +24,7 @@ class HandlerScheduler:
         self._idle_period = range(0)
 
     def disturb(self) -> None:
-        """End the idle period, so that the next `tick` runs the handlers even if no timer has expired."""
+        """Make the next `tick` poll the message handlers, even if none of their timers has expired."""
         self._idle_period = range(0)
 
     def tick(self, wake: Callable[[Turn], Iterable[int | None]], turn: Turn) -> int | None:

@@ -37,20 +37,19 @@ class About(Protocol):
 
 
 class Topic(NamedTuple):
-    """A wallet id and a request id, for use as an `About` where no object with both ids is at hand."""
+    """A (wallet id, request id) pair that says which wallet and request an outgoing message concerns."""
 
     wallet_id: bytes = NO_ID
     request_id: bytes = NO_ID
 
 
 class Turn:
-    """Collects the records, messages and owner prompts that result from one event, in order.
+    """Collects the records, messages and owner prompts that a state machine produces for one event.
 
-    `head` is the record log's head including the records added so far, so a message can refer to them.
-    `lineage` is the log's generation number, which rises after each accepted rollback. `coordinators` are the
-    recipients of a node's messages other than replies. `apply` updates the machine's state with each record as
-    it is added, exactly as the replay at start-up does. `entropy` is 32 fresh random bytes, from which
-    `random()` derives its values.
+    `head` is the number and hash of the newest log record, counting those queued here. `lineage` is the log's
+    generation, which rises after each accepted rollback. `coordinators` receive every message that is not a
+    reply. `apply` is called with each queued record to update the machine's state, as in the start-up replay.
+    `entropy` is 32 fresh random bytes that seed `random()`.
     """
 
     def __init__(
@@ -84,7 +83,7 @@ class Turn:
         return tagged_hash("assent/turn/random", self._entropy, self._draws.to_bytes(4, "big"))
 
     def store(self, body: Entry, wallet_id: bytes = NO_WALLET) -> None:
-        """Queue a log record to be committed before any queued message is sent, and pass it to `apply` at once."""
+        """Queue a log record and update the machine's state with it now. It is committed before messages are sent."""
         record = note(body, wallet_id)
         self._store.append(record)
         self.head = self.head.after([record])
@@ -152,7 +151,7 @@ class Turn:
         return SignedMessage(written.letter, written.signature)
 
     def packed(self, produce: Callable[[], object]) -> tuple[SignedMessage, ...]:
-        """Call `produce`, then remove the messages that it queued and return them, for an air-gapped transfer."""
+        """Return the messages that `produce()` queues instead of sending them, so they can be carried in a file."""
         before = len(self._send)
         produce()
         self._send, captured = self._send[:before], self._send[before:]

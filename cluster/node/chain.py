@@ -1,5 +1,5 @@
-"""A node's use of its own chain backend: plausibility checks, alarms, and charging to its budgets any spends
-that other nodes signed without asking it.
+"""A node's use of its own chain backend. The node checks each report for plausibility and raises alarms. It
+also charges its budgets for spends that other nodes signed without asking it.
 
 Without a chain backend this module does nothing, and policy rules that need blockchain data refuse.
 """
@@ -70,14 +70,14 @@ class ChainHandler:
         self.fault = ""
 
     def apply(self, entry: Body) -> None:
-        """Track the last chain tip, and spends that this node was not asked to sign, from a new or replayed record."""
+        """Update the last known chain tip, or the list of spends made without this node, from a log record."""
         if isinstance(entry, ChainSeen):
             self.newest, self.counted_to = entry, entry.height
         elif isinstance(entry, UnrequestedSpend):
             self._unrequested[entry.txid] = entry.at_ms
 
     def needs(self, entry: ChainSeen | UnrequestedSpend) -> bool:
-        """Return True if start-up must replay this record: the latest chain tip, or a spend never requested here."""
+        """Return True if this record must not be archived: it is the latest tip or a spend made without this node."""
         return isinstance(entry, UnrequestedSpend) or entry == self.newest
 
     def expect(self, now: Now) -> None:
@@ -85,7 +85,7 @@ class ChainHandler:
         self._waits_until_ms = now.monotonic_ms + _STARTUP_WAIT_MS
 
     def defers(self, message: Message, turn: Turn) -> bool:
-        """Reply Busy and return True if the node has just started and still awaits its chain backend's first report."""
+        """Postpone a request while the chain backend's first report is awaited: reply Busy and return True."""
         if self._waits_until_ms is None or turn.now.monotonic_ms >= self._waits_until_ms:
             return False
         turn.reply(message, Kind.BUSY, Busy(1_000))
@@ -97,12 +97,12 @@ class ChainHandler:
         return (0, bytes(32)) if self.news is None or self.fault else (self.news.height, self.news.tip_hash)
 
     def alarms(self, now_ms: int) -> tuple[str, ...]:
-        """Return the active alarm codes: an untrusted chain backend, or a recent spend never requested of this node."""
+        """Return alarm codes for an implausible chain backend and for recent spends made without asking this node."""
         lately = any(now_ms - at_ms < _ALARM_LIFE_MS for at_ms in self._unrequested.values())
         return (*([self.fault] if self.fault else []), *([UNREQUESTED_SPEND] if lately else []))
 
     def receive(self, news: ChainReport, turn: Turn) -> None:
-        """Check a chain backend report. If plausible, use it, and charge to the budgets spends never requested here."""
+        """Accept a chain backend's report if plausible. Spends made without asking this node then count in budgets."""
         self._waits_until_ms = None
         self.news, self._is_counted = news, False
         self._evaluate(turn)

@@ -18,15 +18,17 @@ class Commitments:
         self._requests: dict[bytes, bytes] = {}
 
     def add(self, session: SessionRecord, nodes: int) -> None:
-        """Bind the external nonces of a signed session to its request. Participants from index `nodes` on are
-        external.
+        """Reserve the external signers' nonces in `session` for its request, so that no other request can use
+        them.
+
+        `nodes` is the number of nodes in the wallet. External signers are numbered after the nodes.
         """
         for part in session.signers:
             for pubnonce in part.pubnonces if part.participant >= nodes else ():
                 self._requests.setdefault(pubnonce, session.request_id)
 
     def needs(self, session: SessionRecord) -> bool:
-        """Return True if the session has an external signer, so start-up must replay it however old it is."""
+        """Return True if this session's record must never be archived, because it has an external signer's nonces."""
         return any(pubnonce in self._requests for part in session.signers for pubnonce in part.pubnonces)
 
     def reuses_nonces(self, subject: Subject) -> bool:

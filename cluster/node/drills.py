@@ -69,7 +69,7 @@ class _Drill:
 
 
 def _nonce_key(drill: bytes, coordinator: bytes, number: int) -> bytes:
-    """Return the lookup key under which the vault holds the nonces of one test-signing round and coordinator."""
+    """Return the id under which this node keeps its secret nonces for one coordinator's round of a test signing."""
     return tagged_hash("assent/drill/nonces/v1", round_id(drill, number), coordinator)
 
 
@@ -174,7 +174,7 @@ class DrillHandler:
         return len(counted) < (DEFAULT_DRILLS if profile is None else profile.drills_a_day)
 
     def _recent_drills(self, wallet_id: bytes, turn: Turn) -> dict[bytes, list[int]]:
-        """Return the signing times of each drill of the last 24 hours, and forget older drills."""
+        """Map each drill (test signature) of the last 24 hours to the times this node signed it. Drop older drills."""
         since_ms = self._judge.budget_time(turn.now) - DAY_MS
         counted = {drill: at for drill, at in self._counted.get(wallet_id, {}).items() if at[0] > since_ms}
         self._counted[wallet_id] = counted
@@ -244,7 +244,7 @@ class DrillHandler:
         session_id: bytes,
         turn: Turn,
     ) -> DrillSigned | None:
-        """Sign one session and store the result. Return None if the nonce is gone or signing is not allowed."""
+        """Make and store a partial test signature. Return None if the nonce is gone or signing is not allowed."""
         drill, coordinator = message.header.request_id, message.header.sender
         live, name = self._live[drill], _nonce_key(drill, coordinator, number)
         batch = live.batches.pop((coordinator, number), None)
@@ -275,7 +275,7 @@ class DrillHandler:
     # The result.
 
     def _final(self, message: Message, final: DrillFinal, turn: Turn) -> None:
-        """Record the drill (test signature) as passed if a signature to which this node contributed is valid."""
+        """Verify the finished test signatures that this node took part in, and record a pass if one is valid."""
         live = self._live.get(message.header.request_id)
         if live is None:
             return

@@ -59,7 +59,7 @@ class FreezeHandler:
         self.issued: dict[bytes, Issued] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Track the wallet freezes that this node issued, from a log record. `Judge` tracks all other freezes."""
+        """Note, from a log record, that this node asked the other nodes to freeze a wallet."""
         if isinstance(entry, FreezeIssued):
             issued = Issued(wallet_id, entry.freeze_id, entry.wanted_ms, entry.policy_ms)
             self.issued[wallet_id] = issued
@@ -102,7 +102,7 @@ class FreezeHandler:
     # Relayed messages.
 
     def receive(self, message: Message, turn: Turn) -> bool:
-        """Handle a relayed freeze request or a receipt for one that this node sent. Return True on a new freeze."""
+        """Handle a request to freeze a wallet, or a peer's acknowledgement of one. Return True if a freeze began."""
         inner = open_relayed(message.body, _RELAYED_KINDS, "about a freeze")
         check_cluster(inner, self._roster)
         if isinstance(inner.body, FreezeReceipt):
@@ -127,7 +127,10 @@ class FreezeHandler:
         return is_new
 
     def _accept(self, inner: Message, freeze: FreezeRequest, turn: Turn) -> tuple[str, Hold | None, bool]:
-        """Store a received wallet freeze if allowed. Return (reply code, the sender's freeze or None, True if new)."""
+        """Freeze a wallet as another node or an approver requests, if allowed.
+
+        Return the reply code, the sender's stored freeze (or None), and True if that freeze began just now.
+        """
         header, policy_ms = inner.header, self._judge.budget_time(turn.now)
         if header.wallet_id not in self._wallets:
             return "freeze-wallet", None, False
@@ -204,12 +207,15 @@ class FreezeHandler:
     # Clock changes, which must not shorten a freeze.
 
     def clock_set(self, gained_ms: int, turn: Turn) -> None:
-        """Postpone the end of timed wallet freezes by `gained_ms`, the clock advance that the owner just confirmed."""
+        """Extend timed freezes after the owner moved the clock forward by `gained_ms`, so that none ends early."""
         for wallet_id, hold in self._lasting(gained_ms, turn):
             self._move(wallet_id, hold, gained_ms, turn, sure=hold.sure)
 
     def clock_vouched(self, gained_ms: int, turn: Turn) -> None:
-        """Postpone wallet freezes received while the clock was unconfirmed by `gained_ms`, a peer-confirmed advance."""
+        """Keep freezes from ending early after peers corrected this node's clock forward by `gained_ms`.
+
+        Only freezes that arrived before peers had confirmed the clock are extended.
+        """
         for wallet_id, hold in self._lasting(gained_ms, turn):
             if not hold.sure:
                 self._move(wallet_id, hold, gained_ms, turn, sure=True)

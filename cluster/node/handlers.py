@@ -1,4 +1,4 @@
-"""Construction of a node's message handlers, and the routing of each stored record to them, live and at start-up."""
+"""The set-up of a node's message handlers. Every log record is passed to them, when written and at start-up."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ class Handlers:
         }
 
     def _needs(self, entry: Entry, wallet_id: bytes) -> bool:
-        """Return True if a snapshot must retain this record for replay."""
+        """Return True if this log record cannot be archived, because start-up needs it to rebuild the node's state."""
         match entry:
             case ClockRecord() | ComplaintRecord() | SnapshotRecord() | ChainFactsRecord():
                 return False
@@ -134,7 +134,7 @@ class Handlers:
                 return self.signing.tickets.needs(entry)
 
     def _replay(self) -> None:
-        """Replay the stored records in order, then finish the state that depends on all of them."""
+        """Rebuild the node's in-memory state from its stored log records."""
         newest_ms = 0
         for record, head in self._log.standing():
             with replaying(record, head.height - 1):

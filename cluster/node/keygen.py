@@ -112,7 +112,7 @@ class KeygenHandler:
         self._repeat(plan, message.header.sender, turn)
 
     def _repeat(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
-        """Send the coordinator this node's message for the wallet proposal's current stage, if there is one."""
+        """Send this node's latest answer to a wallet proposal, such as its consent, to a coordinator."""
         if plan.stage in {Stage.AGREED, Stage.RUNNING}:
             self._send(
                 Kind.KEYGEN_CONSENT,
@@ -160,10 +160,11 @@ class KeygenHandler:
         return self._vault.keygen_start(plan.charter, session_id, entropy, known_keys(self.wallets))
 
     def deal_ahead(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
-        """Send an air-gapped signer's first ChillDKG message along with its consent, which saves a round trip.
+        """On an air-gapped signer, send the first key generation (ChillDKG) message early, to save a round
+        trip.
 
-        The randomness is stored encrypted, so the same message can be rebuilt for the second step. This is safe
-        because a coordinator could already replay the first message, and the second is still produced only
+        Its randomness is stored encrypted, so that the message can be rebuilt for the second step. Rebuilding
+        is safe: a coordinator could already replay the first message, and the second is still produced only
         once.
         """
         if not plan.dealt:
@@ -237,8 +238,9 @@ class KeygenHandler:
     def _finish(
         self, plan: WalletProposal, session_id: bytes, body: KeygenCertificate
     ) -> tuple[Wallet, bytes]:
-        """Return the wallet and its recovery data, from the certificate if the session is in memory, else by
-        recovery.
+        """Complete key generation, and return the new wallet and its recovery data.
+
+        If a restart lost the session's secrets, use the recovery data that the coordinator sent.
         """
         if session_id == plan.session_id and self._vault.keygen_runs(plan.charter, session_id):
             recovery_data = self._vault.keygen_finish(plan.charter, session_id, body.message)
@@ -252,7 +254,7 @@ class KeygenHandler:
         return wallet, recovery_data
 
     def _abort(self, message: Message, code: str, turn: Turn) -> None:
-        """Handle the coordinator's abort of a session. It is ignored once this node has sent message 2."""
+        """Cancel key generation at the coordinator's request, unless this node has sent its second ChillDKG message."""
         if message.header.request_id not in self.plans:
             return  # the session began and ended while this node was unreachable
         plan = self._plans.of(message)
@@ -290,7 +292,7 @@ class KeygenHandler:
         return plan.stage
 
     def confirm_copy(self, wallet_id: bytes, acknowledgement: bytes, turn: Turn) -> str:
-        """Acknowledge the owner's backup and return the new stage.
+        """Record that the owner has verified a wallet backup, and return the wallet's new set-up stage.
 
         Raises ValueError unless the backup's charter, recovery data and addresses match the wallet.
         """
@@ -328,8 +330,9 @@ class KeygenHandler:
 
     @property
     def begun(self) -> tuple[WalletProposal, ...]:
-        """The wallet proposals whose key exists or may exist. At most `MAX_GREETED` are returned, preferring
-        incomplete ones, then newer ones.
+        """The wallet proposals for which key generation may have produced a key, to report to coordinators.
+
+        The list is capped at `MAX_GREETED`. Unfinished wallets have priority, then newer ones.
         """
         stages = {Stage.UNDECIDED, Stage.MADE, Stage.COPIED, Stage.COMPLETE}
         plans = [plan for plan in self.plans.values() if plan.stage in stages]
@@ -360,7 +363,7 @@ class KeygenHandler:
         return index
 
     def _fail(self, message: Message, plan: WalletProposal, trouble: KeygenError, turn: Turn) -> None:
-        """End key generation without a key and report the fault. Later messages of the session get the same report."""
+        """Abandon key generation and report the error to the coordinator. The error is kept so it can be resent."""
         self._vault.keygen_drop(plan.charter)
         failed = KeygenFailed(turn.now.wall_ms, plan.digest, plan.session_id, trouble.code)
         turn.store(failed, plan.charter.wallet_id)

@@ -53,7 +53,7 @@ class Node(Handlers):
     """The state machine of one node, restored from its record log."""
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """Run the first step: store a boot record, send Hello, and show the owner's open prompts again."""
+        """Start the node: log the start, greet the coordinators, and show the owner any unanswered prompts again."""
         turn = self._turn(now, entropy)
         turn.store(BootRecord(now.wall_ms, self._message_signer.boot_id))
         self.heads.start(turn)
@@ -63,7 +63,7 @@ class Node(Handlers):
         return self._end(turn)
 
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
-        """Handle a message from the identity key `sender`. An invalid one is counted against it and does not raise."""
+        """Handle a network message. An invalid message raises nothing, but is counted as a fault of `sender`."""
         turn = self._turn(now, entropy)
         try:
             self.handle(sender, message, signature, turn)
@@ -134,7 +134,7 @@ class Node(Handlers):
         return self._end(turn)
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
-        """Store a log snapshot, after which ended requests are neither kept in memory nor replayed at start-up."""
+        """Archive old log records, so that ended requests no longer use memory or slow down start-up."""
         turn, tickets = self._turn(now, entropy), self.signing.tickets
         tickets.choose(now.wall_ms)
         ended, deeds, booked = tickets.archived_counts(), self.heads.deeds, self._judge.choose(now)
@@ -164,11 +164,14 @@ class Node(Handlers):
         return self._end(turn)
 
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
-        """Ask coordinators for an air-gapped signer's input data, or submit its answer. Replies go to `courier`."""
+        """Fetch an air-gapped signer's input file from the coordinators, or submit the signer's answer to them.
+
+        Their replies are collected in `self.courier`.
+        """
         return self.visited(lambda turn: self.courier.ask(ask, turn.coordinators, turn), now, entropy)
 
     def visited(self, act: Callable[[Turn], None], now: Now, entropy: bytes) -> Step:
-        """Run `act` as one state machine step. Only air-gapped signing calls this, never a network message."""
+        """Call `act` and return the records and messages that it produced. Only air-gapped signing uses this."""
         turn = self._turn(now, entropy)
         act(turn)
         return self._end(turn)
@@ -186,7 +189,7 @@ class Node(Handlers):
         return self.keygen.plans.get(subject)
 
     def ticket(self, subject: bytes) -> Ticket | None:
-        """Return the request with this id, or None if it is unknown or has ended and been reduced to a summary."""
+        """Return the state of the signing request whose id is `subject`, or None if it is unknown or has ended."""
         return self.signing.tickets.whole.get(subject)
 
     # Internals.
@@ -230,7 +233,7 @@ class Node(Handlers):
         self._judge.see_clock(now)
 
     def _end(self, turn: Turn) -> Step:
-        """Return the Step for an event that may affect any handler, after running all handlers' timers."""
+        """Finish handling an event: run every handler's timers, then return the records and messages produced."""
         self._rest.disturb()
         return self._step(turn)
 
@@ -283,7 +286,7 @@ class Node(Handlers):
         )
 
     def handle(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
-        """Verify and dispatch a coordinator's message, from the network or a bundle. Raises BadMessage if invalid."""
+        """Verify a coordinator's message and pass it to its handler. Raises BadMessage if it is invalid."""
         if sender not in self._coordinators:
             raise BadMessage("letter-stranger", "a node accepts messages only from its coordinators")
         opened = open_message(message, signature, sender)

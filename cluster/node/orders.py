@@ -65,7 +65,7 @@ class Orders:
         self._beats = beats
 
     def order(self, message: Message, order: Order, turn: Turn) -> None:
-        """Sign the session that the coordinator specifies, at most once, or reply with the reason for not signing."""
+        """Answer a coordinator's order to sign with partial signatures or a refusal. No session is signed twice."""
         ticket = self._tickets.of(message)
         subject = ticket.subject
         order_digest = digest(encode(order))
@@ -116,7 +116,7 @@ class Orders:
         )
 
     def _unmet_condition(self, ticket: Ticket, approvals: tuple[Approval, ...]) -> str | None:
-        """Return the code of the first policy condition on co-signers that these signers fail, or None."""
+        """Check the signers against the policy's co-signer rules. Return the first broken rule's code, or None."""
         mine = next(approval for approval in approvals if approval.identity == self._me)
         if mine.verdict.policy_digest != ticket.judgement.policy_digest:
             return tags.QUORUM_POLICY  # another signer may require the policy named in the approval
@@ -231,7 +231,11 @@ class Orders:
     def _store_session(
         self, ticket: Ticket, signers: tuple[Signer, ...], record: SignedRecord, turn: Turn
     ) -> None:
-        """Store the session, since an external signer may complete it days later, after the coordinator has lost it."""
+        """Store a session's nonces and this node's partial signatures, for an external signer that signs days
+        later.
+
+        By then the coordinator may have lost its own copy.
+        """
         me = ticket.subject.wallet.charter.participant(self._me)
         parts = tuple(
             SignerPart(s.participant, s.pubnonces, record.psigs if s.participant == me else ())
@@ -251,7 +255,7 @@ class Orders:
         )
 
     def final(self, message: Message, final: Final, turn: Turn) -> None:
-        """Store a request's result, after verifying that the signatures finalise exactly the given transaction."""
+        """Record a request as complete. Raise BadMessage unless its signatures yield the reported transaction."""
         ticket = self._tickets.of(message)
         subject = ticket.subject
         try:
@@ -313,7 +317,7 @@ class Orders:
 
 
 def _signers(subject: Subject, approvals: tuple[Approval, ...], order: Order) -> tuple[Signer, ...]:
-    """Return an order's signers, with nodes' nonces from their messages and external nonces from the PSBT."""
+    """Return each signer's index and public nonces. External signers' nonces are read from the PSBT."""
     quorum = frozenset((*(approval.participant for approval in approvals), *order.outsiders))
     inside = tuple(Signer(approval.participant, approval.pubnonces) for approval in approvals)
     signers = inside + subject.outside(quorum)
@@ -333,9 +337,9 @@ def _holder(
     coordinator: bytes,
     wall_ms: int,
 ) -> bytes:
-    """Return the key in `Ticket.batches` of the nonces that this signing session may use.
+    """Choose between the coordinator's ordinary nonces and those reserved for an air-gapped signer.
 
-    Nonces reserved for an air-gapped signer's bundle may be used only in the exact session that it has signed.
+    Return the chosen key of `Ticket.batches`. Reserved nonces serve only the session that signer has signed.
     """
     signed = {approval.signed for approval in approvals} - {NO_ID}
     if signed and signed == {subject.session_id(signers)}:

@@ -54,11 +54,10 @@ DAY_MS = 24 * 3_600_000
 
 @dataclass(slots=True)
 class Pending:
-    """A pending policy change: its id fields, its texts, the start of its waiting period, and who has
-    consented.
+    """A looser policy that waits for consents and a cooldown before it becomes active.
 
-    `sure` is True if peers, and not only the owner, had confirmed the clock that gave `since_ms`. Only then
-    does a later clock advance confirmed by peers count towards the waiting period.
+    `since_ms` is the start of the cooldown, and `agreed` has the keys of those who consented. `sure` is True if
+    peers had confirmed the clock at `since_ms`. If not, a later clock correction cannot shorten the cooldown.
     """
 
     terms: Terms
@@ -70,7 +69,7 @@ class Pending:
 
 @dataclass(frozen=True, slots=True)
 class ChangeProgress:
-    """The progress of a pending change: the rule that applies, the missing consents and the remaining cooldown."""
+    """The remaining conditions for activating a looser policy: missing consents, waiting time and a trusted clock."""
 
     rule: ChangeRule
     missing: tuple[str, ...]
@@ -139,7 +138,10 @@ class Changes:
             self.ended.pop(next(iter(self.ended)))
 
     def needs(self, entry: ChangeListsProposed) -> bool:
-        """Return True if start-up must replay this record: its change is pending or counts towards the daily limit."""
+        """Return True if this policy change's record must not be archived: it is pending or among the last few.
+
+        The last few are needed to enforce the daily limit on changes.
+        """
         is_pending = any(pending.terms.nonce == entry.nonce for pending in self.pending.values())
         return is_pending or entry.since_ms in self._proposed_ms
 
@@ -237,10 +239,10 @@ class Changes:
             self._delay(pending, gained_ms, turn, sure=pending.sure)
 
     def clock_vouched(self, gained_ms: int, turn: Turn) -> None:
-        """Delay the policy changes that were proposed while this node's clock was unconfirmed. `gained_ms` is
-        how far the clock moved forward when peers confirmed it.
+        """Keep cooldowns from ending early after peers corrected this node's clock forward by `gained_ms`.
 
-        Otherwise downtime from before the change was proposed would count towards its cooldown.
+        Only policy changes proposed before peers had confirmed the clock are delayed. Otherwise downtime from
+        before the proposal would count towards the cooldown.
         """
         for pending in self.pending.values():
             if not pending.sure:
@@ -256,7 +258,7 @@ class Changes:
     # Messages from others.
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle a consent to, or cancellation of, one of this node's changes."""
+        """Handle another node's or an approver's reply (consent or cancel) to a change of this node's policy."""
         consent = consent_in(message, self._roster, self._me)
         pending = self.find(consent.change_id)
         if pending is None:
@@ -290,9 +292,9 @@ class Changes:
                 turn.send(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
 
     def witnessed(self, pending: Pending, known_ms: int, turn: Turn) -> None:
-        """Activate a policy change on an air-gapped signer if all consents are in and its waiting period is over.
+        """On an air-gapped signer, activate a pending policy change once it has its consents and cooldown.
 
-        The time waited is `known_ms`: how long enough of the other nodes attest to have known of the change.
+        Other nodes time the cooldown. `known_ms` is how long ago, by their account, they learned of the change.
         """
         standing = self.standing(pending, 0)
         if not standing.missing and known_ms >= standing.rule.cooldown_ms:
@@ -358,7 +360,7 @@ class Changes:
         self._judge.profiles.listed_since(wallet_id)  # fill the cache now, not during the next payment
 
     def _end_overtaken(self, turn: Turn) -> None:
-        """End each pending change that was proposed against a profile that is no longer the active one."""
+        """Cancel pending policy changes that are outdated, because the profile they would replace has changed."""
         profiles = self._judge.profiles
         for wallet_id, pending in list(self.pending.items()):
             current = (profiles.digest_for(wallet_id), profiles.next_version(wallet_id))

@@ -55,10 +55,10 @@ class BackupShown:
 
 @dataclass(frozen=True, slots=True)
 class PolicyProposed:
-    """A command to set the profile of one wallet or, with `NO_WALLET`, of all wallets that have no own profile.
+    """A command to set a wallet's profile. With `NO_WALLET`, it sets the default for wallets without their own.
 
-    `base` is the text of the profile that it extends, and `payees` are its payee files. A stricter profile
-    applies at once, and a looser one becomes a pending change.
+    `base` is the text of the parent profile, and `payees` holds the payee files. A stricter profile applies at
+    once, and a looser one must wait for consents and a cooldown.
     """
 
     text: str
@@ -92,7 +92,7 @@ class Thaw:
 
 @dataclass(frozen=True, slots=True)
 class GrantGiven:
-    """A command to add a grant (pre-approval of payments): its encoding, signed with the node's identity key."""
+    """A command to add a grant (pre-approval of payments). `signature` is by the node's identity key."""
 
     grant: bytes
     signature: bytes
@@ -116,8 +116,9 @@ class AddressesUsed:
 
 @dataclass(frozen=True, slots=True)
 class QuarantineEnded:
-    """A command to resume signing despite a possible rollback of this node's records or, if `peer` is set, to
-    trust that peer again.
+    """A command to sign again after this node stopped because its records may have been restored from a backup.
+
+    If `peer` is set, the command instead clears that peer of the suspicion of being cloned or restored.
     """
 
     peer: bytes = NO_WALLET

@@ -39,10 +39,10 @@ DAY_MS = 24 * 3_600_000
 
 @dataclass(slots=True)
 class PeerChange:
-    """A policy change announced by another node, with when this node first received it and the owner's reply.
+    """Another node's proposal to loosen its own policy, and the reply of this node's owner.
 
-    `until_ms` is the wall time at which its latest announcement expires. A change that is no longer announced
-    may have ended without notice.
+    `heard_at_ms` is when it first arrived, and `until_ms` is when its latest announcement expires. A change
+    that is no longer announced may have ended without notice.
     """
 
     terms: Terms
@@ -57,7 +57,7 @@ class PeerChange:
 
     @property
     def state(self) -> str:
-        """The outcome of the change if it has ended, otherwise this owner's reply or `pending`."""
+        """The status of a peer's policy change: how it ended, else how this node's owner replied, else `pending`."""
         return self.ended or (ChangeState.REPLACED if self.replaced else ChangeState.after(self.answered))
 
     @property
@@ -68,7 +68,7 @@ class PeerChange:
 
 @dataclass(frozen=True, slots=True)
 class _Unreadable:
-    """An announcement that failed to parse, kept so that repeats of it are not parsed again."""
+    """A peer's policy change that could not be parsed. It is kept to avoid parsing it again when it is resent."""
 
     node: bytes
     at_ms: int
@@ -113,7 +113,7 @@ class PeerChanges:
         self._mark_replaced(terms, heard.heard_at_ms)
 
     def _mark_replaced(self, terms: Terms, at_ms: int) -> None:
-        """Mark a peer's policy changes for one wallet as replaced, except the one whose announcement expires last."""
+        """Mark a peer's older policy changes for a wallet as replaced. The latest to expire counts as current."""
         key = (terms.node, terms.wallet_id)
         theirs = [
             change for change in self.heard.values() if (change.terms.node, change.terms.wallet_id) == key
@@ -161,7 +161,7 @@ class PeerChanges:
             self._send(known, known.answered, turn)
 
     def _over_daily_limit(self, node: bytes, wall_ms: int) -> bool:
-        """Return True if the node has reached its daily limit of announcements. Parsing one can take seconds."""
+        """Return True if a peer has announced too many policy changes in 24 hours. Each is slow to parse."""
         since_ms = wall_ms - DAY_MS
         self._unreadable = {i: change for i, change in self._unreadable.items() if change.at_ms > since_ms}
         theirs = [change for change in self.heard.values() if change.terms.node == node]
@@ -215,7 +215,7 @@ class PeerChanges:
         return "consent" in self.rights(heard)
 
     def rights(self, heard: PeerChange) -> list[str]:
-        """Return the replies still open to this node's owner: any of `consent` and `cancel`."""
+        """Return how this node's owner may still reply to a peer's policy change: `consent`, `cancel`, both or none."""
         if heard.over or heard.answered is False:
             return []
         try:

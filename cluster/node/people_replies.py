@@ -19,11 +19,11 @@ MAX_REPLIES = 64
 
 @dataclass(frozen=True, slots=True)
 class StoredApproverReply:
-    """An approver's latest reply about a spend. `count` is the number of their replies, including this one.
+    """An approver's latest approval or rejection of a spend.
 
-    `freezes` is how often the wallet had been frozen before the reply, and `psbt_id` identifies the PSBT shown.
-    `rejection` is the approver's earlier rejection of another PSBT of the same transaction. It still applies to
-    every PSBT except the one approved here.
+    `count` is how many replies they have sent about it, and `psbt_id` identifies the PSBT that they saw.
+    `freezes` is the wallet's freeze count at the time, so that a later freeze voids an approval. `rejection` is
+    their earlier rejection of the transaction, which still applies to every PSBT but the one approved.
     """
 
     word: PersonReply
@@ -61,11 +61,15 @@ class PeopleReplies:
         }
 
     def forget(self, spend_id: bytes) -> None:
-        """Drop the replies about a spend. Call this only once no request for it or rejection of it remains."""
+        """Drop approvers' replies about a spend. The spend must have no remaining request and no active rejection."""
         self._stated.pop(spend_id, None)
 
     def is_newer(self, message: Message) -> bool:
-        """Return True if this is an approver's newest reply (a rejection wins a tie) and is within `MAX_REPLIES`."""
+        """Return True if this reply should replace the approver's stored one. On equal timestamps a rejection
+        wins.
+
+        After `MAX_REPLIES` replies, only a change from approval to rejection is accepted.
+        """
         body = message.body
         assert isinstance(body, ApproverReply)
         old = self.stated(body.spend_id, message.header.sender)
@@ -78,7 +82,7 @@ class PeopleReplies:
     def keep(
         self, message: Message, policy_ms: int, request_until_ms: int, freezes: int, psbt_id: bytes
     ) -> None:
-        """Keep an approver's reply, dated `policy_ms`, after `is_newer`. An approval cannot outlast its request."""
+        """Save an approver's reply that passed `is_newer`. An approval expires by `request_until_ms` at the latest."""
         body, header = message.body, message.header
         assert isinstance(body, ApproverReply)
         old = self.stated(body.spend_id, header.sender)
@@ -95,17 +99,17 @@ class PeopleReplies:
         )
 
     def letters(self, spend_id: bytes, request_id: bytes) -> tuple[SignedMessage, ...]:
-        """Return the latest signed replies about a spend that refer to this request."""
+        """Return each approver's latest signed reply about a spend, if it was given for this request."""
         stated = self._stated.get(spend_id, {}).values()
         return tuple(reply.letter.signed for reply in stated if reply.letter.header.request_id == request_id)
 
     def of(
         self, spend_id: bytes, psbt_id: bytes, wall_ms: int, *, begun: bool, freezes: int
     ) -> tuple[PersonReply, ...]:
-        """Return the approvers' replies that currently apply to one PSBT of a spend.
+        """Return the approvers' approvals and rejections that are valid now for one PSBT of a spend.
 
-        `freezes` is how often the wallet has been frozen, and an approval from before the last of those is
-        void. `begun` means that this node has sent a partial signature, after which approvals do not expire.
+        `freezes` is the wallet's current freeze count. Approvals given before the latest freeze are omitted.
+        `begun` is True once this node has sent a partial signature, after which approvals do not expire.
         """
         newest = self._stated.get(spend_id, {}).values()
         counting = (stated if stated.psbt_id == psbt_id else stated.active_rejection for stated in newest)

@@ -23,7 +23,7 @@ _RELAYED_KINDS = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY
 
 
 class PolicyHandler:
-    """Routes policy commands and messages to this node's own changes (`own`) or to its peers' (`heard`)."""
+    """Handles policy changes. `own` manages this node's changes, and `heard` those announced by other nodes."""
 
     def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
         self._roster = roster
@@ -38,7 +38,7 @@ class PolicyHandler:
         return self._judge.profiles
 
     def state_of(self, plan: WalletProposal) -> WalletState:
-        """Return a wallet's entry for the Hello message: its key generation stage and its active policy."""
+        """Return the wallet status that this node reports to coordinators: set-up stage, policy hash and version."""
         wallet_id = plan.charter.wallet_id
         digest, version = self._judge.digest_for(wallet_id), self.profiles.version_for(wallet_id)
         return WalletState(wallet_id, plan.stage, digest, version)
@@ -49,7 +49,10 @@ class PolicyHandler:
         self.heard.apply(entry, wallet_id)
 
     def propose(self, texts: Texts, wallet_id: bytes, turn: Turn) -> bool:
-        """Activate a profile and return True, or False if it is looser and must wait. Raises ValueError if invalid."""
+        """Propose a new profile. Return True if it is now active, or False if it is looser and must wait.
+
+        Raises ValueError if the profile is invalid.
+        """
         if wallet_id != NO_WALLET and wallet_id not in self._wallets:
             raise ValueError("this node has no such wallet")
         missing = impossible_consents(rule_of(self.profiles.read(texts)), self._roster)

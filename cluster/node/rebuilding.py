@@ -44,7 +44,7 @@ SILENT_AFTER_MS = 30_000
 
 
 class HoldingHandler:
-    """Supplies coordinators with the wallets and requests that they lack."""
+    """Resends this node's wallets and open requests to a coordinator that is new or has lost its database."""
 
     def __init__(
         self,
@@ -66,10 +66,10 @@ class HoldingHandler:
         self._round = 0
 
     def heard(self, message: Message, turn: Turn) -> None:
-        """Update, from a coordinator's message, which requests that coordinator is known to have.
+        """Track which requests a coordinator has, judging by a message that it sent.
 
-        A Hello is answered with this node's list of wallets and requests if the coordinator has restarted, or
-        if this node has gained a wallet since the last list.
+        If the message is a greeting, send the coordinator a list of this node's wallets and requests. The list
+        is sent only after the coordinator restarts or this node gains a wallet.
         """
         header = message.header
         coordinator = header.sender
@@ -85,10 +85,10 @@ class HoldingHandler:
             self._send_list(coordinator, turn)
 
     def send_used(self, command: AddressesUsed, turn: Turn) -> None:
-        """Store the address indexes that the owner declared used. Coordinators get them after their next Hello.
+        """Mark a wallet's addresses as used up to the indexes that the owner gave.
 
-        A coordinator accepts the indexes once a signing threshold of nodes reports them. Raises ValueError for
-        an unknown wallet or an invalid index.
+        Each coordinator is told after its next greeting, and accepts the indexes once a threshold of nodes
+        agrees. Raises ValueError for an unknown wallet or an invalid index.
         """
         wallet = self._wallets.get(command.wallet_id)
         if wallet is None:
@@ -116,7 +116,7 @@ class HoldingHandler:
                 send_for_ticket(Kind.HELD_REQUEST, HeldRequest(ticket.request), ticket, coordinator, turn)
 
     def tick(self, turn: Turn) -> None:
-        """Offer the requests that no reachable coordinator has, to each coordinator in turn."""
+        """Periodically offer one coordinator, in rotation, the open requests that every reachable coordinator lacks."""
         now_ms = turn.now.monotonic_ms
         if self._offered_at_ms is not None and now_ms - self._offered_at_ms < OFFER_EVERY_MS:
             return
@@ -134,8 +134,9 @@ class HoldingHandler:
     # Internals.
 
     def _has_restarted(self, coordinator: bytes, boot_id: bytes, now_ms: int) -> bool:
-        """Return True if the coordinator's boot id shows a restart. This is rate-limited, since each restart
-        causes all state to be resent.
+        """Return True if the coordinator has restarted, as shown by a new boot id.
+
+        Restarts in quick succession are ignored, because each one makes this node resend all its state.
         """
         known, since_ms = self._boots.get(coordinator, (b"", 0))
         if known == boot_id or (known and now_ms - since_ms < RESTART_EVERY_MS):
@@ -144,7 +145,7 @@ class HoldingHandler:
         return True
 
     def _may_send(self, item_id: bytes, coordinator: bytes, turn: Turn) -> bool:
-        """Rate-limit resending a wallet or request: return False if just sent. A tiny query can draw a 500 kB reply."""
+        """Return True unless this wallet or request was just sent. The limit stops abuse, as a reply can be 500 kB."""
         now_ms = turn.now.monotonic_ms
         sent_ms = self._sent_at_ms.get((coordinator, item_id))
         if sent_ms is not None and now_ms - sent_ms < RESEND_EVERY_MS:
@@ -183,7 +184,11 @@ class HoldingHandler:
             turn.send(Kind.HELD_LIST, coordinator, held)
 
     def _send_wallet(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
-        """Send a coordinator a wallet with the backup acknowledgements known so far, and its proposal if incomplete."""
+        """Send a wallet's public data to a coordinator that lacks it.
+
+        Include the receipts that members verified their backups. Until all are in, also send the wallet
+        proposal.
+        """
         if not (plan.acks or plan.request or plan.ack):
             return
         wallet = self._wallets[plan.charter.wallet_id]
@@ -194,7 +199,10 @@ class HoldingHandler:
             turn.send(Kind.RECOVERY_ACK, coordinator, ack, wallet_id=wallet.wallet_id, request_id=plan.digest)
 
     def _proposed(self, coordinator: bytes, request_id: bytes, request: SignedMessage, turn: Turn) -> None:
-        """Note that a coordinator has a request. The first time, send it the related approver replies and sessions."""
+        """Note that a coordinator has a request, and send it this node's related data once.
+
+        The data is the approvers' replies and the stored signing sessions.
+        """
         holders = self._holders.setdefault(request_id, set())
         ticket = self._tickets.whole.get(request_id)
         if ticket is not None and ticket.request != request:

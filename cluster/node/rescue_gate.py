@@ -61,7 +61,7 @@ class RescueGate:
         self._tickets = tickets
 
     def check(self, message: Message) -> None:
-        """Raise BadMessage unless the message is about a sweep to the rescue address or is unrelated to any spend."""
+        """Raise BadMessage if a rescue-only coordinator sends more than an emergency sweep needs."""
         if message.header.kind in _NODE_RELAY_KINDS:
             return
         match message.body:

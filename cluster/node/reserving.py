@@ -1,6 +1,7 @@
-"""An online node's part of the bundle, the data that is carried to an air-gapped signer for it to sign.
+"""An online node's contribution to a bundle (file for an air-gapped signer).
 
-It has this node's approval and long-lived nonces, and that signer's last known log head and pending policy changes.
+The node adds its approval of the request and long-lived nonces. It also adds what it knows of the air-gapped
+signer: the newest log record that the signer reported, and the signer's pending policy changes.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ MAX_RESERVED = 64
 
 
 class ReserveHandler:
-    """Handles an online node's part in a round trip to an air-gapped signer."""
+    """Supplies this node's approval and nonces for the file that is carried to an air-gapped signer."""
 
     def __init__(self, signing: SigningHandler, beats: BeatHandler, changes: PeerChanges) -> None:
         self._signing = signing
@@ -27,7 +28,11 @@ class ReserveHandler:
         self._changes = changes
 
     def receive(self, message: Message, reserve: Reserve, turn: Turn) -> None:
-        """Reply with this node's part of the data for an air-gapped signer. Raises BadMessage for an unknown signer."""
+        """Send a coordinator this node's contribution to an air-gapped signer's file, such as approval and
+        nonces.
+
+        Raises BadMessage if that signer is not in the roster.
+        """
         peer = self._beats.peers.get(reserve.node)
         if peer is None:
             raise BadMessage("reserve-stranger", "the bundle is not for another node in the roster")
@@ -39,7 +44,7 @@ class ReserveHandler:
         )
 
     def _entry(self, message: Message, turn: Turn) -> OrderEntry | None:
-        """Judge a request again. Return this node's approval and nonces for an air-gapped signer's bundle, or None."""
+        """Return this node's approval and nonces for signing with an air-gapped signer, or None if it will not sign."""
         tickets, verdicts, coordinator = self._signing.tickets, self._signing.verdicts, message.header.sender
         ticket, holder = tickets.whole.get(message.header.request_id), reserved_for(coordinator)
         if ticket is None or not ticket.live or ticket.expires_at_ms <= turn.now.wall_ms:

@@ -96,17 +96,18 @@ class SigningHandler:
                 raise BadMessage("letter-kind", f"a node does not accept {message.header.kind.name} messages")
 
     def has_early_final(self, message: Message) -> bool:
-        """Return True if the coordinator sent this request's final transaction before the request itself. Such
-        a request is not sent twice, so it must not be deferred.
+        """Return True if the finished transaction for this request has already arrived from the coordinator.
+
+        The coordinator will not resend such a request, so the caller must handle it now.
         """
         end = self._early_finals.get(message.header.sender)
         return end is not None and end.header.request_id == message.header.request_id
 
     def _propose(self, message: Message, request: SignedMessage, turn: Turn) -> None:
-        """Judge a request and send the verdict, or only store the verdict if the request is already complete.
+        """Judge a new request and send the verdict, unless other nodes have already signed the payment.
 
-        A node outside the quorum learns of a payment afterwards, and receives the Final first. If that Final
-        turns out to be invalid, the verdict is sent after all.
+        In that case the finished transaction arrived first, and the verdict is only stored. If the transaction
+        proves invalid, the verdict is sent after all.
         """
         has_ended = self.has_early_final(message)
         end = self._early_finals.pop(message.header.sender, None)
@@ -122,7 +123,7 @@ class SigningHandler:
             raise
 
     def on_rollback_status(self, turn: Turn) -> None:
-        """Judge open requests again after a rollback of this node's log (to an older copy) is detected or ruled out."""
+        """Judge open requests again once this node learns whether its records were restored from an old backup."""
         for ticket in self.tickets.live():
             held = self._heads.held(ticket.subject.wallet.wallet_id)
             judgement = ticket.judgement
@@ -133,7 +134,7 @@ class SigningHandler:
                 self.verdicts.again(ticket, turn, held.codes[0])
 
     def resume(self, turn: Turn) -> None:
-        """Re-evaluate, after a start, the open requests that await an approval or a delay. Others are left as is."""
+        """After a restart, find the open requests that still wait for an approval or a delay, and mark them so."""
         for ticket in self.tickets.live():
             if ticket.state is State.OPEN and ticket.expires_at_ms >= turn.now.wall_ms:
                 replies = self.tickets.words(ticket, turn.now.wall_ms)

@@ -49,11 +49,11 @@ class State(StrEnum):
 
 @dataclass(slots=True)
 class Ticket:
-    """A signing request in progress at this node.
+    """The state of a signing request in progress at this node.
 
-    Most fields are restored from records. `judgement`, the current policy result, is recomputed after a start.
-    `judged` is the last stored result, and `facts_kept` the blockchain data stored with it. The unused nonces
-    (`batches`) and the count of signed sessions (`orders`), both per coordinator, are in memory only.
+    `judgement` is the current policy result, recomputed after a restart. `judged` is the last result written to
+    the log, and `facts_kept` is the blockchain data behind it. `batches` holds each coordinator's unused
+    nonces, and `orders` counts the sessions signed for each. A restart loses those two fields.
     """
 
     letter: Message
@@ -95,7 +95,7 @@ class Ticket:
 
     @property
     def psbt_id(self) -> bytes:
-        """The hash of the PSBT that an approval covers (`Subject.psbt_id`), computed without a full parse."""
+        """The hash of the request's PSBT, which ties an approval to that PSBT. Computing it needs no full parse."""
         if not self._psbt_id:
             assert isinstance(self.letter.body, Request)
             self._psbt_id = psbt_id(self.wallet, self.letter.body.leaf, self.letter.body.psbt)
@@ -143,16 +143,14 @@ class Ticket:
         )
 
     def exhausted(self, coordinator: bytes, coordinators: int) -> bool:
-        """Return True if this node has signed the request as often as it will for this coordinator."""
+        """Return True if this coordinator has used up its limit of signing attempts for the request."""
         charter, signed, ordered = self.wallet.charter, len(self.signed), self.orders[coordinator]
         return used_up(charter, signed=signed, ordered=ordered, coordinators=coordinators)
 
 
 @dataclass(slots=True)
 class TicketTrace(Trace):
-    """The summary of an ended request: its last policy result, and the data needed to reply if a coordinator
-    sends the request, or an order to sign it, again.
-    """
+    """The summary that a node keeps of an ended request, so that it can answer a coordinator's repeated messages."""
 
     decision: Decision = Decision.REFUSE
     judged: tuple[str, ...] = ()

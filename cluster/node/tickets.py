@@ -62,11 +62,11 @@ MAX_NOTICES = 20
 
 @dataclass(frozen=True, slots=True)
 class StoredOwnerReply:
-    """The owner's latest reply about a spend. A rejection never expires, and an approval covers one PSBT until
-    its request expires.
+    """The owner's latest approval or rejection of a spend.
 
-    `freezes` is how often the wallet had been frozen before the reply. `rejection` is an earlier rejection of
-    another PSBT of the same transaction. It still applies to every PSBT except the one approved here.
+    A rejection never expires. An approval covers one PSBT until its request expires. `freezes` is the wallet's
+    freeze count at the time, so that a later freeze voids the approval. `rejection` is the owner's earlier
+    rejection of the transaction, which still applies to every PSBT but the one approved.
     """
 
     word: OwnerReply
@@ -185,11 +185,10 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     # Archiving.
 
     def choose(self, wall_ms: int) -> None:
-        """Select the ended requests that the next snapshot may archive because nothing depends on them any
-        more.
+        """Choose which ended requests to drop from memory when old log records are next archived.
 
-        A reply applies to every request for the same transaction, and a rejection never expires. So all
-        requests for one transaction are archived together.
+        An approval or rejection applies to every request for one transaction, and a rejection never expires. So
+        a request is dropped only when no request for its transaction is needed any more.
         """
         retained = {item.judged.spend_id for item in self.whole.values() if item.judged is not None}
         retained |= {spend_id for i, spend_id in self._replied_spends.items() if i in self.whole}
@@ -204,11 +203,11 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.chosen = frozenset(i for i, item in self.ended.items() if self._spend_of(item) not in retained)
 
     def _spend_of(self, trace: TicketTrace) -> bytes:
-        """Return an ended request's spend id, taken from a reply to the request or else from its policy result."""
+        """Return the id of the spend (transaction) that an ended request asked for."""
         return self._replied_spends.get(trace.request_id, trace.spend_id)
 
     def needs(self, entry: Body) -> bool:
-        """Return True if start-up must still replay this record after the next log snapshot. Call `choose` first."""
+        """Return True if this log record is still needed and must not be archived. Call `choose` first."""
         match entry:
             case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
@@ -308,7 +307,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.whole[entry.request_id].sessions[entry.session_id] = entry.signers
 
     def _judged(self, ticket: Ticket, entry: JudgedRecord) -> None:
-        """Update a request from a stored verdict. A refusal ends it, unless the owner later undoes their rejection."""
+        """Apply a stored verdict to its request. A refusal marks the request refused and counts as a failure."""
         ticket.judged = entry
         self._waits.judged(entry.spend_id, ticket)
         if Decision(entry.decision) is not Decision.REFUSE or ticket.state is not State.OPEN:
@@ -340,7 +339,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             self.forgive(ticket.letter.header.sender, ticket.request_id)
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:
-        """Count a failed request against its client's quota, and remove it from any delay that the policy imposed."""
+        """Count a refused or expired request against its client's quota, and stop the request's delay timer."""
         size = len(ticket.request.letter)
         self.count_failure(ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size)
         self.keep_until(ticket.request_id, until_ms)
@@ -358,11 +357,10 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 self._waits.stop(item.judged.spend_id, item.request_id)
 
     def settle(self, newest_ms: int) -> None:
-        """Reduce ended requests to summaries after the start-up replay. `newest_ms` is the time of the last
-        record.
+        """Finish start-up by replacing ended requests with summaries. `newest_ms` is the last record's time.
 
-        A request that an earlier release accepted but this one cannot parse also ends. Anything signed for it
-        stays charged to the budget.
+        A request from an earlier release that no longer parses also ends. If it was signed, it stays charged to
+        the budget.
         """
         for ticket in list(self.whole.values()):
             if not ticket.live and not (ticket.said_no and ticket.expires_at_ms >= newest_ms):

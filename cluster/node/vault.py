@@ -87,10 +87,8 @@ class Vault:
     ) -> tuple[bytes, ...]:
         """Generate nonces for a request, wiping any older ones, and return the public nonces (66 bytes each).
 
-        Args:
-            route: the wallet's spending path, in which this node must take part.
-            count: the number of signing tasks.
-            tasks: the tasks themselves, if they do not depend on who signs.
+        `route` names the spending path, which must include this node. `count` is the number of signatures
+        needed. `tasks` describes what each will sign, or is None if that depends on who the signers are.
         """
         self.forget(wallet.wallet_id, request_id)
         # Defence in depth from BIP 445: the counter differs even if the entropy repeats.
@@ -151,7 +149,7 @@ class Vault:
         return self.seal(wallet.wallet_id, first, tagged_hash("assent/pool/seal", entropy)), tuple(pubnonces)
 
     def pool_after(self, wallet: Wallet, sealed: bytes, count: int, entropy: bytes) -> bytes:
-        """Hash the encrypted seed of pre-generated nonces forward, so that the next `count` can never be derived."""
+        """Discard the next `count` pre-generated nonces for good, and return the encrypted seed of the rest."""
         seed = self.unseal(wallet.wallet_id, sealed)
         for _ in range(count):
             seed = tagged_hash(_POOL_NEXT, seed)
@@ -201,7 +199,7 @@ class Vault:
         return self._running(charter, session_id).finish(message)
 
     def keygen_investigate(self, charter: Charter, session_id: bytes, message: bytes) -> KeygenError:
-        """Return an error that names who made ChillDKG's second step fail, from the investigation message."""
+        """Find out which participant made key generation fail, from the coordinator's ChillDKG evidence `message`."""
         return self._running(charter, session_id).investigate(message)
 
     def keygen_drop(self, charter: Charter) -> None:
@@ -245,7 +243,7 @@ class Vault:
     def _leaf_share(
         self, charter: Charter, plan: LeafPlan, me: int, secrets: Secrets, known: Known
     ) -> Share | None:
-        """Return this node's share in a recovery leaf, or None if it has none."""
+        """Return this node's key share for a recovery path (Taproot script leaf), or None if it is not a signer."""
         if plan.kind == "frost":
             other = self._shares[plan.wallet][""]
             assert isinstance(other, FrostShare)  # read_wallet checked that the leaf names a FROST wallet
@@ -295,10 +293,10 @@ class Batch:
 
 
 def nonces_of(request_id: bytes, coordinator: bytes) -> bytes:
-    """Return the lookup key under which the vault holds a request's nonces for one coordinator."""
+    """Return the id under which this node keeps the secret nonces that it made for one request and coordinator."""
     return tagged_hash("assent/request/nonces/v1", request_id, coordinator)
 
 
 def reserved_for(coordinator: bytes) -> bytes:
-    """Return the lookup key of the nonces reserved for a coordinator's bundles to air-gapped signers."""
+    """Return the label that keeps a coordinator's nonces for air-gapped signing apart from its ordinary ones."""
     return b"bundle/" + coordinator

@@ -196,7 +196,7 @@ class Verdicts:
         )
 
     def _apply_effects(self, ticket: Ticket, turn: Turn) -> None:
-        """Apply a policy result's side effects: delays, notices, swap data, the draft policy's result and freezes."""
+        """Carry out what the policy asks for besides its verdict, such as a delay, a notification or a freeze."""
         judgement, subject = ticket.judgement, ticket.subject
         wallet_id, now_ms = subject.wallet.wallet_id, turn.now.wall_ms
         # An untrusted policy clock may be days behind, and those days would count towards the delay once it is
@@ -319,7 +319,7 @@ class Verdicts:
         return min(due, default=None)
 
     def _renew(self, ticket: Ticket, turn: Turn) -> list[int]:
-        """Renew an approval, or judge a request whose delay is over. Return its deadlines in wall time."""
+        """Resend an expiring approval, or judge a request again after its delay. Return when to check it next."""
         now_ms, until_ms = turn.now.wall_ms, ticket.judgement.wait_until_ms
         if until_ms is not None:
             if self._judge.budget_time(turn.now) >= until_ms:
@@ -335,7 +335,7 @@ class Verdicts:
         return due
 
     def again(self, ticket: Ticket, turn: Turn, why: str = "policy-changed") -> None:
-        """Re-evaluate a request and send the verdict. If it is no longer approved, send Withdraw with code `why`."""
+        """Judge a request again and send the verdict. If an approval no longer holds, withdraw it with reason `why`."""
         was_approved, asked = ticket.judgement.approves, ticket.judgement.asks_owner
         self.judge_again(ticket, turn)
         if was_approved and not ticket.judgement.approves:

@@ -36,7 +36,7 @@ class Waits:
         return next((wait.since_ms for wait in waits if wait.psbt_id == ticket.psbt_id), None)
 
     def start(self, record: WaitRecord, live: Iterable[Ticket]) -> None:
-        """Start the policy's waiting period for each open request for the spend in `record`, unless it has begun."""
+        """Start the policy's delay for the open requests of the spend in `record`. A running delay is not reset."""
         for ticket in live:
             if ticket.judged is None:
                 # A new request's wait is recorded before its judgement, which is the first to name its spend.
@@ -45,7 +45,7 @@ class Waits:
                 self._join(ticket.judged.spend_id, ticket, record)
 
     def judged(self, spend_id: bytes, ticket: Ticket) -> None:
-        """Add a newly evaluated request to the delay that is running for its PSBT, if there is one."""
+        """Let a new request share the running delay of an earlier request with an identical PSBT, if there is one."""
         self._join(spend_id, ticket, ticket.early_wait)
         ticket.early_wait = None
 

@@ -47,11 +47,10 @@ SIGNED = frozenset({Stage.UNDECIDED, Stage.MADE, Stage.COPIED, Stage.COMPLETE})
 
 @dataclass(slots=True)
 class WalletProposal:
-    """A proposed wallet and its progress. `exact` is the encoded charter, and `request` is the client's
-    proposal.
+    """A client's proposal to create a wallet, and how far key generation has got at this node.
 
-    `fault` is the error that this node found in the session, and is lost on restart. `made_ms` is when the key
-    was generated, or 0 if that is unknown.
+    `exact` is the charter's encoded bytes. `fault` is any error that this node found during key generation, and
+    is lost on restart. `made_ms` is when the key was generated, or 0 if that is unknown.
     """
 
     charter: Charter

@@ -16,7 +16,7 @@ LIVES_ANSWERED = 8
 
 @dataclass(frozen=True, slots=True)
 class _Answer:
-    """The last answered query from one run of a peer, and when it was answered on the monotonic clock."""
+    """The attempt number of the last query answered for one peer process, and the monotonic time of the answer."""
 
     attempt: int
     monotonic_ms: int

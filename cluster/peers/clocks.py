@@ -45,7 +45,7 @@ class _Report:
 
 @dataclass(frozen=True, slots=True)
 class _Group:
-    """A set of nodes (identity keys, including this node's), fewer than `t` of which are assumed to be malicious."""
+    """Nodes that can confirm this node's clock, such as a wallet's members. Fewer than `t` may be malicious."""
 
     members: tuple[bytes, ...]
     t: int
@@ -84,7 +84,7 @@ class ClockHandler:
             turn.send(Kind.CLOCK_SAID, coordinator, reply)
 
     def _receive(self, peer: bytes, reply: ClockReply, turn: Turn) -> None:
-        """Keep a peer's reply if it answers this run's latest query, and otherwise ignore it."""
+        """Save the time that a peer reports, unless it answers an outdated query."""
         asked = (self._me, self._boot_id, self._attempts)
         if (reply.asker, reply.asker_boot_id, reply.attempt) == asked:
             self._reports[peer] = _Report(reply.clock_ms, turn.now.monotonic_ms)
@@ -121,7 +121,7 @@ class ClockHandler:
         return self._judge.budget_time(turn.now) - before_ms
 
     def keep(self, turn: Turn) -> None:
-        """Store any clock records that are due, so that the clock that budgets use can resume after a restart."""
+        """Write the budget clock's state to the log when due, so that the clock survives a restart."""
         while (entry := self._judge.clock_entry(turn.now)) is not None:
             turn.store(entry)
         recovered = self._judge.recovery_entry(turn.now)
@@ -129,8 +129,9 @@ class ClockHandler:
             turn.store(recovered)
 
     def _groups(self) -> list[_Group]:
-        """Return the sets of nodes that must each confirm the clock: every wallet's members or, before there is
-        a wallet, all nodes. A lone node without a wallet gets an empty list.
+        """Return the groups of nodes that must each confirm this node's clock, one group per wallet.
+
+        Without a wallet, all nodes form one group. A lone node without a wallet has no group.
         """
         charters = [wallet.charter for wallet in self._wallets.values() if wallet.may_sign]
         if charters:

@@ -1,9 +1,9 @@
-"""Rollback detection: checks that this node's record log is the latest and not an older copy.
+"""Rollback detection: a check at every start that this node's record log was not restored from an old copy.
 
-The check runs at every start. An intact anchor (a separately kept copy of the log's head) can confirm the log.
-Otherwise min(t, n-1) peers of each wallet must reply to this run. They return log heads that this node itself
-signed, so a malicious peer can withhold evidence but not forge it. The node approves nothing until the check
-passes. If a returned head is not in its log, it is quarantined until its owner intervenes.
+The log is compared with earlier log heads (number and hash of the newest record). One source is the anchor
+file, which is kept apart from the log. Without it, min(t, n-1) peers of each wallet must send back heads that
+this node signed, so a malicious peer can withhold evidence but not forge it. The node approves nothing until
+the check passes. If a head is missing from the log, the node stops signing until its owner intervenes.
 """
 
 from __future__ import annotations
@@ -65,8 +65,9 @@ PEER_HEAD = "peer-head"
 
 
 def lineage_at(wall_ms: int) -> int:
-    """Return the lowest generation number (lineage) that the record log may take after a rollback or restore at
-    `wall_ms`. It grows with time, and is never below the Unix time in minutes, which older releases use.
+    """Return the lowest generation number for a record log that is restarted after a restore at `wall_ms`.
+
+    The number grows with time. It is never below the Unix time in minutes, which older releases use.
     """
     return min(max(wall_ms // 1000 - _FIRST_SECOND, wall_ms // 60_000), _LAST_BY_CLOCK)
 
@@ -83,7 +84,7 @@ class _QueryState:
 
 
 class HeadHandler:
-    """Checks this node's log for a rollback after a start, answers its peers' checks, and manages the quarantine."""
+    """Detects that this node's records were restored from an old copy, and stops signing if so. Helps peers too."""
 
     def __init__(
         self,
@@ -117,7 +118,7 @@ class HeadHandler:
     # Records.
 
     def apply(self, entry: Body) -> None:
-        """Update the rollback detection state (quarantine, log generation) from a new or replayed log record."""
+        """Note from a log record whether this node was restored, or stopped or resumed signing after a rollback."""
         match entry:
             case QuarantineRecord():
                 self.quarantine = entry
@@ -135,15 +136,19 @@ class HeadHandler:
                 pass
 
     def grow(self, records: Iterable[Record]) -> None:
-        """Count new log records in `deeds`, the total sent in heartbeats. Records of peers' log heads do not count."""
+        """Add new records to the count that heartbeats report (`deeds`), except notes of peers' log positions."""
         self.deeds += sum(record.kind != PEER_HEAD for record in records)
 
     def _contains(self, head: Head) -> bool:
-        """Return True if the log once had this head."""
+        """Return True if this node's log has a record with the number and hash given in `head`."""
         return self._log.hash_at(head.height) == head.hash
 
     def start(self, turn: Turn) -> None:
-        """Check the record log against the anchor file for a rollback. Call this before any message is sent."""
+        """Check at start-up that the log is not an old backup, using the separately kept hash of its newest
+        record.
+
+        Call this before any message is sent.
+        """
         head, lineage, fault = self._anchored.head, self._anchored.lineage, self._anchored.fault
         if fault and fault != NO_ANCHOR.fault:
             text = f"the anchor cannot confirm this node's record log ({fault}), so its peers must"
@@ -166,17 +171,17 @@ class HeadHandler:
 
     @property
     def settled(self) -> bool:
-        """True if a rollback is ruled out for all wallets, so the log's head may be written to the anchor file."""
+        """True once the log is known not to be an old backup, so that its position may be saved for the next check."""
         return self.quarantine is None and not self._rebuilt and self._proven(list(self._wallets.values()))
 
     @property
     def anchor_fault(self) -> str:
-        """Why the anchor file could not rule out a rollback at this start, or "" if it could."""
+        """The problem with the anchor file (which detects restored backups) at start-up, or "" if there was none."""
         return self._anchored.fault
 
     @property
     def speaks(self) -> bool:
-        """True if this node may tell peers its log's height and hash. False until a seed phrase restore finishes."""
+        """True if this node may report its log position to peers. False while a restore from seed is unfinished."""
         return not self._rebuilt
 
     def moved(self) -> bool:
@@ -212,7 +217,7 @@ class HeadHandler:
     # Messages.
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle a relayed log head query or reply from another node."""
+        """Handle a peer's query or reply in the start-up check that a node's log was not restored from a backup."""
         inner = open_relayed(message.body, _RELAYED_KINDS, "about a head")
         check_peer(inner, self._me, self._roster, "head-stranger")
         if isinstance(inner.body, HeadReply):
@@ -229,7 +234,7 @@ class HeadHandler:
             turn.send(Kind.HEAD_SAID, coordinator, reply)
 
     def _receive(self, peer: bytes, reply: HeadReply, turn: Turn) -> None:
-        """Check the record log against the heads in a peer's reply. A reply to another node or run is ignored."""
+        """Check this node's log against the past positions that a peer recalls. Ignore replies to other queries."""
         if (reply.asker, reply.asker_boot_id) != (self._me, self._boot_id):
             return
         for signed in reply.statements:
@@ -237,21 +242,21 @@ class HeadHandler:
         self._query.answered.add(peer)
 
     def check_own_statement(self, peer: bytes, signed: SignedMessage, turn: Turn) -> None:
-        """Check for a rollback against a log head that this node signed earlier and `peer` has sent back."""
+        """Stop signing if this node's log lacks a record that it once reported, as `peer` proves with `signed`."""
         statement = read_statement(signed, self._roster.cluster_id)
         if statement.node != self._me:
             raise BadMessage("head-stranger", "the log head that a peer returned is not signed by this node")
         self._compare(peer, statement.lineage, Head(statement.height, statement.head), signed, turn)
 
     def confirm_offline(self, turn: Turn) -> None:
-        """Finish an air-gapped signer's check for a rolled-back log, from only its input data and any anchor file."""
+        """On an air-gapped signer, end the check for a restored backup without waiting for replies from peers."""
         if self._rebuilt:
             self._start_lineage(turn)
         elif self.quarantine is None and self._anchored.fault in {"", NO_ANCHOR.fault}:
             self._vouched = True
 
     def _compare(self, peer: bytes, lineage: int, head: Head, signed: SignedMessage, turn: Turn) -> None:
-        """Stop signing if a log head that this node once signed is missing from the current generation of its log."""
+        """Stop signing if `head`, a log position that this node once signed, shows that records have been lost."""
         self._query.seen_lineage = max(self._query.seen_lineage, lineage)
         if self._rebuilt or self.quarantine is not None or lineage < self.lineage:
             return
@@ -290,8 +295,10 @@ class HeadHandler:
     # Timers and owner commands.
 
     def tick(self, turn: Turn) -> None:
-        """Repeat the rollback query until enough peers have replied. Trust an intact anchor file once
-        `OBJECTION_MS` has passed without evidence of a rollback.
+        """Advance the start-up check that this node's log is not an old backup, asking peers until enough
+        reply.
+
+        If no peer objects within `OBJECTION_MS`, the log's separately kept hash (the anchor file) suffices.
         """
         query, now_ms = self._query, turn.now.monotonic_ms
         if query.began_ms is None:
@@ -309,7 +316,7 @@ class HeadHandler:
             turn.send(Kind.HEAD_ASK, coordinator, HeadAsk(query.attempts))
 
     def _enough(self) -> bool:
-        """Return True if enough peers have replied to the rollback query, whatever the anchor file shows."""
+        """Return True if enough peers have replied to rule out that this node's log is an old backup."""
         return self.missing() <= 0
 
     def due(self) -> int | None:
@@ -325,10 +332,10 @@ class HeadHandler:
         return min(waits, default=None)
 
     def end(self, peer: bytes, turn: Turn) -> None:
-        """Resume signing despite a possible rollback, with all budgets used up. If `peer` is given, instead
-        trust that peer again.
+        """Resume signing at the owner's command, although the log may be an old backup. Budgets count as used
+        up.
 
-        Raises ValueError if this node, or that peer, is not under suspicion.
+        If `peer` is given, only trust that peer again. Raises ValueError if there is no suspicion to clear.
         """
         if peer != NO_ID:
             self._beats.trust(peer, turn)
@@ -344,10 +351,10 @@ class HeadHandler:
         turn.store(entry)
 
     def _start_lineage(self, turn: Turn) -> None:
-        """Start a new generation of the log after a rollback or restore: exhaust all budgets, void older log heads.
+        """Accept that records may be lost: mark all budgets as used up and start a new generation of the log.
 
-        A node restored from its seed phrase exhausts its budgets here again, because its disk may be a copy
-        made just after the restore, with later spends missing.
+        Peers' evidence about older generations then no longer counts. Budgets are used up even after a restore
+        from the seed phrase, because the disk may be an early copy of that restore, with later spends missing.
         """
         self._exhaust_budgets(turn)
         seen = 0 if self.quarantine is None else self.quarantine.seen_lineage

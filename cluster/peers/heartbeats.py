@@ -91,7 +91,7 @@ class BeatHandler:
     # Records.
 
     def apply(self, entry: Body) -> None:
-        """Update peers' stored log heads and trust status from one log record. Call `settle` after a replay."""
+        """Update, from a log record, how far each peer's log has got and whether the peer is trusted."""
         match entry:
             case PeerHeads(heads=heads):
                 for head in heads:
@@ -106,7 +106,10 @@ class BeatHandler:
                 pass
 
     def needs(self, entry: PeerHeads) -> bool:
-        """Return True if start-up must replay this record: it has a peer's latest log head, or that at its re-trust."""
+        """Return True if this record of peers' log positions must not be archived.
+
+        Start-up needs each peer's latest position, and its position when it was last cleared of suspicion.
+        """
         peers = ((self.peers.get(head.node), head) for head in entry.heads)
         return any(peer is not None and head in {peer.kept, peer.trusted} for peer, head in peers)
 
@@ -114,7 +117,7 @@ class BeatHandler:
         peer.lives.take(read_statement(message, self._roster.cluster_id), beat=0)
 
     def settle(self) -> None:
-        """Load the peers' stored log heads after the start-up replay, so that new messages are checked against them."""
+        """Finish start-up by loading each peer's last known log position, against which rollbacks are detected."""
         for peer in self.peers.values():
             messages = [] if peer.kept is None else [peer.kept.letter]
             doubted = () if peer.doubt is None else (peer.doubt.newer, peer.doubt.older)
@@ -163,10 +166,10 @@ class BeatHandler:
         return b"" if peer is None else peer.tag
 
     def _store_changed_heads(self, turn: Turn) -> None:
-        """Store the log head of each peer whose reported record count (`deeds`) changed. That count omits
-        records of peers' log heads, or else two nodes would record each other's heads for ever.
+        """Save how far each peer's log has grown, so that a later rollback of that peer can be detected.
 
-        The larger a peer's heartbeats are, the less often they are stored, so that padding cannot fill the disk.
+        Growth from such saves is ignored, or two nodes would record each other's growth for ever. Larger
+        heartbeats are saved less often, so that padding cannot fill the disk.
         """
         now_ms = turn.now.monotonic_ms
         if self._stored_at_ms is not None and now_ms - self._stored_at_ms < KEEP_EVERY_MS:
@@ -186,7 +189,7 @@ class BeatHandler:
         self._store_heads(changed, turn)
 
     def keep(self, cosigners: Iterable[Statement], turn: Turn) -> None:
-        """Store the log heads of the co-signers, in the same step as a partial signature."""
+        """Save each co-signer's log position with this node's signature, to detect a later rollback of that peer."""
         best = []
         for statement in cosigners:
             peer = self.peers.get(statement.node)
@@ -246,19 +249,19 @@ class BeatHandler:
             self.clocks.receive(header.sender, body.clock_ms, turn.now)
 
     def _echoed(self, beat: Heartbeat) -> tuple[int, int]:
-        """Return the number and send time of this node's heartbeat that a peer's `beat` acknowledges, or zeros."""
+        """Find which of this node's heartbeats a peer's `beat` acknowledges. Return (number, send time) or (0, 0)."""
         mine = [i for i, entry in enumerate(self._roster.nodes) if entry.identity == self._me]
         tag = beat.echoes[mine[0]] if mine and mine[0] < len(beat.echoes) else b""
         return self._sent.get(tag, (0, 0))
 
     def approved(self, messages: Iterable[Message], turn: Turn, offline: Container[bytes] = ()) -> bytes:
-        """Check the co-signers' verdicts for signs of a cloned or rolled-back node. Return the identity key of
-        the first such node, which must not be signed with, or empty bytes if there is none.
+        """Return the identity key of the first co-signer that may be cloned or rolled back, or b"" if there is
+        none.
 
-        A verdict is also refused if another run of its sender has reached the same log height. The sender has
-        then either restarted, which lost its nonces, or been rolled back, and a coordinator that withholds
-        heartbeats can hide which. `offline` (air-gapped) nodes are exempt from this, because each round trip is
-        a run of its own and their answers arrive in any order.
+        `messages` are the co-signers' verdicts. A verdict is also suspect if another process of its sender has
+        reported a log at least as long. The sender then either restarted and lost its nonces, or was rolled
+        back, and a coordinator can hide which by withholding heartbeats. Air-gapped nodes (`offline`) skip this
+        test, because each of their answers comes from a new process and they arrive in any order.
         """
         for message in messages:
             node = message.header.sender
@@ -299,7 +302,7 @@ class BeatHandler:
         turn.notify(Notice(node, "", f"{finding}; this node will not sign with it", doubt.code))
 
     def _trust(self, node: bytes) -> None:
-        """Trust a peer again and discard the evidence against it, which would otherwise be flagged at every start."""
+        """Clear a peer of being cloned or rolled back. The old evidence is dropped, so a restart does not revive it."""
         peer = self.peers.get(node)
         if peer is not None:
             if peer.kept is not None:

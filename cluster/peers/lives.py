@@ -25,7 +25,7 @@ MAX_LIVES = 8
 
 @dataclass(frozen=True, slots=True)
 class Doubt:
-    """Evidence that a peer was cloned or rolled back: a code, and two conflicting log heads that it signed."""
+    """Proof that a peer was cloned or rolled back: two signed reports of its log position that conflict."""
 
     code: str
     newer: Statement
@@ -34,11 +34,11 @@ class Doubt:
 
 @dataclass(slots=True)
 class _Life:
-    """The lowest and highest log heads that a peer signed in one run of its process and one log generation.
+    """The range of log positions that a peer reported between one start and the next, in one log generation.
 
-    `first_beat` is the number of heartbeats that this node had sent when it first saw the run, and
-    `spoke_after` is the latest of those heartbeats that the run echoed. A `past` run was dismissed as evidence,
-    and is kept only for the peer's own rollback check.
+    This node's numbered heartbeats date the run. It was first seen at heartbeat `first_beat`, and it last
+    acknowledged heartbeat `spoke_after`. If `past` is True, the run no longer counts against the peer, and is
+    kept only for the peer's own rollback check.
     """
 
     low: Statement
@@ -48,7 +48,7 @@ class _Life:
     past: bool = False
 
     def after(self, other: _Life) -> bool:
-        """Return True if a heartbeat proves that this run of the peer was still alive after `other` was first seen."""
+        """Return True if this peer process was provably still running after the process `other` first appeared."""
         return self.spoke_after > other.first_beat
 
     def widen(self, statement: Statement) -> None:
@@ -60,7 +60,7 @@ class _Life:
 
 
 class Lives:
-    """One peer's signed log heads, grouped by process run, which are compared to detect a clone or rollback."""
+    """Detects that one peer was cloned or rolled back, by comparing the log positions that its processes sign."""
 
     def __init__(self) -> None:
         self._lives: dict[tuple[bytes, int], _Life] = {}
@@ -86,14 +86,17 @@ class Lives:
 
     @property
     def statements(self) -> tuple[Statement, ...]:
-        """The highest signed log head of each run in the peer's latest log generation, highest first."""
+        """The furthest signed log position from each of the peer's processes, highest first.
+
+        Positions from before the peer's last accepted rollback are omitted.
+        """
         highs = sorted(
             (life.high for life in self._lives.values()), key=lambda high: high.place, reverse=True
         )
         return tuple(high for high in highs if high.lineage == highs[0].lineage)[:MAX_STATEMENTS]
 
     def outdone(self, statement: Statement) -> bool:
-        """Return True if `statement` is stale: another run of the peer's process has reported as long a log."""
+        """Return True if `statement` is outdated, because another process of the peer reported a log as long."""
         return any(
             life.high.place >= statement.place
             for life in self._lives.values()
@@ -101,17 +104,18 @@ class Lives:
         )
 
     def settle(self, beat: int) -> None:
-        """Stop treating the peer's past process runs as evidence of a clone or rollback, as it is trusted again.
+        """Stop counting the peer's processes seen so far as evidence against it, because it is trusted again.
 
-        A run counts again if it echoes a heartbeat later than `beat`, which proves that it is still running.
+        A process counts again if it proves that it still runs, by acknowledging a heartbeat later than `beat`.
         """
         self._settled_beat = beat
         for life in self._lives.values():
             life.past = True
 
     def _check_fork(self, statement: Statement) -> Doubt | None:
-        """Return evidence if two processes share one boot id. Within one process, a message with a higher
-        sequence number never has a shorter log.
+        """Return proof of a clone if `statement` contradicts an earlier report with the same boot id.
+
+        A single process never reports a shorter log in a later message.
         """
         for life in self._lives.values():
             if life.past or life.low.boot_id != statement.boot_id:
@@ -125,7 +129,7 @@ class Lives:
         return None
 
     def _check_order(self, key: tuple[bytes, int], life: _Life) -> Doubt | None:
-        """Return evidence if the peer's runs overlap in time (a clone, checked first) or in log height (a rollback)."""
+        """Return proof of a clone if two of the peer's processes ran at once, or of a rollback if its log went back."""
         others = [
             (lineage, other)
             for (boot_id, lineage), other in self._lives.items()
