@@ -13,7 +13,7 @@ __all__ = ["GatewayAddress"]
 
 @dataclass(frozen=True, slots=True)
 class GatewayAddress:
-    """The gateway's address, TLS certificate and allowed web origins. `page` has the phone app's files, if served."""
+    """The settings needed to start the phone gateway. `page` is the phone web app, if the gateway serves it."""
 
     host: str
     port: int

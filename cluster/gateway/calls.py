@@ -35,7 +35,7 @@ class CallEndpoint:
         self._open = Counter[bytes]()
 
     async def __call__(self, connection: Connection) -> None:
-        """Serve one call. The listener limits unauthenticated connections, and `AT_ONCE` limits calls in progress."""
+        """Read one request and send its reply. Turn away a caller that already has `AT_ONCE` calls in progress."""
         caller, request = b"", None
         if self._members is None:
             request = await connection.receive(ANSWER_S)
@@ -54,7 +54,7 @@ class CallEndpoint:
             self._open[caller] -= 1
 
     def _reply_in_thread(self, caller: bytes, request: bytes) -> asyncio.Future[bytes]:
-        """Compute the reply in a daemon thread. The loop's own executor would delay the exit of the process."""
+        """Compute the reply in a daemon thread, which, unlike asyncio's executor, does not delay process exit."""
         loop = asyncio.get_running_loop()
         future: asyncio.Future[bytes] = loop.create_future()
 

@@ -62,13 +62,13 @@ class PhoneConnection:
         return len(self.arrived) >= MAX_QUEUED_MESSAGES or self.arrived_bytes >= MAX_QUEUED_BYTES
 
     def set_event(self, event: asyncio.Event) -> None:
-        """Set an asyncio event of the gateway's thread from the coordinator's thread, unless the gateway has closed."""
+        """Wake the gateway's thread by setting `event` thread-safely. Do nothing if the gateway has closed."""
         with suppress(RuntimeError):
             self.loop.call_soon_threadsafe(event.set)
 
 
 class PhoneConnections:
-    """All connected phones, with one connection each. The coordinator uses it like `cluster.transport.Links`."""
+    """The message queues of all connected phones, through which the coordinator sends and receives."""
 
     def __init__(self) -> None:
         self._lock = Lock()
@@ -84,7 +84,7 @@ class PhoneConnections:
         return (self._reader.fileno(),)
 
     def receive(self) -> list[Arrived]:
-        """Return the queued inbound messages without blocking, with an equal cap per phone so that none is starved."""
+        """Return received messages without blocking. Each phone gets an equal share of the batch."""
         with suppress(BlockingIOError):
             self._reader.recv(MAX_QUEUED_MESSAGES)
         messages = []
@@ -121,9 +121,10 @@ class PhoneConnections:
         return True
 
     def show(self, phone: bytes, messages: Sequence[SignedMessage]) -> None:
-        """Send a phone display-only copies of other parties' `messages`, each at most once per connection.
+        """Forward other members' messages to a phone, so that its app can display them.
 
-        The copies fill at most a quarter of the queue, which leaves space for messages addressed to the phone.
+        Each is sent once per connection. They may fill only a quarter of the queue, to leave space for other
+        messages.
         """
         connection = self._by_identity.get(phone)
         if connection is None:
@@ -143,14 +144,14 @@ class PhoneConnections:
             return frozenset(self._by_identity)
 
     def close(self) -> None:
-        """Close the wake-up sockets. Call this after the gateway's thread has ended."""
+        """Close the sockets that wake the coordinator's event loop. Call this after the gateway's thread has ended."""
         self._reader.close()
         self._writer.close()
 
     # Called in the gateway's thread.
 
     def begin(self, connection: PhoneConnection) -> None:
-        """Register an authenticated connection, and close the phone's older one, which may have died silently."""
+        """Register a phone's new connection. Its previous connection may be dead, and is closed."""
         with self._lock:
             older = self._by_identity.get(connection.identity)
             self._by_identity[connection.identity] = connection

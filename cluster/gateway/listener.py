@@ -83,7 +83,7 @@ class Listener(socket.socket):
 
 
 class _TrackedSocket(socket.socket):
-    """A socket that reports when it closes, because its descriptor number may be reused at once."""
+    """A socket that calls `on_close` just before it closes, while its descriptor number is still its own."""
 
     def __init__(self, connection: socket.socket, on_close: Callable[[int], None]) -> None:
         super().__init__(connection.family, connection.type, connection.proto, fileno=connection.detach())

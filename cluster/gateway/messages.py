@@ -1,4 +1,4 @@
-"""The `/letters` endpoint: a phone authenticates, then exchanges the same signed messages as any other device."""
+"""The gateway's WebSocket endpoint (URL path `/letters`) that relays signed messages to and from phones."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class Members:
         self._coordinator = coordinator
 
     async def admit(self, connection: Connection) -> bytes:
-        """Challenge the caller and return its identity key. On failure, close the connection and return b""."""
+        """Have the caller sign a challenge, and return its identity key. If rejected, disconnect and return b""."""
         challenge = os.urandom(CHALLENGE_BYTES)
         await connection.send(challenge, ANSWER_S)
         answer = await connection.receive(ANSWER_S)

@@ -33,7 +33,7 @@ _HEADERS = {
 
 
 class Page:
-    """The files of one directory, by URL path. Only files that exist at start-up are served."""
+    """The phone web app's static files, served over HTTP. Files added after start-up are not served."""
 
     def __init__(self, folder: Path) -> None:
         """Index the directory. Raise ConfigError if it has no `index.html`."""

@@ -25,7 +25,7 @@ class PairingEndpoint:
     """A WebSocket handler that decrypts phones' pairing messages, passes them on and encrypts the replies."""
 
     def __init__(self, secret: bytes, receive: Callable[[bytes], bytes]) -> None:
-        """Use the invitation's `secret`. `receive` returns the reply to a message, and runs in the gateway's thread."""
+        """Encrypt with `secret` from the pairing invitation. The gateway's thread calls `receive` for each reply."""
         self._seal, self._receive = PairingSeal(secret), receive
 
     async def __call__(self, connection: Connection) -> None:

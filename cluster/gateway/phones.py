@@ -20,7 +20,7 @@ __all__ = ["Phones"]
 
 
 class Phones:
-    """A running WebSocket gateway between the coordinator and phones, with the methods of `transport.Links`."""
+    """The running WebSocket gateway, through which the coordinator exchanges messages with phones."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class Phones:
         return self._connections.send(addressee, message, signature)
 
     def show(self, messages_for: Callable[[bytes], Sequence[SignedMessage]]) -> None:
-        """Send each connected phone `messages_for(phone)`: copies of other parties' messages, for display only."""
+        """Forward other members' messages to phones for display. `messages_for` selects them for each phone."""
         for phone in self._connections.present():
             self._connections.show(phone, messages_for(phone))
 

@@ -44,7 +44,7 @@ MAX_REASON = 200
 
 
 class PushRecord(Struct, frozen=True):
-    """The stored state: the gateway's VAPID key pair, and each phone's push endpoint by identity key (hex)."""
+    """The contents of the Web Push state file: the gateway's signing (VAPID) key and each phone's push URL."""
 
     version: int
     key: str
@@ -59,7 +59,7 @@ class _Subscription(Struct, frozen=True):
 
 
 class _Refusal(Struct, frozen=True):
-    """The fields in which push services that reply in JSON give the reason for an error."""
+    """The JSON body of a push service's error response. Services use either field for the explanation."""
 
     reason: str = ""
     message: str = ""
@@ -69,12 +69,10 @@ class Push:
     """The phones' push subscriptions. Changes are written to disk before they take effect. Thread-safe."""
 
     def __init__(self, file: Path, contact: str, services: Sequence[str] = ()) -> None:
-        """Load the stored state, or generate a key. Raise StateError if the file is malformed.
+        """Load the push subscriptions, or create their file. Raise StateError if it is malformed.
 
-        Args:
-            file: the state file, in the coordinator's data directory.
-            contact: an https:// URL that push services can use to contact the operator.
-            services: additional allowed push services, each as scheme, host and port.
+        `contact` is an https:// URL at which push services can reach the operator. `services` lists push
+        services to allow besides the browsers' own, each as scheme, host and port.
         """
         self._file, self._contact, self._services = file, contact, tuple(services)
         self._lock = Lock()
@@ -93,7 +91,7 @@ class Push:
         return phone.hex() in self._record.phones
 
     def failure(self, phone: bytes) -> str:
-        """Return why the last notification to a phone was not accepted, as one printable line; "" if it was."""
+        """Return the error of the last push notification to a phone, or "" if there was no error."""
         return self._failures.get(phone, "")
 
     def subscribe(self, phone: bytes, text: str) -> str:
@@ -108,9 +106,9 @@ class Push:
         return ""
 
     def answer(self, phone: bytes, question: bytes) -> bytes:
-        """Handle a phone's `/push` call, which may carry a subscription, and return the VAPID public key.
+        """Return the public (VAPID) key that a phone needs in order to subscribe to push notifications.
 
-        Raise UsageError if the subscription is rejected.
+        A non-empty `question` is the phone's subscription, which is stored. Raise UsageError if it is rejected.
         """
         if question and (fault := self.subscribe(phone, question.decode(errors="replace"))):
             raise UsageError(fault)

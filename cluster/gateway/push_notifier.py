@@ -33,7 +33,7 @@ NAMES = "ASSENT_AWAITED"
 
 
 class PushNotifier:
-    """Tracks who was notified of which request, and sends the notifications. Call `close` when done."""
+    """Notifies people that a request needs their approval, once per request. Call `close` when done."""
 
     def __init__(
         self,

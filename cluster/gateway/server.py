@@ -77,7 +77,7 @@ class Connection:
             await self._socket.send(data)
 
     def mark_authenticated(self) -> None:
-        """Mark the caller as authenticated, which lifts the connection and message size limits for unknown callers."""
+        """Exempt this connection from the limits on unauthenticated callers, as its caller has authenticated."""
         self._listener.mark_authenticated(self._socket.transport.get_extra_info("socket").fileno())
         self._socket.protocol.max_message_size = MAX_MESSAGE_BYTES
 
@@ -117,7 +117,7 @@ class Tls:
             ) from None
 
     def renew(self) -> None:
-        """Reload the certificate if its files changed. Keep the old one while the new certificate and key mismatch."""
+        """Reload the TLS certificate and key if the files changed. If they fail to load, keep the old pair."""
         with suppress(OSError, ssl.SSLError):
             changed_at = self._changed_at()
             if changed_at != self._read_at:
@@ -249,7 +249,7 @@ class GatewayServer:
             connection.cut()
 
     def _process_request(self, socket: ServerConnection, request: Request) -> Response | None:
-        """Return None to accept a WebSocket upgrade on a known path, or else the HTTP response."""
+        """Answer a plain HTTP request. For a WebSocket upgrade on a known path, return None to let it proceed."""
         if request.path in self._handlers and "Upgrade" in request.headers:
             return None
         answer = self._get(request.path.partition("?")[0], request.headers)

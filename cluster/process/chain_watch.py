@@ -63,12 +63,12 @@ class ChainWatch:
         self._thread.start()
 
     def news(self) -> ChainReport | None:
-        """Return the latest update since the previous call, or None."""
+        """Return the newest report on the chain tip and the wallets' coins, or None if nothing is new."""
         return self._news.pop() if self._news else None
 
     @property
     def trouble(self) -> str:
-        """The reason why the chain backend is currently unusable, or "". Earlier updates remain valid."""
+        """The error from the last poll of the chain backend, or "" if that poll succeeded."""
         return self._fault
 
     def close(self) -> None:
@@ -121,7 +121,7 @@ class ChainWatch:
         self._reported = state
 
     def _read(self, source: Source, wallet: Wallet, made_s: int) -> tuple[Tip, WalletOnChain] | None:
-        """Sync a wallet. Return the chain tip and the wallet's coins and spends, or None if stopping or mid-rescan."""
+        """Sync a wallet and return the chain tip with its coins and spends. Return None during shutdown or rescan."""
         # Copy the public wallet, so that this thread and the node's loop do not share an address cache.
         wallet_db = WalletDb(self._datadir.coins_file(wallet.wallet_id), replace(wallet.public))
         try:
@@ -146,7 +146,7 @@ class ChainWatch:
             raise _Aborted
 
     def _spends(self, wallet_db: WalletDb, height: int) -> Iterator[Spent]:
-        """Yield the wallet's spends in blocks that the node has not processed yet, and in the last few that it has."""
+        """Yield the wallet's confirmed spends that are new to the node, plus recent ones in case of a reorg."""
         counted_to = self._counted_to()
         if counted_to is None:
             self._start_height = height
@@ -155,7 +155,7 @@ class ChainWatch:
 
 
 def start_chain_watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch:
-    """Start watching the configured chain backend for a node. `stack` stops the watch."""
+    """Start a thread that follows the blockchain for a node. The thread stops when `stack` is closed."""
 
     def watched() -> dict[bytes, tuple[Wallet, int]]:
         made = {plan.charter.wallet_id: plan.made_ms // 1000 for plan in list(node.keygen.plans.values())}

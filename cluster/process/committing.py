@@ -1,4 +1,4 @@
-"""After each commit of records, updates the anchor file (rollback detection), the remote copy and the process log."""
+"""Commits records to the local database, then updates the rollback-detection file, the remote backup and the log."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
 
 def anchor_updater(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
-    """Return a callback that writes the log head to the anchor file (rollback detection) after a commit.
+    """Return a callback that saves the newest record's number and hash in the rollback-detection (anchor) file.
 
-    It writes nothing until the node has ruled out that its record log is an old copy.
+    The callback does nothing until the node has confirmed that its database is not a restored older copy.
     """
 
     def move(head: Head) -> None:
@@ -32,7 +32,7 @@ def _no_anchor(head: Head) -> None:
 
 
 class NoMirror:
-    """A `Mirror` that does nothing, for a node that keeps no remote copy of its records (state store)."""
+    """A placeholder for the uploader of records (`Mirror`), used when no remote backup is configured."""
 
     def offer(self, records: Sequence[Record], height: int) -> None:
         """Ignore the records, as there is no remote copy to send them to."""
@@ -41,11 +41,11 @@ class NoMirror:
         """Do nothing, as there is no remote copy to check."""
 
     def fill(self, chain: Store) -> bool:
-        """Return False, as there is no backlog."""
+        """Return False, because without a remote backup no records are waiting to be uploaded."""
         return False
 
     def facts(self, height: int) -> dict[str, object] | None:
-        """Return None, as there is no status to report."""
+        """Return None, because without a remote backup there is no upload status for `assent status`."""
         return None
 
 
@@ -70,14 +70,14 @@ class CommitPipeline:
         self._unlogged: list[str] = []
 
     def append(self, records: Sequence[Record]) -> None:
-        """Commit records, update the anchor file, and queue the records for the remote copy. `tell` logs them later."""
+        """Commit records, update the rollback-detection (anchor) file, and queue the records for remote backup."""
         height = self._store.height
         self._anchored(self._store.append(records))
         self._mirror.offer(records, height)
         self._unlogged += [record.kind for record in records]
 
     def tell(self) -> None:
-        """Check the remote copy for faults and log the kinds of the committed records. Call this after sending."""
+        """Log the kinds of newly committed records, and check the remote backup. Call this after messages are sent."""
         self._mirror.attend(self._store)
         if self._unlogged:
             kinds, self._unlogged = self._unlogged, []

@@ -255,7 +255,7 @@ def _socks(tree: Node | None) -> str:
 
 
 def _moved(tree: Node | None) -> Mapping[str, str]:
-    """Parse the `coordinators:` section into endpoints by name."""
+    """Parse `coordinators:` in config.yaml, which gives the new address of each coordinator that has moved."""
     if tree is None:
         return {}
     if not isinstance(tree, Group):

@@ -34,7 +34,7 @@ def store_chain(datadir: DataDir, chain: Sequence[BackendConfig], socks: str) ->
 
 
 def _with_key(text: str, key: str, new: Sequence[str]) -> str:
-    """Replace the lines of a top-level key with `new`, or append them. Comments before the next key are kept."""
+    """Return YAML `text` with the section `key` replaced by the lines `new`. A missing section is appended."""
     tree, lines = (
         parse_settings(text, "config.yaml"),
         text.replace("\r\n", "\n").removesuffix("\n").split("\n"),

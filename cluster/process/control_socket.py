@@ -125,10 +125,9 @@ class ControlServer:
         return tuple(descriptors)
 
     def service(self) -> None:
-        """Accept, read, handle and write as much as possible without blocking. An error affects only its own
-        connection.
+        """Serve pending connections without blocking. An I/O error closes only the connection that had it.
 
-        Raises StorageFault if the handler does; the process must then exit.
+        A StorageFault from the handler propagates, and the process must then exit.
         """
         self._accept()
         for client in tuple(self._clients):
@@ -169,7 +168,7 @@ class ControlServer:
             return None
 
     def _read_request(self, client: _Client) -> bytes | None:
-        """Return the request line once it is complete. Drop a client that sends more while its reply is deferred."""
+        """Return a client's request, or None while it is incomplete. Disconnect if a second request follows."""
         if client.outgoing is not None:
             return None
         if self._clock() > client.deadline:

@@ -1,4 +1,4 @@
-"""Defaults that the command line shows without loading the feature that they belong to."""
+"""Default values shown in command-line help. They live here so that help need not import the features' code."""
 
 __all__ = ["DEFAULT_GATEWAY"]
 

@@ -54,7 +54,7 @@ class CoordinatorLink:
 
 
 class Connecting(Machine, Protocol):
-    """A client's or approver's state machine, which talks to one of several coordinators at a time."""
+    """The interface that a client's or approver's state machine must offer to be connected to coordinators."""
 
     trouble: str
 
@@ -63,7 +63,7 @@ class Connecting(Machine, Protocol):
         """The identity key of the current coordinator."""
 
     def clocks_apart(self, now: Now) -> ClockSkew:
-        """Return how far this device's clock and its peers' clocks are off, if at all."""
+        """Return the measured difference between this device's clock and the clocks of its peers."""
 
 
 class _Connection:
@@ -94,7 +94,7 @@ class _Connection:
 
     @property
     def silence(self) -> str:
-        """A message that explains a missing reply: either this device's clock is wrong or the coordinator is silent."""
+        """The error text for a request that got no reply. It blames this device's clock if that clock is wrong."""
         skew = self._machine.clocks_apart(now())
         return str(skew) if skew.own_ms else f"{self.where} did not answer {self._machine.trouble}".rstrip()
 
@@ -117,7 +117,7 @@ class _Connection:
             self._release_lock()
 
     def send(self, step: Step) -> None:
-        """Commit a step's records, then send its messages now or as soon as the connection is up."""
+        """Store the records that the state machine produced, then send its messages once connected."""
         self._driver.do(lambda now, entropy: step)
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
@@ -155,11 +155,11 @@ class _Connection:
         return until()
 
     def _release_lock(self, after_s: float = 0) -> None:
-        """Release a client's data directory lock if held for at least `after_s` seconds. Do nothing for other roles."""
+        """Let other commands use the data directory after `after_s` seconds. Only clients override this no-op."""
 
 
 class _SharedLog:
-    """A client's record log that concurrent commands share. Each command locks it for about a second at most."""
+    """A client's database of records, locked for about a second at a time so that commands can run concurrently."""
 
     def __init__(self, party: Party) -> None:
         self._party = party
@@ -176,7 +176,7 @@ class _SharedLog:
         self._party.append(records)
 
     def leave(self, after_s: float) -> None:
-        """Release the lock if it has been held for at least `after_s`."""
+        """Unlock the data directory for other commands, if this command has had it for `after_s` seconds."""
         now_s = time.monotonic()
         if self._party.left is None and now_s - self._since >= after_s:
             self._party.leave()
@@ -193,10 +193,9 @@ class ClientConnection(_Connection):
     def __init__(
         self, party: Party, keys: ConnectionKeys, book: ClientWallets, coordinator: str = ""
     ) -> None:
-        """Start connecting to all coordinators, preferring the named one. Raise PeerError if the name is unknown.
+        """Connect to all coordinators, preferring `coordinator`. Raise PeerError if that name is unknown.
 
-        Args:
-            book: the wallets in the party's record log.
+        `book` contains the client's wallets, as loaded from its database.
         """
         entries = _coordinators(party, coordinator)
         self.client = Client(book=book, **_enrolled(party, keys, entries))
@@ -211,10 +210,9 @@ class PersonConnection(_Connection):
     """An approver's state machine and its connections. Each approval or rejection is stored before it is sent."""
 
     def __init__(self, party: Party, keys: ConnectionKeys, gatherer: CoordinatorEntry | None = None) -> None:
-        """Start connecting to all coordinators, or only to `gatherer`, the temporary coordinator of an
-        emergency sweep.
+        """Start connecting to the coordinators. Raise StateError if a stored record is invalid.
 
-        Raise StateError if a stored record is invalid.
+        During an emergency sweep, `gatherer` is the sweep's temporary coordinator, and only it is contacted.
         """
         self._party, self.datadir = party, party.datadir
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
@@ -229,7 +227,7 @@ class PersonConnection(_Connection):
         super().__init__(self.person, party.store, keys, entries, party.config.socks)
 
     def rounds(self) -> Iterator[None]:
-        """Switch to each reachable coordinator in turn and yield, because a single one could hide requests."""
+        """Yield once per reachable coordinator, after switching to it. Asking only one would let it hide requests."""
         first = self.person.coordinator
         yield
         for identity, endpoint in self._endpoints.items():

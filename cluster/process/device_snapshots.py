@@ -1,4 +1,4 @@
-"""Takes record log snapshots, which shorten start-up, for clients and approvers at the end of a command."""
+"""Speeds up client and approver commands with snapshots, which list the stored records that start-up must load."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ REPLY_RETENTION_MS = 8 * 86_400_000
 
 
 def _client_needs(entry: Body, _: bytes) -> bool:
-    """Return True if a client must replay this record at start-up. Past requests are instead looked up on demand."""
+    """Return True if a client must load this record at start-up. Records of past requests are not needed."""
     return not isinstance(
         entry,
         RequestRecord

@@ -1,10 +1,8 @@
-"""The event loop that feeds messages, timers and owner commands to a node's, coordinator's or client's state
-machine.
+"""The event loop that runs the state machine of a node, coordinator or client.
 
-The machine returns a `Step` with records to store and messages to send. A Step's records are committed before
-any of its messages is sent, and Steps from the same batch of input share one commit. The loop also supplies the
-machine with system entropy. A storage error ends the process, because the outcome of the write is unknown until
-the next start reloads the log.
+The loop passes it messages, timers, owner commands and system entropy. The machine returns a `Step`: records to
+store and messages to send. Records are always committed first, in one commit per batch of input. A storage
+error ends the process, because the outcome of the write is unknown until the next start reloads the log.
 """
 
 from __future__ import annotations
@@ -138,15 +136,15 @@ class _Held:
 
 
 def _ignore_question(_: ApprovalPrompt) -> None:
-    """Ignore an approval prompt. The owner can still list it with `assent pending`."""
+    """Do nothing, as the default `on_question`. `assent pending` still lists the request that needs approval."""
 
 
 def _ignore_notice(_: Notice) -> None:
-    """Ignore a notice. The owner can still see it with `assent status`."""
+    """Do nothing, as the default `on_notice`. `assent status` still shows the notice to the owner."""
 
 
 def _nothing() -> None:
-    """Do nothing, as the default for `on_turn` and `on_carried`."""
+    """Do nothing. This is the default for the event loop's optional callbacks."""
 
 
 def _no_work() -> bool:
@@ -206,7 +204,7 @@ class Driver:
         """The number of outgoing messages dropped as too large. Each one indicates a bug."""
 
     def do(self, act: Callable[[Now, bytes], Step]) -> Step:
-        """Call `act` with the time and entropy, then commit the resulting step's records and send its messages."""
+        """Run the state machine action `act(now, entropy)`, then store the records and send the messages it returns."""
         step = act(self._clock(), os.urandom(ENTROPY_BYTES))
         self._carry_out([step])
         return step
@@ -292,7 +290,7 @@ class Driver:
                 del self._held[addressee]
 
     def _poll(self, wake: socket.socket, control: ControlServer | None) -> bool:
-        """Wait for input or a timer. Return True if the control socket may need service."""
+        """Wait for a message or a timer. Return True if the control socket has a new or open connection."""
         links = tuple(self._links.pollables())
         control_fds = control.pollables() if control is not None else ()
         timeout_ms = self._poll_timeout_ms()

@@ -1,4 +1,4 @@
-"""The gateway's section (`door:`) of config.yaml: how phones reach the coordinator, and where their web page is."""
+"""Parses and writes the phone gateway's settings, which are under the key `door:` in config.yaml."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ class GatewayConfig:
 
     @property
     def where(self) -> str:
-        """The public `host:port`. Loopback becomes `localhost`, because browsers refuse passkeys for an IP address."""
+        """The `host:port` that phones connect to. Loopback is written `localhost`, as passkeys need a host name."""
         public = self.address or self.listen
         return f"localhost:{public.rpartition(':')[2]}" if is_loopback(host_of(public)) else public
 
@@ -87,12 +87,12 @@ class GatewayConfig:
 
     @property
     def allowed(self) -> tuple[str, ...]:
-        """The web origins that may connect. Empty means any origin, which is safe as phones authenticate by key."""
+        """The web origins allowed to connect, or () for any. Phones must authenticate by key in either case."""
         named = (*([_origin(self.page_url)] if self.page_url else []), *self.origins)
         return (*named, *APP) if named else ()
 
     def check(self) -> None:
-        """Raise UsageError if the listen address is invalid, or is not loopback and there is no certificate."""
+        """Raise UsageError if the listen address is invalid, or would expose the gateway to a network without TLS."""
         host, _ = listening(self.listen)
         if self.certificate is None and not is_loopback(host):
             raise UsageError(f"{self.listen}: {_NEEDS_TLS}", code="gateway-needs-tls")
@@ -140,7 +140,10 @@ def check_gateway_address(text: str) -> str:
 
 
 def check_page(url: str) -> str:
-    """Return the phone page's URL. Raise UsageError unless it is HTTPS or local, which browser crypto APIs require."""
+    """Validate and return the phone web app's URL. Raise UsageError unless it uses HTTPS or a loopback host.
+
+    Browsers offer their cryptography APIs only to such pages.
+    """
     try:
         parts = urlsplit(url)
         parts.port  # noqa: B018 -- raises ValueError for an invalid port
@@ -159,7 +162,7 @@ def check_page(url: str) -> str:
 
 
 def read_gateway(node: Node) -> GatewayConfig:
-    """Parse the `door:` section. Raise ProfileError with the line number if it is invalid."""
+    """Parse the phone gateway's settings (`door:` in config.yaml). Raise ProfileError if they are invalid."""
     fields = Fields(node, _KEYS)
     served, page = _page(fields)
     address = text_at(fields, "address", _ADDRESS)
@@ -188,7 +191,7 @@ def read_gateway(node: Node) -> GatewayConfig:
 
 
 def write_gateway(gateway: GatewayConfig) -> list[str]:
-    """Return the lines of the `door:` section for a gateway configuration."""
+    """Format the phone gateway's settings as lines for config.yaml, under the key `door:`."""
     scalars = {
         "listen": gateway.listen,
         "address": gateway.address,
@@ -216,7 +219,7 @@ def _text(value: str) -> str:
 
 
 def _page(fields: Fields) -> tuple[bool, str]:
-    """Parse `page:`. Return (True, "") if the gateway serves the phone's page, else (False, the page's URL or "")."""
+    """Parse `page:` into (whether the gateway itself serves the phone web app, the app's external URL or "")."""
     node = fields.get("page")
     if isinstance(node, Scalar) and isinstance(node.value, bool):
         return node.value, ""

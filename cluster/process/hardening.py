@@ -38,9 +38,9 @@ def conceal_process() -> None:
 
 
 def lock_memory(most_bytes: int) -> str:
-    """Lock all current and future memory against swapping. Return "" on success, or the reason for failure.
+    """Keep all memory of this process out of swap. Return "" on success, or the reason for failure.
 
-    Nothing is locked if the limit is below `most_bytes`, because a later allocation would then fail.
+    If the system allows locking less than `most_bytes`, nothing is locked, since a later allocation would fail.
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_MEMLOCK)
     if not _may_lock(hard, most_bytes):

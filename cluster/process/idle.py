@@ -19,11 +19,11 @@ class Snapshotting(Protocol):
     """A state machine that can store a snapshot, so that later start-ups skip the records of finished work."""
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
-        """Return the step that stores a snapshot."""
+        """Return a step that stores a snapshot: a list of the earlier records that start-up still has to load."""
 
 
 def index_or_snapshot(archive: Archive, machine: Snapshotting, driver: Driver) -> bool:
-    """Index more records, or take a snapshot if one is due. Return False if there was nothing to do."""
+    """Do one piece of idle work: index some records, or store a start-up snapshot. Return False if none is due."""
     if archive.mark_more():
         return True
     if not archive.is_due:

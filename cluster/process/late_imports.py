@@ -24,14 +24,14 @@ class LateImports:
     """An import check that refuses source files which changed after this object was created."""
 
     def __init__(self, root: Path, packages: Iterable[str]) -> None:
-        """Record the state of the source files of `packages`, which are in the directory `root`."""
+        """Note the inode, size and modification time of each source file of `packages` under `root`."""
         self._packages = frozenset(packages)
         files = (file for package in self._packages for file in (root / package).rglob("*.py"))
         self._stamps = frozenset(map(_stamp, files))
 
     @contextmanager
     def guarded(self) -> Iterator[None]:
-        """Check the imports made in the block, and raise StateError if one fails. Other errors pass unchanged."""
+        """Turn a failed import inside the `with` block into a StateError. Importing a changed source file fails."""
         sys.meta_path.insert(0, self)
         try:
             yield

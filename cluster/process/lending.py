@@ -1,4 +1,4 @@
-"""Lets commands use the client's keys through the running node, with a token from `assent unlock` as credential."""
+"""Lets commands sign without a passphrase after `assent unlock`: they show a token, and the running node signs."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ TOKEN_BYTES = 32
 
 
 def terminals(party: Party, keys: Keys) -> Sessions:
-    """Return a node's registry of `assent unlock` tokens.
+    """Create the node's table of tokens, which `assent unlock` issues so that commands need no passphrase.
 
-    If the roster has a client derived from the node's seed, the registry gets its keys, to sign for token holders.
+    If this device is also a client in the roster, the table gets the client's keys, to sign for token holders.
     """
     client = keys.beside("client")
     if party.need_roster().client(client.identity().public) is None:
@@ -35,7 +35,7 @@ def terminals(party: Party, keys: Keys) -> Sessions:
 
 
 def lending(sessions: Sessions) -> dict[str, Callable[[Mapping[str, object]], Reply]]:
-    """Return the control socket's handlers, by command name, for issuing, revoking and using `assent unlock` tokens."""
+    """Return the control socket handlers that issue, revoke and accept `assent unlock` tokens, by request name."""
 
     def handle(request: Mapping[str, object]) -> Reply:
         return sessions.handle(request, system_clock(), os.urandom(32))
@@ -44,7 +44,7 @@ def lending(sessions: Sessions) -> dict[str, Callable[[Mapping[str, object]], Re
 
 
 class LentKeys:
-    """A proxy for the client's keys that asks the device's running node to use them, with an `assent unlock` token."""
+    """A substitute for the client's private keys after `assent unlock`. It asks the running node to sign."""
 
     def __init__(self, node: DataDir, token: bytes, public: bytes) -> None:
         self._node = node
@@ -52,7 +52,7 @@ class LentKeys:
         self.public = public
 
     def identity(self) -> Identity:
-        """Return the object that signs the client's messages."""
+        """Return this object itself, whose `sign` method has the running node sign as the client."""
         return self
 
     def sign(self, message: bytes) -> bytes:
@@ -60,7 +60,7 @@ class LentKeys:
         return bytes.fromhex(self._call(SignAsClient(message, self._token)).signature)
 
     def transport(self) -> TransportKey:
-        """Return the client's key for connections to the coordinators."""
+        """Fetch from the running node the client's secret key for encrypted connections to coordinators."""
         return TransportKey(bytes.fromhex(self._call(GetClientSecret(self._token)).secret))
 
     def _call(self, request: Request[R]) -> R:
@@ -96,7 +96,7 @@ def stored_token(node: DataDir) -> bytes:
 
 
 def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
-    """Return a proxy for the client's keys if `assent unlock` is active in this terminal, or else None."""
+    """Return an object that signs through the running node, or None if this terminal has not been unlocked."""
     node = DataDir(client.root.parent, client.network)
     if client.root.name != "client" or not node.config_file.exists():
         return None

@@ -36,7 +36,7 @@ class CopyWatch:
 
     @property
     def listens(self) -> bool:
-        """True if the netlink socket is open. The hypervisor may still never send the event."""
+        """True if this process is listening for VM clone events. Not every hypervisor sends such events."""
         return self._socket is not None
 
     def copied(self) -> bool:

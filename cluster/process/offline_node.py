@@ -42,7 +42,11 @@ class _Files:
 
 @contextmanager
 def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterator[RunContext]:
-    """Yield the air-gapped node and its storage. `rescuers` are the keys that may request only an emergency sweep."""
+    """Load an air-gapped signer from its data directory, and yield it with its storage for one command.
+
+    `rescuers` are the identity keys of members who may request an emergency sweep of the funds, but nothing
+    else.
+    """
     if party.config.chain:
         raise ConfigError(
             f"{party.datadir.config_file}: an air-gapped signer cannot have a chain backend; remove `chain:` first",

@@ -35,7 +35,7 @@ _TOP_LEVEL = re.compile(rf'\n"?({"|".join(PACKAGES)})(?:/|\.)')
 
 
 def ownership_fault() -> str | None:
-    """Return a one-line description of a package name conflict or a foreign package, or None if there is none."""
+    """Return an error message if a package name such as `policy` could import code that is not Assent's, else None."""
     return _claimed_by_another() or _not_from_home(HOME) or _not_installed_here(HOME)
 
 
@@ -87,14 +87,14 @@ def _claimed_by_another() -> str | None:
 
 
 def _claims(info: Traversable) -> list[str]:
-    """Return those of our package names that appear in a distribution's top-level names or file list."""
+    """Return the Assent package names (such as `policy`) that the installed distribution `info` provides."""
     top_level = _text(info, "top_level.txt").split()
     files = _text(info, "RECORD") or _text(info, "installed-files.txt")
     return [package for package in PACKAGES if package in top_level] + _TOP_LEVEL.findall(f"\n{files}")
 
 
 def _not_from_home(home: Path) -> str | None:
-    """Return an error message if one of our packages is, or would be, loaded from outside `home`, or None."""
+    """Return an error message if an Assent package is missing or resolves outside the directory `home`, else None."""
     for package in PACKAGES:
         loaded = sys.modules.get(package)
         spec = loaded.__spec__ if loaded is not None else find_spec(package)
@@ -106,7 +106,7 @@ def _not_from_home(home: Path) -> str | None:
 
 
 def _not_installed_here(home: Path) -> str | None:
-    """Return an error message if Assent is not installed, or an installed copy is outside `home`. Otherwise None."""
+    """Return an error message unless Assent is installed in the directory `home` and nowhere else."""
     ours = tuple(filter(_is_ours, _installed()))
     if not ours:
         return f"Assent in {home} runs without being installed: use the environment that `make env` creates"

@@ -74,7 +74,7 @@ def unseal_seed(datadir: DataDir, passphrase: bytes) -> Seed:
 
 @dataclass(slots=True)
 class Party:
-    """A cluster member's open and locked data directory. Clients and approvers release the lock while they wait."""
+    """A cluster member's opened data directory: its configuration, public keys, roster and database of records."""
 
     datadir: DataDir
     config: Config
@@ -88,7 +88,7 @@ class Party:
 
     @property
     def records(self) -> Iterator[Record]:
-        """All records in order, read from disk on each access."""
+        """Every record in this member's database, oldest first. Each access reads them from disk."""
         self.enter()
         return self.store.read()
 
@@ -113,9 +113,9 @@ class Party:
 
     @property
     def coordinators(self) -> tuple[CoordinatorEntry, ...]:
-        """The roster's coordinators, with the endpoints overridden in config.yaml.
+        """The roster's coordinators, each at its address from config.yaml if that file gives one.
 
-        An unknown name raises ConfigError.
+        Raises ConfigError if config.yaml names a coordinator that is not in the roster.
         """
         entries, moved = self.need_roster().coordinators, self.config.coordinators
         unknown = moved.keys() - {entry.name for entry in entries}
@@ -138,11 +138,11 @@ class Party:
         return keys
 
     def append_records(self, *bodies: Body, wallet_id: bytes = NO_WALLET) -> None:
-        """Encode record bodies and commit them atomically."""
+        """Store `bodies` as records of the given wallet in this member's database, in one transaction."""
         self.append([note(body, wallet_id) for body in bodies])
 
     def append(self, records: Sequence[Record]) -> None:
-        """Commit records atomically. If the lock was released, take it just for this commit."""
+        """Store records in one transaction. After `leave`, lock the data directory just for this write."""
         if self.left is None:
             self.store.append(records)
             return
@@ -159,7 +159,7 @@ class Party:
             self.close()
 
     def enter(self) -> None:
-        """Take the lock again and reopen the log. Raise StateError on a timeout, or if the log was replaced."""
+        """Undo `leave`: relock the directory and reopen the database. Raise StateError on timeout or if replaced."""
         if self.left is None:
             return
         self.lock = self.datadir.lock(DEVICE_LOCK_TIMEOUT_S)
@@ -239,7 +239,7 @@ def own_identity_beside(database: Path) -> bytes:
 
 
 def active_policies(party: Party) -> dict[bytes, PolicyRecord]:
-    """Return the newest stored policy by wallet id. The default policy has an id of 32 zero bytes."""
+    """Return each wallet's current policy by wallet id. The id of 32 zero bytes maps to the default policy."""
     policies: dict[bytes, PolicyRecord] = {}
     for record in party.standing:
         if record.kind in {"policy", "policy-lists"}:

@@ -74,7 +74,7 @@ class RescueConnection:
         return subject
 
     def wait(self, look: Callable[[], None], timeout_s: float) -> bool:
-        """Run until signing ends (True) or the timeout expires (False), calling `look` on every loop iteration."""
+        """Wait for the sweep's signing to end, calling `look` repeatedly. Return False after `timeout_s` seconds."""
         started = time.monotonic()
 
         def over() -> bool:

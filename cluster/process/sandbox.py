@@ -22,7 +22,7 @@ _PR_SET_NO_NEW_PRIVS = 38
 
 
 class _Beneath(ctypes.Structure):
-    """`struct landlock_path_beneath_attr`."""
+    """The C struct `landlock_path_beneath_attr`: a Linux sandbox rule that allows access beneath one path."""
 
     _pack_ = 1
     _fields_ = (("allowed_access", ctypes.c_uint64), ("parent_fd", ctypes.c_int32))
@@ -55,9 +55,9 @@ def deny_reading(*hidden: Path) -> str:
 
 
 def _allowed_paths(directory: Path, hidden: Sequence[Path]) -> Iterator[Path]:
-    """Yield the fewest paths that cover everything not hidden.
+    """Yield paths that together cover all of `directory` except the `hidden` paths.
 
-    Symlinks are skipped, as rules apply to their targets.
+    Symlinks are skipped, because sandbox rules apply to their targets.
     """
     with os.scandir(directory) as entries:
         for entry in entries:

@@ -48,7 +48,7 @@ GC_THRESHOLD = 20_000
 
 @dataclass(frozen=True, slots=True)
 class Ready:
-    """The report that a process has started. `where` has the addresses it listens at or, for a node, connects to."""
+    """The details of a process that has just started. `where` lists the addresses it listens at or connects to."""
 
     role: str
     name: str
@@ -87,7 +87,7 @@ def answers(
     links: Callable[[], dict[str, object]],
     others: Mapping[str, Callable[[Mapping[str, object]], Reply]],
 ) -> Callable[[Mapping[str, object]], Reply]:
-    """Return the control socket's request handler, which commits a command's records before it replies."""
+    """Build the function that answers control socket requests. It stores any resulting records before replying."""
     imports = LateImports(HOME, PACKAGES)
 
     def handle(request: Mapping[str, object]) -> Reply:
@@ -116,13 +116,13 @@ def checked_replay(party: Party) -> Iterator[None]:
 
 
 def set_quota(request_store: HasQuota, party: Party) -> None:
-    """Apply the configured limit on one client's open requests, if there is one."""
+    """Apply `open_requests` from config.yaml, if set: the most requests that one client may have pending."""
     if party.config.open_requests:
         request_store.quota = replace(request_store.quota, open=party.config.open_requests)
 
 
 def transcript_at(path: Path | None, me: bytes, stack: ExitStack) -> Transcript:
-    """Open the file at `path` that logs all messages, or return a transcript that records nothing if `path` is None."""
+    """Open the optional file that logs every message sent and received. With no `path`, nothing is logged."""
     if path is None:
         return NoTranscript()
     from cluster.storage.transcript_file import TranscriptFile
@@ -153,5 +153,5 @@ def address_lookahead(wallets: Mapping[bytes, Wallet]) -> Callable[[], bool]:
 
 
 def first_of(*acts: Callable[[], bool]) -> Callable[[], bool]:
-    """Return a function that calls each of `acts` in order until one returns True, meaning that it did some work."""
+    """Combine background tasks into one function, which runs them in order until one returns True (did work)."""
     return lambda: any(act() for act in acts)

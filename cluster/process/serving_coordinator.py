@@ -51,7 +51,7 @@ LOOK_MS = 1_000
 
 
 class PhoneLinks(Links, Protocol):
-    """The coordinator's connections to phones. `cluster.gateway` implements this protocol and is not imported here."""
+    """The interface through which a coordinator talks to phones, defined here to avoid importing `cluster.gateway`."""
 
     where: str
 
@@ -64,7 +64,7 @@ class PhoneLinks(Links, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class PhoneServices:
-    """A coordinator's optional phone gateway, and a callback (`ring`) that notifies members whose reply is due."""
+    """A coordinator's support for phones: the gateway, if any, and `ring`, which notifies awaited approvers."""
 
     phones: PhoneLinks | None
     ring: Callable[[Mapping[bytes, frozenset[bytes]]], None]
@@ -139,7 +139,7 @@ def serve_coordinator(
 
 
 def _notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], None]:
-    """Return a callback that periodically notifies members whose reply is due, and sends nodes' verdicts to phones."""
+    """Return a periodic callback that notifies awaited approvers and forwards nodes' verdicts to phones."""
     from cluster.coordinator.awaited import awaited, peer_verdicts
 
     due_ms = 0

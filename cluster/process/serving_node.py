@@ -151,7 +151,7 @@ def _polling_watches(
     node: Node,
     do: Callable[[Callable[[Now, bytes], Step]], object],
 ) -> Callable[[], None]:
-    """Return a callback for the event loop that tells the node if its VM was cloned or the blockchain has changed."""
+    """Return a callback that checks for a VM clone and for new blocks, and reports either to the node."""
 
     def look() -> None:
         if watch.copied():
@@ -169,7 +169,7 @@ def _trouble(chain: ChainWatch | None) -> dict[str, object]:
 
 
 def anchor_of(party: Party, keys: Keys) -> Anchor | None:
-    """Return the anchor file (rollback detection), or None. Raise ConfigError if another file is at its path."""
+    """Open the rollback-detection (anchor) file, if configured. Raise ConfigError if the file is something else."""
     if not party.config.anchor:
         return None
     anchor = Anchor(Path(party.config.anchor), keys.anchor_key())
@@ -207,7 +207,7 @@ def node_of(
 def _connected(
     party: Party, rescuers: Mapping[bytes, str], keys: Keys, stack: ExitStack
 ) -> dict[bytes, NodeEndpoint]:
-    """Connect to each coordinator, including temporary ones, and return the connections by key. `stack` closes them."""
+    """Connect to every coordinator, including those of emergency sweeps. Return the connections by identity key."""
     secret = keys.transport().secret
     transports = {peer.identity: peer.transport for peer in party.need_roster().reachable}
     addresses = {entry.identity: entry.endpoint for entry in party.coordinators} | dict(rescuers)
@@ -235,7 +235,7 @@ def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
 
 
 def _mirror(party: Party, keys: Keys, stack: ExitStack, report: Callable[[str], None]) -> Mirror | NoMirror:
-    """Start copying the record log to the state store, if one is configured. Only then is that code imported."""
+    """Start uploading the node's records to its remote backup (state store), if config.yaml names one."""
     if party.config.state_store is None:
         return NoMirror()
     from cluster.process.state_mirror import start_mirror
@@ -244,7 +244,7 @@ def _mirror(party: Party, keys: Keys, stack: ExitStack, report: Callable[[str], 
 
 
 def _watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch | None:
-    """Start polling the chain backend, if one is configured. Only then is that code imported."""
+    """Start a thread that follows the blockchain, or return None if config.yaml names no chain backend."""
     if not party.config.chain:
         return None
     from cluster.process.chain_watch import start_chain_watch

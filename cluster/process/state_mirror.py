@@ -33,17 +33,17 @@ MAX_TOKEN_BYTES = 16 * 1024
 
 
 def sealer_of(location: StoreLocation, keys: Keys) -> Sealer:
-    """Return the object that encrypts data for a state store. The store id defaults to one derived from the seed."""
+    """Return the object that encrypts and decrypts the node's remote backup (state store) at `location`."""
     return Sealer.of(keys, location.store_id or default_store_id(keys))
 
 
 def where_of(location: StoreLocation) -> str:
-    """Return the store's path or URL, for display."""
+    """Return the path or URL of the node's remote backup (state store), for display."""
     return str(location.path) if isinstance(location, DirectoryLocation) else location.url
 
 
 def open_store(location: StoreLocation, keys: Keys) -> StateStore:
-    """Open the configured store. Raise ConfigError if a package or file that it needs is missing."""
+    """Open the node's remote backup (state store). Raise ConfigError if a needed package or file is missing."""
     store_id = sealer_of(location, keys).store_id
     if isinstance(location, DirectoryLocation):
         return DirectoryStore(location.path, store_id)
@@ -71,7 +71,7 @@ def marks_of(party: Party, location: StoreLocation, keys: Keys) -> MarkFile:
 
 
 def writer_of(party: Party, location: StoreLocation, keys: Keys) -> Writer:
-    """Return the object that builds this node's encrypted writes to the state store."""
+    """Return the object that turns this node's records into encrypted uploads for its remote backup."""
     roster = party.need_roster()
     return Writer(sealer_of(location, keys), roster.cluster_id, roster.epoch, os.urandom)
 
@@ -100,7 +100,7 @@ def start_mirror(
 
 
 def _token_of(path: Path) -> Callable[[], str]:
-    """Return a function that rereads the token file on each call, since the token is renewed while the node runs."""
+    """Return a function that reads the backup server's login token. It rereads the file, as tokens get renewed."""
 
     def token() -> str:
         text = unwrapped(read_private(path, max_bytes=MAX_TOKEN_BYTES)).decode("ascii", "replace").strip()

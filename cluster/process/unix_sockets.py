@@ -53,7 +53,7 @@ def listen(path: Path, queue: int) -> socket.socket:
 
 
 def at_path(path: Path, act: Callable[[str], None]) -> None:
-    """Call `act` (bind or connect) on a path. On Linux, a path over about 100 bytes goes through /proc/self/fd."""
+    """Bind or connect a Unix socket by calling `act(path)`. On Linux, work around the 100-byte path limit."""
     try:
         act(str(path))
         return

@@ -1,7 +1,7 @@
-"""Off-machine copies of a node's record log, in a directory or on a VSS server.
+"""State stores: encrypted backups of a node's records, in a directory or on a Versioned Storage Service server.
 
-A state store is untrusted: everything is encrypted before it is sent, and every reply is verified. Only the
-local commit gates the sending of a message. The state store follows it asynchronously.
+A store is untrusted, so every reply is verified. Uploads happen in the background: the node sends a message as
+soon as its records are committed locally, without waiting for the store.
 """
 
 from importlib import import_module

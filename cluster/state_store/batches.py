@@ -1,4 +1,4 @@
-"""The layout of the record log in a state store: numbered batches of records, and a head object."""
+"""The format of a node's remote backup: records grouped in numbered batches, plus one summary ("head") object."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class _BatchRecord(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class Batch(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A run of consecutive records, with its index, the height of its first record and the preceding record's hash."""
+    """A group of consecutive records, uploaded as one object. `first` records precede it, ending in hash `prev`."""
 
     index: Count
     first: Height
@@ -40,7 +40,7 @@ class Batch(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def begin(self) -> Head:
-        """The log head before this batch's first record."""
+        """The number of records that precede this batch, and the hash of the last of them."""
         return Head(self.first, self.prev)
 
     @property
@@ -50,7 +50,7 @@ class Batch(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class StoreHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The summary object of a remote copy of the record log: its cluster, batches, record count and last hash."""
+    """The table of contents of a remote backup. It gives the number of batches and records, and the last hash."""
 
     cluster_id: Bytes32
     epoch: Count
@@ -72,7 +72,7 @@ _START = Head()
 
 @dataclass(frozen=True, slots=True)
 class Position:
-    """The current end of a remote copy of the record log: the last batch and object versions that a write builds on."""
+    """The point where a remote backup ends, with the last batch and the object versions needed to append to it."""
 
     head_version: int = 0
     last_version: int = 0
@@ -85,11 +85,9 @@ class Position:
         return self.last.index + (self.last_version > 0)
 
     def after(self, records: Iterable[Record]) -> tuple[tuple[tuple[Batch, int], ...], Position]:
-        """Plan the write that appends `records`, which must not be empty.
+        """Work out which batches must be uploaded to append `records` (not empty) to the remote backup.
 
-        Returns:
-            the batches to write, each with the version that it replaces, and the store's position once they and
-            the head object are written.
+        Return the (batch, version that it replaces) pairs, and the point where the backup will then end.
         """
         full: list[tuple[Batch, int]] = []
         last, version, end = self.last, self.last_version, self.end

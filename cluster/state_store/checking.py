@@ -1,4 +1,4 @@
-"""Verifies a remote copy of the record log by its hashes and against the local log, and counts unrelated objects."""
+"""Checks that a node's remote backup (state store) is intact and agrees with the node's local records."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ __all__ = ["Checked", "Inventory", "check_against_mark", "check_store", "take_in
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
-    """A state store's listing: the keys and versions of this node's objects, and the number of all other objects."""
+    """The contents of a remote backup store: this node's objects (`own`) and a count of all others (`foreign`)."""
 
     own: tuple[KeyVersion, ...]
     foreign: int
@@ -31,7 +31,7 @@ class Inventory:
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """The result of verifying a state store: its listing, how far its copy of the log reaches, and any problem."""
+    """The result of checking a remote backup: its objects, where its records end, and the problem found, if any."""
 
     inventory: Inventory
     position: Position
@@ -60,10 +60,10 @@ def check_store(
 
 
 def check_against_mark(store: StateStore, sealer: Sealer, mark: Mark) -> Checked:
-    """Verify the whole remote copy of the record log without the local log, which a running node keeps locked.
+    """Verify a remote backup while the node is running and has its local database locked.
 
-    The copy is compared with `mark`: the record count and hash of the last write that the store acknowledged, which may
-    lag slightly.
+    Instead of the database, the check uses `mark`: the locally saved record count and hash of the last
+    acknowledged upload. That value may lag slightly behind the backup.
     """
     return _checked(store, sealer, mark.head, lambda seen: _compare_with_mark(seen, mark), lambda batch: None)
 
@@ -111,7 +111,7 @@ def _compare_with_mark(seen: Seen | Empty, mark: Mark) -> Finding | None:
 
 
 class _BatchComparer:
-    """A batch callback that raises StoreFault at the first batch that differs from the local log."""
+    """Compares each downloaded batch of records with the local records, and raises StoreFault if they differ."""
 
     def __init__(self, chain: RecordLog) -> None:
         self._chain = chain

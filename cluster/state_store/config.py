@@ -34,7 +34,7 @@ _KINDS = {"directory": ("path",), "vss": ("url", "token_file", "ca_file")}
 
 @dataclass(frozen=True, slots=True)
 class DirectoryLocation:
-    """A state store in a directory on another disk or a network share. An empty `store_id` is derived from the seed."""
+    """The location of a backup of the node's records in a directory. `store_id` defaults to one from the seed."""
 
     path: Path
     store_id: str = ""
@@ -42,10 +42,9 @@ class DirectoryLocation:
 
 @dataclass(frozen=True, slots=True)
 class VssLocation:
-    """A state store on a VSS server.
+    """The location of a backup of the node's records on a Versioned Storage Service (VSS) server.
 
-    Without `token_file`, the node logs in with a signature. Without `ca_file`, the system's CA certificates are
-    used.
+    Without `token_file`, the node logs in with a signature. Without `ca_file`, the system's CAs are trusted.
     """
 
     url: str
@@ -158,7 +157,7 @@ def _absolute(fields: Fields, key: str) -> Path:
 
 
 def text_at(fields: Fields, key: str, hint: str) -> str:
-    """Return the string under `key`, or "" if the key is absent. Raise ProfileError with `hint` for other types."""
+    """Return the config value for `key`, or "" if absent. Raise ProfileError, showing `hint`, if it is not text."""
     node = fields.get(key)
     return "" if node is None else need_text(node, hint)
 

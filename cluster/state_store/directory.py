@@ -68,7 +68,7 @@ _WHOLE_LAYOUT = frozenset((*_LAYOUT, "CREATE TABLE sqlite_sequence(name,seq)"))
 
 
 class DirectoryStore:
-    """The objects of one store id in a directory's SQLite file. Only the thread that opened it may use it."""
+    """A versioned key-value store in a SQLite file, for one node's backup. Use it only in the thread that opened it."""
 
     def __init__(self, directory: Path, store_id: str) -> None:
         """Open the store, creating an empty one if needed. Raise StoreUnavailable if the directory does not exist."""
@@ -181,11 +181,10 @@ class DirectoryStore:
             raise
 
     def _check_files(self) -> None:
-        """Reject dangerous files before SQLite opens them, since anyone with access to the directory can plant
-        one.
+        """Raise StoreDamaged if an attacker has planted files that SQLite cannot open safely.
 
-        SQLite maps a write-ahead log into memory, so an attacker who truncates that log would crash the
-        process. A multi-database journal names another file at any path, which SQLite would delete.
+        A database in WAL mode is rejected, because truncating its memory-mapped log would crash this process.
+        So is a multi-database journal, which can make SQLite delete a file at any path.
         """
         if os.pread(self._file, 2, _MODE_AT) not in {b"", _ROLLBACK_JOURNAL}:
             raise StoreDamaged(f"{self.path}: not a state store, or it was altered")
@@ -213,14 +212,14 @@ class DirectoryStore:
         return self._version(row[0]), row[1]
 
     def _key(self, value: object) -> str:
-        """Validate a listed key. The length limit bounds the memory that a long listing takes."""
+        """Return a key read from the database. Raise StoreDamaged if it is not text, or too long to list safely."""
         # Only text gets here, because in SQLite a blob never matches the text prefix, even an empty one.
         if not isinstance(value, str) or len(value) > MAX_KEY_CHARS:
             raise StoreDamaged(f"{self.path}: an object has an invalid key")
         return value
 
     def _version(self, value: object) -> int:
-        """Validate a stored version, which anyone with access to the file can replace with any value."""
+        """Return a version number read from the untrusted database. Raise StoreDamaged if it is invalid."""
         if not isinstance(value, int) or not 0 <= value <= MAX_VERSION:
             raise StoreDamaged(f"{self.path}: an object has an invalid version")
         return value
@@ -271,7 +270,7 @@ class DirectoryStore:
 
     @contextmanager
     def _guarded(self) -> Iterator[None]:
-        """Check the files, then raise StoreDamaged for SQLite corruption and StoreUnavailable for other errors."""
+        """Check that the files are safe, and turn errors in the block into StoreDamaged or StoreUnavailable."""
         try:
             self._check_files()
             if self._prepared:

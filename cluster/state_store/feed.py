@@ -20,17 +20,17 @@ PIECE_BYTES = 256 * 1024
 
 
 class RecordLog(Protocol):
-    """The local record log (`cluster.storage.store`)."""
+    """The read-only view of a node's local, hash-chained records that the uploader needs."""
 
     @property
     def head(self) -> Head:
-        """The current log head."""
+        """The number of records in the local log, and the hash of the newest one."""
 
     def hash_at(self, height: int) -> bytes:
-        """Return the log's hash after `height` records."""
+        """Return the hash chain's value after the first `height` records."""
 
     def read(self, first: int = 0) -> Iterator[Record]:
-        """Return the records from height `first` on."""
+        """Return the records in order, skipping the first `first` of them."""
 
 
 class Feed:
@@ -44,11 +44,11 @@ class Feed:
         self._finished = False
 
     def start_at(self, height: int) -> None:
-        """Start accepting records at log height `height`. The node's event loop calls this once."""
+        """Set the number of the first record to upload. Call this once; nothing is queued before the call."""
         self._next = height
 
     def offer(self, records: Sequence[Record], height: int) -> None:
-        """Queue records just committed at `height`, if all earlier records were queued and there is space."""
+        """Queue new records (numbered from `height`) for upload. If behind or full, leave them for `fill` to load."""
         if self._next == height and self._has_space:
             self._put(records)
 

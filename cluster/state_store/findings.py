@@ -1,4 +1,4 @@
-"""The possible inconsistencies between a node's record log and its state store, and how each is detected."""
+"""Detects and describes disagreements between a node's local records and their remote backup (state store)."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Finding:
 
     @property
     def fatal(self) -> bool:
-        """True if the node must stop signing. Other problems mean only that the remote copy is unusable."""
+        """True if the backup shows that the local records are outdated or forked, so the node must stop signing."""
         return self.code in {Code.AHEAD, Code.FORKED}
 
     def line(self, where: str) -> str:
@@ -62,16 +62,16 @@ class StoreFault(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Empty:
-    """The observation that a state store has no objects under this node's store id."""
+    """The result of reading a remote backup that contains nothing from this node."""
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What a node read from the non-empty remote copy of its record log, to compare with the local log.
+    """A summary of a non-empty remote backup, used to compare the backup with the node's local records.
 
-    `head` is the copy's record count and last hash, and `head_version` the version of the object that stores them. If
-    the copy is longer than the local log, `through` is the copy's hash at the local log's length. Otherwise `through`
-    is the local log's hash.
+    `head` is the backup's record count and last hash. `head_version` is the version of its table of contents.
+    `through` reveals a fork in a backup that is longer than the local log: it is the backup's hash at the point
+    where the local log ends. For any other backup it is just the local log's hash.
     """
 
     cluster_id: bytes
@@ -83,14 +83,11 @@ class Seen:
 def judge(
     seen: Seen | Empty, start: Head, hash_at: Callable[[int], bytes], mark: Mark, cluster_id: bytes
 ) -> Finding | None:
-    """Compare a store with the local record log. Return the problem, or None if they are consistent.
+    """Compare a remote backup (`seen`) with the local records. Return the problem found, or None.
 
-    Args:
-        seen: the observed state of the store.
-        start: the local log head at the time of the observation.
-        hash_at: returns the local log's hash at any height up to `start`.
-        mark: the position that the store last confirmed.
-        cluster_id: the cluster id in the roster.
+    `start` is the local record count and hash from when the backup was read. `hash_at(n)` returns the local
+    hash after n records. `mark` describes the last acknowledged upload, and so reveals a backup that was rolled
+    back. `cluster_id` is the roster's cluster id, which the backup must match.
     """
     if isinstance(seen, Empty):
         return (

@@ -23,19 +23,19 @@ _START = Head()
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """The last write that the remote state store acknowledged: record count, hash and version (0 if no write yet)."""
+    """A local note of the last acknowledged upload to the remote backup, used to detect a rollback of the backup."""
 
     head_version: int = 0
     head: Head = _START
 
     @property
     def known(self) -> bool:
-        """True if the store has confirmed at least one write."""
+        """True if the remote backup has acknowledged at least one upload."""
         return self.head_version > 0
 
 
 def encode_mark(mark: Mark, owner_tag: bytes) -> bytes:
-    """Serialize the last write that a state store acknowledged. The 16-byte `owner_tag` names the node and store."""
+    """Serialize the note of the last acknowledged backup upload. `owner_tag` (16 bytes) ties it to one backup."""
     body = (
         owner_tag
         + mark.head_version.to_bytes(8, "big")
@@ -46,7 +46,7 @@ def encode_mark(mark: Mark, owner_tag: bytes) -> bytes:
 
 
 def decode_mark(data: bytes, owner_tag: bytes) -> Mark:
-    """Parse the output of `encode_mark`. Return an empty `Mark()` if the data is corrupt or for another store."""
+    """Parse the note of the last acknowledged backup upload. Return `Mark()` if corrupt or for another backup."""
     body, check = data[:_BODY], data[_BODY:]
     if len(data) != MARK_BYTES or check != _checksum(body) or body[:16] != owner_tag:
         return Mark()

@@ -17,12 +17,12 @@ class MarkFile:
     """The local file that notes the last write acknowledged by a remote state store, to detect the store's rollback."""
 
     def __init__(self, directory: Path, owner_tag: bytes) -> None:
-        """Set the path inside the node's data directory. No file is accessed."""
+        """Locate the file in the data directory `directory`, without opening it. `owner_tag` identifies the backup."""
         self.path = directory / MARK_NAME
         self._tag = owner_tag
 
     def read(self) -> Mark:
-        """Return the last acknowledged write, or `Mark()` if the file is missing, corrupt or for another store."""
+        """Return how far the remote backup was acknowledged, or `Mark()` if the file is missing, corrupt or foreign."""
         try:
             with self.path.open("rb") as file:
                 return decode_mark(file.read(MARK_BYTES + 1), self._tag)

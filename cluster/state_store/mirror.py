@@ -44,7 +44,7 @@ class RetryDelays:
 
 @dataclass(frozen=True, slots=True)
 class _State:
-    """The thread's latest status. It is replaced as a whole, so the loop can read it without a lock."""
+    """The upload thread's latest status. It is immutable, so the event loop can read it without a lock."""
 
     confirmed: Mark
     phase: StoreState = StoreState.LOOKING
@@ -54,7 +54,7 @@ class _State:
 
 
 class Mirror:
-    """Copies a node's record log to its state store in the background."""
+    """Uploads a node's records to its encrypted remote backup (state store) in a background thread."""
 
     def __init__(
         self,
@@ -112,15 +112,14 @@ class Mirror:
             raise StateError(finding.line(self._where))
 
     def offer(self, records: Sequence[Record], height: int) -> None:
-        """Queue records that were just committed at `height`."""
+        """Queue newly committed records for upload. `height` is the number of the first of them."""
         self._feed.offer(records, height)
 
     def attend(self, chain: RecordLog) -> None:
-        """Compare the store with the local log once it has been read, report status changes and refill the
-        queue.
+        """Check the remote backup, report changes in its status, and queue more records for upload.
 
-        Raise StateError if the store shows that the local log is outdated or forked, so that this node must not
-        sign.
+        Raise StateError if the backup shows that the local records are outdated or forked. The node must then
+        not sign.
         """
         if self._looked.is_set() and not self._judged.is_set():
             self._decide(chain)
@@ -135,7 +134,7 @@ class Mirror:
         return self._feed.fill(chain)
 
     def facts(self, height: int) -> dict[str, object] | None:
-        """Return the mirror's status for `assent status`, given the height of the local log."""
+        """Return the remote backup's status for `assent status`. `height` is the number of local records."""
         state = self._state
         finding = state.finding
         return {
@@ -231,7 +230,7 @@ class Mirror:
         return bool(records)
 
     def _write(self, store: StateStore) -> None:
-        """Send the pending write. It stays pending, and is retried, until its outcome is known."""
+        """Upload the prepared batch of records. If the call fails, the same upload is tried again later."""
         attempt = self._attempt
         assert attempt is not None  # set by `_prepare`
         try:
@@ -265,10 +264,10 @@ class Mirror:
         self._halt(finding)
 
     def _diverges(self, seen: Seen, end: Head, expected: Position) -> bool:
-        """Return True if the remote log, which ends at `end`, provably differs from the records that this node wrote.
+        """Return True if a hash mismatch proves that the backup has records which this node did not write.
 
-        A True result stops the node, so only a hash mismatch counts. Otherwise a malicious store could stop the node
-        just by replaying the node's own earlier writes.
+        True stops the node, so weaker signs do not count: a malicious server could fake them by replaying old
+        uploads.
         """
         if end.height > expected.end.height:
             return seen.through != expected.end.hash
@@ -292,7 +291,7 @@ class Mirror:
         self._state = replace(self._state, trouble=text, trouble_ms=since_ms)
 
     def _report_finding(self, finding: Finding) -> None:
-        """Report a fault in the remote copy to the event loop, as the start-up check's result or a later status."""
+        """Hand a problem found in the remote backup from the upload thread to the node's event loop."""
         if self._looked.is_set():
             self._halt(finding)
         else:

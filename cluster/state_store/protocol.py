@@ -88,7 +88,7 @@ class VersionConflict(StateError):
 
 @dataclass(frozen=True, slots=True)
 class KeyVersion:
-    """A key with a version: the current version in a listing, or the version to delete in a write."""
+    """An object's key and version number, as returned by a listing or passed to a deletion."""
 
     key: str
     version: int
@@ -96,7 +96,7 @@ class KeyVersion:
 
 @dataclass(frozen=True, slots=True)
 class KeyValue:
-    """An object. `version` is its current version when read, and the version to replace when written."""
+    """A stored key and value. In a read, `version` is the current version; in a write, the version to replace."""
 
     key: str
     version: int
@@ -105,7 +105,7 @@ class KeyValue:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """One page of a listing. The last page has an empty token, and only the first has the global version."""
+    """One page of a key listing. `next_page_token` is "" on the last page. Only page one has `global_version`."""
 
     key_versions: tuple[KeyVersion, ...]
     next_page_token: str

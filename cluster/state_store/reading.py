@@ -1,4 +1,4 @@
-"""Reads a state store: decrypts its objects and verifies the hash chain from the first record to the head object."""
+"""Downloads and decrypts a node's remote backup (state store), and verifies the hash chain of its records."""
 
 from __future__ import annotations
 
@@ -25,14 +25,17 @@ S = TypeVar("S", bound=Struct)
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """A state store's head object (its table of contents), and the position at which the next write continues."""
+    """A remote backup's table of contents (`head`), and the point where its records end (`position`)."""
 
     head: StoreHead
     position: Position
 
 
 def look(store: StateStore, sealer: Sealer, start: Head) -> tuple[Seen | Empty, Position]:
-    """Read a store's state for comparison with the local log head `start`. Raise StoreFault if it is invalid."""
+    """Summarize a remote backup for comparison with the local records. Raise StoreFault if invalid.
+
+    `start` is the local record count and last hash.
+    """
     try:
         stored = _head_and_last(store, sealer)
     except NoSuchKey:
@@ -45,10 +48,9 @@ def look(store: StateStore, sealer: Sealer, start: Head) -> tuple[Seen | Empty, 
 
 
 def read_chain(store: StateStore, sealer: Sealer, take: Callable[[Batch], None]) -> Found:
-    """Pass each batch of records to `take` in order, verifying the hash chain. Raise NoSuchKey without a head
-    object.
+    """Download and verify a remote backup, passing each batch of records to `take` in order.
 
-    The node may keep writing meanwhile. The result describes the store as it was when this call began.
+    Records uploaded after the call began are left out. Raise NoSuchKey if the backup has no table of contents.
     """
     stored = _head_and_last(store, sealer)
     end = Head()
@@ -63,7 +65,7 @@ def read_chain(store: StateStore, sealer: Sealer, take: Callable[[Batch], None])
 
 
 def own_names(sealer: Sealer, listed: int) -> frozenset[str]:
-    """Return every key that this node's objects could have in a store that lists `listed` keys."""
+    """Return all keys that this node may have written. `listed`, the store's total key count, bounds the search."""
     return frozenset(sealer.name(role) for role in (HEAD_ROLE, *map(batch_role, range(listed + MAX_PAGE))))
 
 
@@ -100,7 +102,7 @@ def _head_and_last(store: StateStore, sealer: Sealer) -> Found:
 
 
 def _hash_at(store: StateStore, sealer: Sealer, stored: Found, height: int) -> bytes:
-    """Return the hash of the store's log at a height below its head, by binary search over the batches."""
+    """Return the remote backup's hash after its first `height` records, found by binary search over the batches."""
     low, high, batch = 0, stored.head.batches - 1, stored.position.last
     while low < high or batch.index != low:
         middle = (low + high + 1) // 2
@@ -132,7 +134,7 @@ def _get(store: StateStore, role: bytes, sealer: Sealer) -> KeyValue:
 
 
 def _decoded(data: bytes, kind: type[S]) -> S:
-    """Decode an authenticated object. A failure means that another program wrote it with this node's keys."""
+    """Parse a decrypted backup object as `kind`. Raise StoreFault if it is malformed."""
     try:
         return decode(data, kind)
     except ValueError as error:

@@ -26,10 +26,10 @@ def renew(
     at_ms: int,
     told: Callable[[int], None],
 ) -> Mark:
-    """Rewrite the store with all records of `chain`, and return the log head that the store has confirmed.
+    """Replace the remote backup with all local records (`chain`), and return the point where it now ends.
 
-    After each write, `told` is called with the number of records written so far. The store is first reset to an
-    empty log under a higher version, so an interrupted rewrite leaves a valid store that merely lags.
+    `told` receives the number of records uploaded so far. The backup is first emptied under a higher version,
+    so an interrupted run leaves it valid, only incomplete.
     """
     name = writer.sealer.name(HEAD_ROLE)
     reset = writer.reset(Position(inventory.version(name)), at_ms)

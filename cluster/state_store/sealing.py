@@ -37,7 +37,7 @@ _LENGTH_BYTES = 8
 
 
 def batch_role(index: int) -> bytes:
-    """Return the label of batch number `index`, from which `Sealer.name` derives the batch's key in the store."""
+    """Return the internal label of a batch of records. The batch's key in the remote store is a hash of this label."""
     return b"batch" + index.to_bytes(8, "big")
 
 
@@ -53,7 +53,7 @@ def padded_size(size: int) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Sealer:
-    """Encrypts and decrypts the objects of one node in one store."""
+    """Encrypts and decrypts the objects that make up one node's remote backup (state store)."""
 
     store_id: str
     sealing_key: bytes = field(repr=False)
@@ -61,7 +61,7 @@ class Sealer:
 
     @classmethod
     def of(cls, keys: Keys, store_id: str) -> Sealer:
-        """Create a sealer with the state store keys derived from a seed."""
+        """Create the encrypter for the remote backup `store_id`, with keys derived from the node's seed."""
         return cls(store_id, keys.state_store_key("sealing"), keys.state_store_key("naming"))
 
     @property
@@ -70,11 +70,11 @@ class Sealer:
         return self._name_of(b"owner")[:_TAG_BYTES]
 
     def name(self, role: bytes) -> str:
-        """Return the opaque store key of the head object or a batch: a keyed hash of the object's label, `role`."""
+        """Return the key under which the object labelled `role` is stored. It is a keyed hash, to hide the label."""
         return self._name_of(role).hex()
 
     def seal(self, role: bytes, replaces: int, data: bytes, nonce: bytes) -> KeyValue:
-        """Encrypt `data` as an object that replaces version `replaces` (0 if new). `nonce` is 24 fresh random bytes."""
+        """Encrypt `data` for upload over version `replaces` (0 if new). `nonce` is 24 fresh random bytes."""
         name = self._name_of(role)
         clear = _MAGIC + bytes([_FORMAT]) + self.owner_tag + name + (replaces + 1).to_bytes(8, "big")
         plain = len(data).to_bytes(_LENGTH_BYTES, "big") + data
@@ -83,7 +83,7 @@ class Sealer:
         return KeyValue(name.hex(), replaces, clear + sealed)
 
     def open(self, role: bytes, found: KeyValue) -> bytes:
-        """Decrypt the object that the store returned for the label `role`. Raise StoreFault if it is invalid."""
+        """Decrypt a downloaded object. Raise StoreFault if it was altered or is not the one labelled `role`."""
         clear, sealed = found.value[:_CLEAR], found.value[_CLEAR:]
         if len(clear) < _CLEAR or not clear.startswith(_MAGIC):
             raise StoreFault(Code.DAMAGED, "the store holds an object that Assent did not write")

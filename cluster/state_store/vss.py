@@ -51,7 +51,7 @@ def bearer_login(token: Callable[[], str]) -> Login:
 
 
 def signature_login(secret: SecretScalar, unix_s: Callable[[], int]) -> Login:
-    """Return a login for the server's default scheme, which sends our public key, a signature and the time."""
+    """Return a function that builds the server's default login header: our public key, a signature and the time."""
     key = secret.point().to_bytes()
 
     def header() -> str:

@@ -1,4 +1,4 @@
-"""Builds state store writes. Each write atomically updates the changed batches of records and the head object."""
+"""Turns a node's records into encrypted uploads for its remote backup (state store). Each upload is atomic."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Entropy = Callable[[int], bytes]
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """One write to a state store, and the store's position after that write. A retry sends exactly the same items."""
+    """One prepared upload to the remote backup, reused on retries. `position` is where the backup will then end."""
 
     items: tuple[KeyValue, ...]
     position: Position
@@ -28,7 +28,7 @@ class Attempt:
 
 @dataclass(frozen=True, slots=True)
 class Writer:
-    """Builds the encrypted writes of one node in one cluster."""
+    """Turns one node's records into encrypted uploads for its remote backup (state store)."""
 
     sealer: Sealer
     cluster_id: bytes
@@ -36,13 +36,13 @@ class Writer:
     entropy: Entropy
 
     def attempt(self, position: Position, records: Sequence[Record], at_ms: int) -> Attempt:
-        """Return the write that appends `records`, which must not be empty, to a store at `position`."""
+        """Prepare the upload that appends `records` (not empty) to a remote backup that now ends at `position`."""
         batches, after = position.after(records)
         items = [self._seal(batch_role(batch.index), replaces, encode(batch)) for batch, replaces in batches]
         return Attempt((*items, self._head(after, position.head_version, at_ms)), after)
 
     def reset(self, position: Position, at_ms: int) -> Attempt:
-        """Return the write that resets the store's head to empty, as the first step of rewriting it."""
+        """Prepare the upload that declares the remote backup empty, as the first step of rewriting the backup."""
         after = Position(position.head_version + 1)
         return Attempt((self._head(after, position.head_version, at_ms),), after)
 

@@ -53,7 +53,7 @@ def check_new_anchor(path: Path) -> None:
 
 
 class Anchor:
-    """A node's anchor file, which stores the latest log head outside the database in order to detect a rollback."""
+    """A file, ideally on another disk, that notes the newest record, to detect a database restored from backup."""
 
     __slots__ = ("_key", "path")
 
@@ -63,7 +63,7 @@ class Anchor:
         self._key = key
 
     def read(self) -> Anchored:
-        """Return the anchor file's record count and hash, or a `fault` if it is missing, damaged or another node's."""
+        """Return the saved record count and hash. If the file is unusable, the result's `fault` says why."""
         if not self.path.exists():
             return Anchored(fault=f"{self.path} is missing")
         try:
@@ -79,7 +79,7 @@ class Anchor:
         return Anchored(Head(int.from_bytes(height, "big"), head), int.from_bytes(lineage, "big"), "")
 
     def check_file(self) -> None:
-        """Raise ConfigError if the path holds an unrelated file, which `write` would destroy. Damage is allowed."""
+        """Raise ConfigError if `write` would overwrite an unrelated file. A merely damaged anchor file is accepted."""
         try:
             size = self.path.stat().st_size
             raw = read_file(self.path, max_bytes=_READ_BYTES) if size <= _READ_BYTES else b""
@@ -93,7 +93,7 @@ class Anchor:
             )
 
     def write(self, head: Head, lineage: int) -> None:
-        """Store the log head. Raise StorageFault if the write fails, after which the process must exit."""
+        """Save the database's record count and last hash. On failure raise StorageFault; the process must exit."""
         try:
             write_public(self.path, self._encoded(head, lineage))
         except StateError as error:
@@ -103,7 +103,7 @@ class Anchor:
             ) from None
 
     def create(self) -> None:
-        """Create the anchor file with the head of an empty record log. Raise StateError on failure."""
+        """Create the rollback-detection file for a node that has no records yet. Raise StateError on failure."""
         write_public(
             self.path, self._encoded(Head(0, GENESIS), 0)
         )  # `replace=False` needs hard links, which FAT lacks

@@ -1,4 +1,4 @@
-"""Reads the record log for a state machine: the records to replay at start-up, and indexed look-ups of the rest."""
+"""Gives a node or coordinator access to its stored records. Start-up loads some; the rest are found by an index."""
 
 from __future__ import annotations
 
@@ -37,11 +37,11 @@ class Archive:
     # The RecordLog interface.
 
     def standing(self) -> Iterator[Placed]:
-        """Return the records to replay at start-up."""
+        """Return the stored records from which a node or coordinator rebuilds its state at start-up."""
         return self._store.standing()
 
     def find(self, mark: bytes) -> Iterator[Record]:
-        """Yield the records older than the last snapshot that the index lists under the key `mark`, newest first."""
+        """Yield old (pre-snapshot) records about the request, coin or payee with index key `mark`, newest first."""
         below, retry = self._store.snapshot.height, True
         while retry and below:
             retry = False
@@ -54,7 +54,7 @@ class Archive:
                 retry = True
 
     def requests(self, start: bytes) -> Iterator[bytes]:
-        """Search the requests older than the last snapshot for ids that begin with `start`. Return their index keys."""
+        """Return the index keys of old (pre-snapshot) signing requests whose id begins with the bytes `start`."""
         below = self._store.snapshot.height
         try:
             return iter(list(self._index.starting(b"r" + start, below)))
@@ -81,7 +81,7 @@ class Archive:
 
     @property
     def is_due(self) -> bool:
-        """True if a new snapshot would speed up start-up enough to be worth taking, and all records are indexed."""
+        """True if all records are indexed and a snapshot, which lets start-up skip old records, is due."""
         snapshot, height = self._store.snapshot, self._store.height
         return (
             height - snapshot.height >= max(EVERY, len(snapshot.standing))

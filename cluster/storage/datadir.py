@@ -73,7 +73,7 @@ class DataDir:
         return cls(base / ".local" / "share" / "assent", network)
 
     def beside(self, role: str) -> DataDir:
-        """Return the data directory of this device's `coordinator` or `client`, a subdirectory of the node's."""
+        """Return the subdirectory for a `coordinator` or `client` that runs on the same device as this node."""
         return DataDir(self.root / role, self.network)
 
     @property
@@ -88,7 +88,7 @@ class DataDir:
 
     @property
     def roster_file(self) -> Path:
-        """The file with the active roster's canonical bytes."""
+        """The file that contains the current roster, in the exact encoding that is hashed."""
         return self.path / "roster"
 
     @property

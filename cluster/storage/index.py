@@ -20,9 +20,9 @@ CREATE TABLE IF NOT EXISTS upto (one INTEGER PRIMARY KEY CHECK (one = 1), height
 
 
 class Index:
-    """A map from look-up keys (a request, coin or payee) to the heights of the records that mention them.
+    """An index that finds the numbers of the records that mention a given request, coin or payee.
 
-    The record log is authoritative. An index that is damaged or belongs to another log is discarded.
+    It is only a cache: if it is damaged or belongs to another database, it is discarded and rebuilt.
     """
 
     def __init__(self, database: Path) -> None:
@@ -65,14 +65,14 @@ class Index:
 
     @property
     def upto(self) -> Head:
-        """The end (record count and hash) of the part of the record log that has been indexed."""
+        """The number of records indexed so far, and the hash of the last of them."""
         return self._upto
 
     def add(self, marked: Iterable[tuple[bytes, int]], upto: Head) -> None:
-        """Add (index key, height) pairs, and record that the index is complete up to the log head `upto`.
+        """Add (look-up key, record number) pairs. `upto` is the count and last hash of the records now indexed.
 
-        Raises:
-            StorageFault: the write failed. The process must exit, and the next start rebuilds the index.
+        Raise StorageFault if the write fails. The process must then exit, and the next start rebuilds the
+        index.
         """
         try:
             self._connection.execute("BEGIN IMMEDIATE")
@@ -89,12 +89,12 @@ class Index:
         self._upto = upto
 
     def find(self, mark: bytes, below: int) -> Iterator[int]:
-        """Return the heights less than `below` that have the index key `mark`, highest first."""
+        """Return the numbers of the records listed under the key `mark`, newest first, among the first `below`."""
         query = "SELECT height FROM found WHERE mark = ? AND height < ? ORDER BY height DESC"
         return (int(height) for (height,) in self._connection.execute(query, (mark, below)))
 
     def starting(self, start: bytes, below: int) -> Iterator[bytes]:
-        """Return the index keys that begin with `start` and occur at a height less than `below`."""
+        """Return the look-up keys with the prefix `start`, considering only the first `below` records."""
         query = "SELECT DISTINCT mark FROM found WHERE mark >= ? AND mark < ? AND height < ? ORDER BY mark"
         end = start + b"\xff" * 32
         return (bytes(mark) for (mark,) in self._connection.execute(query, (start, end, below)))

@@ -29,7 +29,7 @@ __all__ = ["StoredChain", "StoredRow", "read_chain"]
 
 @dataclass(frozen=True, slots=True)
 class StoredRow:
-    """A stored record with its hashes. Only the column types have been checked."""
+    """One database row as read for an audit. Its hashes have not been verified yet."""
 
     height: int
     record: Record
@@ -39,10 +39,10 @@ class StoredRow:
 
 @dataclass(frozen=True, slots=True)
 class StoredChain:
-    """A record log as read for an audit: its rows, its separately stored head (`noted`), and whether its schema
-    is intact.
+    """The unverified contents of a database of records, as read for an audit.
 
-    `rows` is empty if the record table itself was altered.
+    `noted` is the record count and hash saved in a separate file at the last commit. `layout_is_ours` is False
+    if the SQL schema was altered. `rows` is empty if the record table's own definition was altered.
     """
 
     rows: tuple[StoredRow, ...]

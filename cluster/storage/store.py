@@ -1,9 +1,9 @@
-"""The record log on disk: append-only and hash-chained. A record takes effect only after it is committed.
+"""The record log: a member's append-only, hash-chained SQLite database. A record counts only once committed.
 
-It uses SQLite with a write-ahead log and full syncs. `DataDir.lock` and an exclusive database lock each keep
-other processes out. An older copy of the log is still valid, so a rollback must be detected elsewhere. A file
-with the latest log head (`cluster.storage.witness`) detects an accident. Peers, who were sent the log head,
-detect an attack.
+It uses a write-ahead log and full syncs. `DataDir.lock` and an exclusive database lock each keep other
+processes out. A restored older copy has valid hashes, so it is detected by the count and hash of the newest
+record instead. A local file (`cluster.storage.witness`) stores these to catch accidents, and peers store them
+to catch attacks.
 """
 
 from __future__ import annotations
@@ -126,16 +126,13 @@ class Store:
     def open(
         cls, path: Path, *, known: Head | None = None, migrations: Mapping[int, Migration] = MIGRATIONS
     ) -> Store:
-        """Open a log and verify the records that start-up replays: all of them, or those the newest snapshot
-        needs.
+        """Open a database of records, and verify the hashes of the records that start-up will load.
 
-        Args:
-            known: the log head when this process last closed the log. Verifying the records up to that head again
-                is put off until the first read, so that reopening a long log just to append stays fast.
+        `known` is the record count and hash from when this process last closed the database. Those records are
+        not verified again until the first read, so that reopening just to append stays fast.
 
-        Raises:
-            StateError: the file is missing (never treated as an empty log), accessible to other users, in use,
-                damaged, altered, or has a newer schema.
+        Raise StateError if the file is missing (never treated as empty), accessible to other users, in use,
+        damaged, altered, or has a newer schema.
         """
         if not path.exists():
             raise StateError(
@@ -211,18 +208,18 @@ class Store:
         return head
 
     def read(self, first: int = 0) -> Iterator[Record]:
-        """Return the records from height `first` on, read in small batches. Raise StorageFault if the disk fails."""
+        """Return the records from number `first` onward. Raise StorageFault if the disk fails."""
         return (record for record, _ in self.placed(first))
 
     def placed(self, first: int = 0, end: int | None = None) -> Iterator[tuple[Record, Head]]:
-        """Yield the records from height `first` up to (excluding) `end`, each with the log head after it."""
+        """Yield records number `first` to `end - 1`, each with the log's length and hash just after that record."""
         self._check_readable()
         with self._reading():
             for height, wallet_id, kind, body, _, stored_hash in stream(self._connection, first, end):
                 yield Record(kind, wallet_id, body), Head(height + 1, stored_hash)
 
     def at(self, height: int) -> tuple[Record, Head]:
-        """Return the record at `height` and the log head after it. Raise LookupError if there is none."""
+        """Return record number `height`, with the log's length and hash after it. Raise LookupError if absent."""
         self._check_readable()
         with self._reading():
             row = row_at(self._connection, height)
@@ -247,7 +244,7 @@ class Store:
             return hash_at(self._connection, height)
 
     def standing(self) -> Iterator[tuple[Record, Head]]:
-        """Yield the records to replay at start-up: older ones still needed, the last snapshot, and all later ones."""
+        """Yield the records that start-up loads: the older ones that the last snapshot lists, then it and the rest."""
         yield from (self.at(height) for height in self.snapshot.standing)
         yield from self.placed(self.snapshot.height)
 

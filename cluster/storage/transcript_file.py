@@ -59,7 +59,7 @@ class TranscriptFile:
         self.ended = self.ended or "it was closed"
 
     def _begin(self) -> int:
-        """Prepare the file and return the offset to append at. A partial frame left by a crash is truncated."""
+        """Return the offset at which to append, after writing a new file's header or removing a half-written entry."""
         size = os.fstat(self._descriptor).st_size
         if size == 0:
             return os.pwrite(self._descriptor, TRANSCRIPT_HEAD, 0)
@@ -76,7 +76,7 @@ class TranscriptFile:
         return end
 
     def _end_of_frames(self, size: int) -> int:
-        """Return the offset after the last complete frame, reading only the length prefixes."""
+        """Return the file offset just after the last completely written message."""
         end = len(TRANSCRIPT_HEAD)
         while end + LENGTH_BYTES <= size:
             length = int.from_bytes(os.pread(self._descriptor, LENGTH_BYTES, end), "big")

@@ -1,4 +1,4 @@
-"""Verifies the record log's hash chain: the records needed at start-up immediately, and the rest in idle time."""
+"""Verifies the hashes of stored records. Records that start-up loads are checked at once, and the others later."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Row = tuple[int, bytes, str, bytes, bytes, bytes]
 
 
 class Snapshot(Struct, frozen=True):
-    """The newest snapshot's height (0 if none), and the heights of the earlier records that start-up replays."""
+    """A checkpoint at record number `height` (0 if none). Start-up skips earlier records not listed in `standing`."""
 
     height: int = 0
     standing: tuple[int, ...] = ()
@@ -33,10 +33,10 @@ class Snapshot(Struct, frozen=True):
 
 
 class Verified(Struct, frozen=True):
-    """The result of opening a record log: where it ends, its last snapshot, and the hash checks that were postponed.
+    """A newly opened database's record count and hash, last snapshot, and postponed hash checks.
 
-    `rest` checks the records before the snapshot. `known` checks again the later records that this process already
-    verified when it last had the log open.
+    `rest` will check the records before the snapshot. `known` will recheck the records that this process
+    verified when it last had the database open.
     """
 
     head: Head
@@ -46,11 +46,11 @@ class Verified(Struct, frozen=True):
 
 
 def verified(path: Path, connection: sqlite3.Connection, seen: Head, known: Head) -> Verified:
-    """Verify the record log's hash chain, skipping records before the last snapshot or already verified (`known`).
+    """Verify a database's recent records. Raise StateError if it is damaged, altered or rolled back.
 
-    `known` and `seen` are each a record count and hash. `seen` was saved outside the database at the last commit. Raise
-    StateError if the log is damaged or altered, or does not contain `seen`, which means that the database is an older
-    or different copy.
+    `seen` is the record count and hash saved outside the database at the last commit; a rolled-back copy lacks
+    it. Checks are postponed for records before the last snapshot, and for those up to `known`, which were
+    verified before.
     """
     newest, snapshot, before = _newest_snapshot(connection), Snapshot(), Head()
     if newest is None:
@@ -84,7 +84,7 @@ class PendingVerification:
     """Incrementally verifies a range of records that was skipped when the log was opened."""
 
     def __init__(self, path: Path, connection: sqlite3.Connection, head: Head, upto: Head) -> None:
-        """Prepare to verify the record log's hash chain from the position `head` to the position `upto`."""
+        """Prepare to verify the records between `head` and `upto`, each given as a record count and hash."""
         self._path = path
         self._connection = connection
         self._upto = upto
@@ -115,7 +115,7 @@ class PendingVerification:
 
 
 def _walk(path: Path, connection: sqlite3.Connection, head: Head, end: int | None = None) -> Head:
-    """Verify the records from `head` to height `end` (default: the last record), and return the head reached."""
+    """Verify the hash chain from `head` until record number `end` or the last. Return the count and hash reached."""
     for row in stream(connection, head.height, end):
         if (row[0], row[4]) != (head.height, head.hash) or not row_hash_matches(row):
             raise _altered(path, head.height)
@@ -140,7 +140,7 @@ def _newest_snapshot(connection: sqlite3.Connection) -> Row | None:
 
 
 def _check_standing(path: Path, connection: sqlite3.Connection, newest: Row) -> Snapshot:
-    """Verify the snapshot record `newest` and the older records that it says start-up still needs, and return it."""
+    """Verify and parse the snapshot row `newest`. Also verify the older records that it lists for start-up."""
     if not row_hash_matches(newest):
         raise _altered(path, newest[0])
     try:

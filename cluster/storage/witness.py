@@ -1,8 +1,7 @@
-"""The witness file, which stores the log head next to the database in order to detect an accidental rollback.
+"""The witness file, which notes the count and hash of a database's records to detect an accidental rollback.
 
-It is written after each commit but not synced, so after a power failure it may lag behind the log but is never
-ahead. It detects a restored older database and a deleted or damaged `-wal` file. It cannot detect that the
-database and the witness file were rolled back together.
+It detects a restored older database and a deleted or damaged `-wal` file, unless it was restored with them. It
+is written after each commit but not synced, so after a power failure it may lag, but is never ahead.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ WITNESS_BYTES = _BODY + _CHECK
 
 
 class Witness:
-    """The open file next to a database that stores the latest log head, in order to detect an accidental rollback."""
+    """A file that notes the count and hash of a database's records, to detect that an older copy was restored."""
 
     __slots__ = ("_descriptor", "path")
 
@@ -46,23 +45,23 @@ class Witness:
 
     @staticmethod
     def beside(database: Path) -> Path:
-        """Return the path of the file that stores a database's latest log head."""
+        """Return the path of the file next to `database` that notes its record count and last hash."""
         return database.with_name(database.name + ".head")
 
     def read(self) -> Head:
-        """Return the stored log head, or the empty log's head if the file is incomplete or corrupt."""
+        """Return the saved record count and last hash. An incomplete or corrupt file counts as zero records."""
         return self.head_in(os.pread(self._descriptor, WITNESS_BYTES + 1, 0))
 
     @staticmethod
     def head_in(raw: bytes) -> Head:
-        """Parse a witness file's bytes. Return the empty log's head if they are incomplete or corrupt."""
+        """Parse the record count and last hash from the file's bytes. Corrupt or short data counts as zero records."""
         body, check = raw[:_BODY], raw[_BODY:]
         if len(body) != _BODY or check != _checksum(body):
             return Head()
         return Head(int.from_bytes(body[:8], "big"), body[8:])
 
     def write(self, head: Head) -> None:
-        """Store the log head of a commit that has just finished. Raise OSError if the write fails."""
+        """Save the database's record count and last hash after a commit. Raise OSError if the write fails."""
         body = head.height.to_bytes(8, "big") + head.hash
         os.pwrite(self._descriptor, body + _checksum(body), 0)
 

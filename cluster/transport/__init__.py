@@ -1,8 +1,8 @@
-"""Carries messages over ZeroMQ with CURVE. Nodes and clients connect, and only the coordinator listens.
+"""Carries messages over encrypted ZeroMQ (CURVE) connections. Only the coordinator listens; the others connect.
 
-A connection authenticates only a transport key. A message's author is proven by its own signature, which the
-protocol machines check. Sending never blocks, and oversized messages are rejected here because libzmq would
-drop them silently.
+A connection proves only who delivered a message. The author is proven by the message's signature, which is
+checked elsewhere. Sending never blocks. Oversized messages are rejected here, because libzmq would drop them
+silently.
 """
 
 from importlib import import_module

@@ -55,7 +55,7 @@ class Waiting:
             del self._by_address[address]
 
     def surplus(self) -> int | None:
-        """Remove and return the descriptor to disconnect if the limit is exceeded, or return None."""
+        """Pick a connection to drop if too many are unauthenticated: the busiest address's oldest. Else return None."""
         if len(self._address_of) <= MAX_UNAUTHENTICATED:
             return None
         busiest = max(self._by_address.values(), key=len)
@@ -70,7 +70,7 @@ class Admission:
     def __init__(
         self, context: zmq.Context[zmq.Socket[bytes]], watched: zmq.Socket[bytes], name: str
     ) -> None:
-        """Start monitoring `watched`, which must not be bound yet. `name` must be unique within the context."""
+        """Track connections to `watched`, which must not be bound yet. `name` must be unique in `context`."""
         self.turned_away = 0
         self._lock = threading.Lock()
         self._waiting = Waiting()
@@ -90,7 +90,7 @@ class Admission:
             return len(self._waiting)
 
     def know(self, descriptor: int) -> None:
-        """Exempt a connection from the limit, because a known peer has sent a message on it."""
+        """Count a connection as authenticated, so that it is never dropped to admit new ones."""
         with self._lock:
             self._waiting.discard(descriptor)
 

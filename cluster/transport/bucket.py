@@ -50,7 +50,7 @@ class Bucket:
 
 
 class PeerBuckets:
-    """One peer's token buckets for messages, for bytes, and for over-limit messages."""
+    """One peer's rate limiter. It also counts rejected messages, to detect a peer that is flooding."""
 
     __slots__ = ("_bytes", "_excess", "_messages", "floods")
 

@@ -53,7 +53,7 @@ class LinkState(Enum):
 
 
 class NodeEndpoint:
-    """A connection to one coordinator, whose transport key is pinned. It reconnects until it is closed."""
+    """A self-reconnecting connection to one coordinator, which must prove that it has the expected public key."""
 
     def __init__(
         self,
@@ -97,7 +97,7 @@ class NodeEndpoint:
 
     @property
     def peer(self) -> bytes:
-        """The coordinator's transport key."""
+        """The public key that the coordinator uses to encrypt and authenticate its connections."""
         return self._server_key
 
     @property
@@ -111,7 +111,7 @@ class NodeEndpoint:
         return self.state is LinkState.CONNECTED
 
     def pollables(self) -> tuple[zmq.Socket[bytes], ...]:
-        """Return the sockets to poll for reading. Call this before each poll, because a rebuild replaces them."""
+        """Return the sockets to poll for reading. Reconnecting may replace them, so call this before each poll."""
         return (self._socket, self._monitor)
 
     def receive(self) -> list[Frame]:
@@ -174,7 +174,7 @@ class NodeEndpoint:
         self._socket.close(0)
 
     def _watch(self) -> None:
-        """Process monitor events, and rebuild the socket if it was refused or is stuck."""
+        """Update the connection state from ZeroMQ's events. Recreate the socket if it stays refused or unconnected."""
         for _ in range(RECEIVE_AT_ONCE):
             message = take_message(self._monitor)
             if not message:

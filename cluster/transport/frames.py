@@ -31,7 +31,7 @@ class Frame(Struct, frozen=True):
 
 
 def check_size(letter: bytes, signature: bytes) -> None:
-    """Raise Oversize for a size the transport cannot carry. libzmq would silently drop this message and the next."""
+    """Raise Oversize if the message or signature has an invalid size, since libzmq would lose messages silently."""
     if not fits(len(letter), len(signature)):
         raise Oversize(
             f"cannot send a message of {len(letter)} bytes (limit {MAX_LETTER_BYTES}) "

@@ -107,7 +107,7 @@ class CoordinatorLinks:
 
 
 class BothLinks:
-    """Two sets of connections combined. A message is sent over the first set that reaches its addressee."""
+    """Two sets of connections used as one, such as a coordinator's phone gateway and its ZeroMQ socket."""
 
     def __init__(self, first: Links, second: Links) -> None:
         """Combine two sets of connections. The caller remains responsible for closing them."""
@@ -123,7 +123,7 @@ class BothLinks:
         return self._first.receive() + self._second.receive()
 
     def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
-        """Send over the first set, or else the second. Return False if neither reaches the addressee."""
+        """Send a message over whichever set of connections reaches the addressee. Return False if neither does."""
         return self._first.send(addressee, letter, signature) or self._second.send(
             addressee, letter, signature
         )

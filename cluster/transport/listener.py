@@ -49,10 +49,11 @@ class Counters:
 
 
 class CoordinatorEndpoint:
-    """A listening socket that exchanges messages with peers whose transport keys are allowed.
+    """The coordinator's listening socket, which talks only to peers whose public keys are allowed.
 
-    A peer is identified by its transport key (the ZAP User-Id that libzmq attaches to every frame), never by
-    its routing id. The key is checked for every message, because revoking a key does not close its connections.
+    A peer is identified by the key that its connection authenticated with (ZeroMQ's User-Id), never by its
+    routing id. The key is checked again for every message, because revoking a key does not close its
+    connections.
     """
 
     def __init__(
@@ -224,7 +225,7 @@ class CoordinatorEndpoint:
 
 
 def _peer_of(part: zmq.Frame) -> bytes | None:
-    """Return the transport key that ZAP authenticated for this frame's connection, or None."""
+    """Return the public key with which the sender of this frame authenticated its connection, or None."""
     try:
         peer = bytes.fromhex(str(part.get("User-Id")))
     except (zmq.ZMQError, ValueError, KeyError):

@@ -39,7 +39,7 @@ class PairingListener:
     """The pairing server's listening socket."""
 
     def __init__(self, bind: str, secret_key: bytes, endpoint: str = "") -> None:
-        """Listen at `bind` (`tcp://address:port`), publicly reached as `endpoint`. Raise ConfigError on failure."""
+        """Listen at `bind` (`tcp://address:port`), or raise ConfigError. `endpoint` is the address that others use."""
         check_libzmq()
         check_endpoint(bind, listen=True)
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
@@ -103,7 +103,7 @@ class PairingConnection:
         self._extra_timeout_s = ONION_S if is_onion(endpoint) else 0.0
 
     def ask(self, message: bytes, patience_s: float) -> bytes:
-        """Send a request and return the reply. Raise PeerError after `patience_s` (plus ONION_S over Tor)."""
+        """Send a request and return the reply. Raise PeerError after `patience_s` seconds, or 60 more over Tor."""
         patience_s += self._extra_timeout_s
         end = time.monotonic() + patience_s
         while self._socket.poll(0):

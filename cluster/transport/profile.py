@@ -197,9 +197,10 @@ def _is_valid_host(ipv6: str | None, host: str | None, listen: bool) -> bool:
 
 
 def listening_at(endpoint: str) -> str:
-    """Return the bind address for a public endpoint: its IP address, or all interfaces for a host name.
+    """Return the local address to bind so that peers can reach this machine at `endpoint`.
 
-    `localhost` and onion services bind to loopback, since only the local Tor daemon connects to the latter.
+    An IP address is used as it is. `localhost` and onion services get loopback, and other names get all
+    interfaces.
     """
     match = _ENDPOINT.fullmatch(endpoint)
     if match is None or _is_valid_host(match["six"], match["host"], listen=True):
@@ -210,5 +211,5 @@ def listening_at(endpoint: str) -> str:
 
 
 def loopback_of(address: str) -> str:
-    """Return an address at which this machine can connect to a socket bound to `address`, even a wildcard."""
+    """Return `address` with a wildcard host (0.0.0.0 or ::) replaced by loopback, so that it can be connected to."""
     return address.replace("tcp://0.0.0.0:", "tcp://127.0.0.1:").replace("tcp://[::]:", "tcp://[::1]:")

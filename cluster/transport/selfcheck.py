@@ -101,7 +101,7 @@ def _check_known(endpoint: Checked) -> list[Frame]:
 
 
 def _await_handshake(probe: NodeEndpoint) -> LinkState:
-    """Wait up to PATIENCE_S for the probe to connect or be refused, and return its state."""
+    """Wait until the test connection `probe` is accepted, is refused or times out, and return its state."""
     end = time.monotonic() + PATIENCE_S
     while probe.state is LinkState.CONNECTING and time.monotonic() < end:
         _wait(probe.pollables(), end)
@@ -111,7 +111,7 @@ def _await_handshake(probe: NodeEndpoint) -> LinkState:
 def _is_delivered(
     endpoint: Checked, probe: NodeEndpoint, key: bytes, others: list[Frame], patience_s: float
 ) -> bool:
-    """Send a message from the probe, and return True if the endpoint delivers it within `patience_s`."""
+    """Return True if a message sent over the test connection reaches the listening socket within `patience_s`."""
     end = time.monotonic() + patience_s
     if not probe.send(b"self-check", bytes(SIGNATURE_BYTES)):
         return False

@@ -70,7 +70,7 @@ class AllowSet:
 
 
 class ZapHandler:
-    """Authenticates ZeroMQ connections (ZAP): status 200 for an allowed key, 300 for a barred one, else 400."""
+    """A thread that tells libzmq whether to accept each new connection, by checking the peer's public key."""
 
     def __init__(self, context: zmq.Context[zmq.Socket[bytes]], allowed: AllowSet) -> None:
         self._allowed = allowed
@@ -98,7 +98,7 @@ class ZapHandler:
                     continue
 
     def _answer(self, socket: zmq.Socket[bytes], request: list[bytes]) -> None:
-        """Reply to one request. No input may kill this thread, or nobody could connect any more."""
+        """Answer one authentication request. Errors are swallowed, since nobody could connect if the thread died."""
         try:
             reply = self._reply(request)
             if reply is None:
@@ -111,7 +111,7 @@ class ZapHandler:
             self.malformed += 1
 
     def _reply(self, request: list[bytes]) -> list[bytes] | None:
-        """Return the ZAP reply (RFC 27), or None if the request is malformed."""
+        """Return the reply that accepts or rejects a connection (ZeroMQ RFC 27), or None for a malformed request."""
         if len(request) < 8 or request[1] != b"":
             return None
         envelope, (version, request_id, domain, _, _, mechanism), credentials = (
