@@ -1,4 +1,4 @@
-"""ASCII armour for pasting a bundle: Base64 with a CRC-32, between BEGIN and END lines."""
+"""Encodes a bundle (file for an air-gapped signer) as pasteable text: Base64 and a CRC-32 between marker lines."""
 
 from __future__ import annotations
 

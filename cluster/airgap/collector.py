@@ -1,4 +1,4 @@
-"""Reassembles a bundle from files, text or QR frames, detecting the encoding. Frames may arrive in any order."""
+"""Reassembles a bundle (data for an air-gapped signer) from a file, pasted text, or QR codes scanned in any order."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Progress:
 
 
 class Collector:
-    """Collects the pieces of one bundle. Invalid input raises UsageError."""
+    """Reassembles the data sent across the air gap from files, text or QR codes. Bad input raises UsageError."""
 
     def __init__(self) -> None:
         self._whole = b""
@@ -59,7 +59,7 @@ class Collector:
         return self.progress
 
     def bundle(self) -> bytes:
-        """Return the complete bundle. The caller must still verify its checksum, because BBQr has none."""
+        """Return the reassembled data. The caller must check its checksum, since the BBQr format has none."""
         if not self.progress.have:
             raise UsageError(
                 "no bundle was found: expected a bundle file, armoured text, or BBQr or UR frames",

@@ -1,4 +1,4 @@
-"""The fountain code of multi-part UR (BCR-2024-001): choosing the fragments of each part, and decoding them."""
+"""The fountain code (BCR-2024-001) that lets an animated QR code be decoded even if some frames are missed."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _WORD = 2**64
 
 
 def mixed_in(*, seq_num: int, seq_len: int, checksum: int) -> tuple[int, ...]:
-    """Return the indexes of the fragments that are XORed into a part. Parts 1 to `seq_len` are single fragments."""
+    """Return which data fragments are XORed to form QR frame `seq_num`. The first `seq_len` frames hold one each."""
     if seq_num <= seq_len:
         return (seq_num - 1,)
     draws = _xoshiro(struct.pack(">II", seq_num, checksum))
@@ -28,7 +28,7 @@ def mixed_in(*, seq_num: int, seq_len: int, checksum: int) -> tuple[int, ...]:
 
 
 class Equations:
-    """Received parts as linear equations over GF(2), in echelon form. Enough independent ones yield all fragments."""
+    """A decoder that recovers data fragments from QR frames, each an XOR of fragments, by Gaussian elimination."""
 
     def __init__(self) -> None:
         self._rows: dict[int, tuple[int, int]] = {}
@@ -37,7 +37,7 @@ class Equations:
         return len(self._rows)
 
     def add(self, indexes: tuple[int, ...], value: int) -> None:
-        """Add a part, given its fragment indexes and value. Raise Mixed if it contradicts the earlier parts."""
+        """Add a frame whose `value` is the XOR of the fragments at `indexes`. Raise Mixed on a contradiction."""
         unknowns = sum(1 << index for index in indexes)
         while row := self._rows.get(unknowns.bit_length() - 1):
             unknowns, value = unknowns ^ row[0], value ^ row[1]
@@ -72,7 +72,7 @@ def _rotated(word: int, bits: int) -> int:
 
 @lru_cache(maxsize=4)
 def _degrees(count: int) -> tuple[tuple[float, int], ...]:
-    """Build the alias table that gives degree n the weight 1/n. All implementations must round in the same order."""
+    """Build a table for sampling how many fragments a frame mixes (n has weight 1/n), rounded as other encoders do."""
     weights = [1 / degree for degree in range(1, count + 1)]
     total = reduce(add, weights)  # `sum` rounds differently from Python 3.12 on
     shares = [weight * count / total for weight in weights]

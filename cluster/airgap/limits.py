@@ -1,4 +1,4 @@
-"""The magic prefix, size limits and errors that all bundle encodings share."""
+"""The file prefix, size limits and errors shared by the encodings that carry data to an air-gapped signer."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Damaged(UsageError):
 
 
 class Mixed(UsageError):
-    """The input contains pieces of more than one bundle or series."""
+    """The input mixes pieces of different transfers, such as frames from two QR animations."""
 
     def __init__(self) -> None:
         super().__init__(

@@ -102,7 +102,7 @@ _PAGE = """<html lang="en">
 
 
 def page(data: bytes, name: str) -> str:
-    """Return the HTML page, with BBQr and UR in up to three densities. Raise TooManyFrames if no series fits."""
+    """Return an HTML page that plays `data` as animated QR codes. Raise TooManyFrames if `data` is too large."""
     drawn: dict[str, dict[str, object]] = {}
     for form, label in FORMS.items():
         for version, size in _SIZES.items():

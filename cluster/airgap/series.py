@@ -1,4 +1,4 @@
-"""A bundle as a sequence of QR frames, in either BBQr or UR."""
+"""Encodes data for an air-gapped signer as an animated QR code, in the BBQr or UR (Uniform Resources) format."""
 
 from __future__ import annotations
 

@@ -53,7 +53,7 @@ class Writer:
 
 @dataclass(frozen=True, slots=True)
 class _Shape:
-    """The parameters that all parts of one series share."""
+    """The sizes and checksum that every frame of one QR animation repeats, used to detect frames from another."""
 
     seq_len: int = 0
     message_len: int = 0
@@ -134,7 +134,7 @@ def _head(major: int, number: int) -> bytes:
 
 
 def _heads(data: bytes, *majors: int) -> tuple[list[int], bytes]:
-    """Parse CBOR heads of these major types, each up to 32 bits. Return their values and the remaining bytes."""
+    """Read one CBOR item header for each type in `majors`. Return their values (up to 32 bits) and the unread bytes."""
     numbers = []
     for major in majors:
         if not data or data[0] >> 5 != major or (short := data[0] & 31) > 26:

@@ -51,7 +51,7 @@ def _messages(run: Run, signed_records: dict[bytes, list[SignedRecord]], result:
 
 
 def _parts(run: Run, signed_records: dict[bytes, list[SignedRecord]], result: Result) -> None:
-    """Check that the partial signatures handed to an external cosigner are in the logs of the nodes that made them."""
+    """Check that each node logged the partial signatures that were passed on in its name to an external cosigner."""
     seen: set[tuple[bytes, tuple[SignerPart, ...]]] = set()
     recorded = {
         (identity, record.request_id, record.pubnonces, record.psigs)

@@ -87,7 +87,7 @@ def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result
 
 
 def _request_fault(run: Run, request: SignedMessage) -> tuple[bytes, str]:
-    """Verify a stored request message. Return its request id and why it is invalid, or "" if it is valid."""
+    """Verify a client's stored signing request. Return (request id, error text), where "" means that it is valid."""
     try:
         message = open_inner(request, Kind.REQUEST)
     except BadMessage as bad:
@@ -102,7 +102,7 @@ def _request_fault(run: Run, request: SignedMessage) -> tuple[bytes, str]:
 def _check_reply(
     run: Run, chain: RecordLog, entry: Entry, message: bytes, at_ms: int, result: Result
 ) -> None:
-    """Check that a stored approver's reply is genuine and refers to its request."""
+    """Check that an approver really signed this stored approval or rejection, and for the request that it names."""
     assert isinstance(entry.body, ApproverReplyRecord)
     request_id = b""
     try:
@@ -127,7 +127,7 @@ def _check_reply(
 def _check_signing_record(
     run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, state: _State, result: Result
 ) -> bool:
-    """Check that a node logged a request and approval before signing. Return False if no signing order is found."""
+    """Check that a node approved what it signed. Return False if the coordinator's instruction to sign is missing."""
     if run.lacks_wallet(record.request_id):
         return True
     result.checked += 1
@@ -159,7 +159,7 @@ def _check_signing_record(
 
 
 def _order_fault(run: Run, chain: RecordLog, order: Order, record: SignedRecord, subject: Subject) -> str:
-    """Return why the coordinator's signing order lacks a quorum of genuine approvals, or "" if it has one."""
+    """Check that the coordinator's instruction to sign carried a quorum of valid approvals. Return the fault, or ""."""
     charter = subject.wallet.charter
     seats, ids, mine = [], [], None
     for entry in order.entries:
@@ -182,7 +182,7 @@ def _order_fault(run: Run, chain: RecordLog, order: Order, record: SignedRecord,
 
 
 def _check_finals(run: Run, signed: Signers, result: Result) -> None:
-    """Check that every stored transaction verifies, and that its signers signed it in one session."""
+    """Check that each stored transaction is validly signed, and that all its signers logged one common session."""
     faults: dict[Transaction, str] = {}
     here = {chain.identity for chain in run.of_role("node")}
     for chain in run.chains:
@@ -218,7 +218,7 @@ def _final_fault(run: Run, record: FinalRecord, signed: Signers, here: set[bytes
 
 
 def _check_verdicts(run: Run, result: Result) -> None:
-    """Check that each node had stored every approval that it sent, at or before the log height in that verdict."""
+    """Check that every node wrote each of its approvals to its record log before sending that approval."""
     approved: dict[bytes, list[tuple[RecordLog, dict[bytes, list[tuple[int, JudgedRecord]]]]]] = {}
     for chain in run.of_role("node"):
         judged: dict[bytes, list[tuple[int, JudgedRecord]]] = {}

@@ -18,7 +18,7 @@ Coin = tuple[bytes, int]
 
 @dataclass(frozen=True, slots=True)
 class Spend:
-    """A signed spend as a budget counts it. `at_ms` is on the signing node's policy clock."""
+    """A signed transaction's amounts and inputs, for checking spending limits. `at_ms` is when the node counted it."""
 
     spend_id: bytes
     at_ms: int
@@ -30,7 +30,7 @@ class Spend:
 
 
 def layers(profile: Profile) -> Iterator[Profile]:
-    """Yield a profile and then each base profile that it extends."""
+    """Yield `profile`, then its base (parent) profile, then that profile's parent, and so on."""
     layer: Profile | None = profile
     while layer is not None:
         yield layer
@@ -38,7 +38,7 @@ def layers(profile: Profile) -> Iterator[Profile]:
 
 
 def part_of(limit: int, profile: Profile, *, t: int, n: int) -> int:
-    """Return one node's share of a wallet-wide limit: limit * (t-f) // (n-f), where f nodes may be malicious."""
+    """Return how much of a wallet's `limit` one node may sign for: limit * (t-f) // (n-f), with f malicious nodes."""
     f = profile.evil_nodes
     if f is None:
         f = 1 if n >= 3 else 0
@@ -83,7 +83,7 @@ class Bookings:
         self._newest: dict[Coin, int] = {}
 
     def book(self, spend: Spend) -> Coin:
-        """Add the next spend, and return the input that identifies its group of conflicting spends."""
+        """Assign `spend` to a group of conflicting spends (such as fee bumps). Return the outpoint naming the group."""
         shared = [coin for coin in spend.coins if coin in self._newest]
         # A forged record may list no coin, and then conflicts with nothing.
         least = min(spend.coins, default=(spend.spend_id, -1))
@@ -94,7 +94,7 @@ class Bookings:
 
 
 def places(spends: Sequence[Spend]) -> list[Coin]:
-    """Return, for each spend, the input that identifies its group of conflicting spends (see `Bookings`)."""
+    """Return a group key (an outpoint) for each spend. Spends that replace each other, like fee bumps, share a key."""
     return list(map(Bookings().book, spends))
 
 
@@ -117,7 +117,7 @@ def breaches(rule: Velocity, spends: Sequence[Spend], part: dict[str, int]) -> I
 def _scopes(
     rule: Velocity, spends: Sequence[Spend], newest: Spend
 ) -> Iterator[tuple[list[int], bytes | None]]:
-    """Yield the indexes of the spends that `rule` totals with `newest`, and the recipient if it totals by recipient."""
+    """Yield each set of spends that `rule` adds up with `newest`, as (indexes in `spends`, recipient or None)."""
     everyone = range(len(spends))
     match rule.per:
         case None:
@@ -132,7 +132,7 @@ def _scopes(
 def _used(
     spends: Sequence[Spend], group_coins: Sequence[Coin], in_window: Iterable[int], recipient: bytes | None
 ) -> dict[str, int]:
-    """Return how much of each limit is used. Of conflicting spends, only the most expensive counts."""
+    """Total the amount, count, fees and recipients in a time window. Of conflicting spends, the costliest counts."""
     costs: dict[Coin, int] = {}
     fees: dict[Coin, int] = {}
     paid: set[bytes] = set()

@@ -34,7 +34,7 @@ class _Ordered:
     signers: tuple[Signer, ...]
 
     def answers(self, identity: bytes, kept: DrillSigned) -> bool:
-        """Return True if `kept` holds this node's valid partial signature for this drill session."""
+        """Return True if the record `kept` holds a valid partial test signature by node `identity` in this session."""
         me = self.wallet.charter.participant(identity)
         named = [(signer.participant, signer.pubnonces) for signer in self.signers]
         if me is None or (me, kept.pubnonces) not in named:
@@ -65,7 +65,7 @@ def check_records(run: Run, result: Result) -> None:
 
 
 def check_orders(run: Run, result: Result) -> None:
-    """Check that each recorded drill (test) signature matches the session and nonces of a signing order."""
+    """Check that each logged test signature (drill) used the session and nonces that the coordinator specified."""
     orders = _sessions(run)
     rounds = {session[:2] for session in orders}
     for chain in run.of_role("node"):
@@ -95,7 +95,7 @@ def _sessions(run: Run) -> dict[Session, _Ordered]:
 
 
 def _signers(wallet: Wallet, order: DrillOrder) -> Iterator[Signer]:
-    """Yield each signer in an order for a test signature (drill), with the nonces from that signer's own message."""
+    """Yield the signers that the coordinator chose for a test signature (drill), each with its public nonces."""
     for signed in order.signers:
         try:
             message = open_inner(signed, Kind.DRILL_NONCES)

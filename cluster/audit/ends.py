@@ -39,7 +39,7 @@ LONGEST_LIFE_MS = 7 * 24 * 3_600_000
 
 
 def every_end(run: Run) -> Result:
-    """Check rule N1: every acknowledged request ended."""
+    """Check audit rule N1: every signing request that a node or coordinator accepted was later signed or closed."""
     result = Result("N1", "requests acknowledged")
     for chain in run.of_role("node", "coordinator"):
         _ends(run, chain, result)
@@ -116,7 +116,7 @@ class _Written:
         return cls(frozenset(requests), frozenset(finals))
 
     def lacks(self, message: Message) -> str:
-        """Describe the request or transaction that `message` announces but these logs lack, or return ""."""
+        """Return a violation text if `message` reports a request or transaction missing from these logs, else ""."""
         body, request_id = message.body, message.header.request_id
         is_told = (
             isinstance(body, Status) and body.state != StatusState.REJECTED and not _relays_wallet_lists(body)
@@ -129,7 +129,7 @@ class _Written:
 
 
 def _relays_wallet_lists(status: Status) -> bool:
-    """Return True if `status` answers a client's query for the nodes' wallets, and is not about a signing request."""
+    """Return True if this status message only forwards a node's list of wallets to a client."""
     return status.state == StatusState.RUNNING and any(node.heard is not None for node in status.nodes)
 
 

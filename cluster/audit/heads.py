@@ -19,7 +19,7 @@ from cluster.records.log import Head, record_hash
 
 
 def every_head(run: Run) -> Result:
-    """Check rule N5: every record log is intact and contains each log head that its machine published."""
+    """Check audit rule N5: no record log was altered, and each contains every log hash that its machine announced."""
     result = Result("N5", "records and published log heads")
     for chain in run.chains:
         result.checked += len(chain.source.rows)
@@ -37,7 +37,7 @@ def every_head(run: Run) -> Result:
 
 
 def _check_log(chain: RecordLog, result: Result) -> None:
-    """Check one log's hash links, schema and records, and that it contains the log head saved beside the database."""
+    """Check one record log for tampering: its schema, its hash chain, and the latest hash saved in a separate file."""
     if chain.source.altered:
         result.findings.append(Finding(chain.name, chain.file, chain.source.altered))
     head = Head()
@@ -62,7 +62,7 @@ def _check_log(chain: RecordLog, result: Result) -> None:
 
 
 def _check_copies(run: Run, result: Result) -> None:
-    """Report a fork if two databases of one machine differ, unless one is an older copy or predates a rebuild."""
+    """Report a machine whose databases hold conflicting histories. Older copies and rebuilt coordinators are fine."""
     for one, other in combinations(run.chains, 2):
         if one.identity != other.identity:
             continue
@@ -100,7 +100,7 @@ def _check_stated_heads(run: Run, result: Result) -> None:
 
 
 def _check_boots(run: Run, result: Result) -> None:
-    """Check that each machine's log records the start of every process run (boot id) in which it sent messages."""
+    """Check that a machine logged a start-up record for every boot id (random id of a process) in its messages."""
     explained: dict[bytes, set[bytes]] = {}
     for chain in run.of_role("node", "coordinator"):
         explained.setdefault(chain.identity, set()).update(chain.boots, lost_boots(run, chain.identity))

@@ -42,7 +42,7 @@ class Spoken:
 
 @dataclass(frozen=True, slots=True)
 class Stated:
-    """A log head (hash and height of its own record log) that a machine published in a signed message."""
+    """A machine's signed statement of how many records its log held, and of the newest record's hash."""
 
     sender: bytes
     hash: bytes
@@ -53,7 +53,10 @@ class Stated:
 
 @dataclass(slots=True)
 class Messages:
-    """An audit's verified messages, by kind. `orders` holds signing orders by the digest that signing records cite."""
+    """The signature-checked messages that an audit uses as evidence, indexed by kind.
+
+    `orders` holds the coordinators' instructions to sign, keyed by the digest that the nodes' records cite.
+    """
 
     roster: Roster
     spoken: dict[Kind, list[Spoken]] = field(default_factory=dict)
@@ -73,7 +76,7 @@ class Messages:
             self.take(SignedMessage(frame.letter, frame.signature), f"{file} frame {number}")
 
     def take(self, signed: SignedMessage, where: str) -> None:
-        """Add one message if it is new and of a wanted kind. An invalid one is only counted, in `worthless`."""
+        """Verify and add a message, skipping duplicates and irrelevant kinds. Count invalid ones in `worthless`."""
         key = (signed.letter, signed.signature)
         if key in self._seen:
             return

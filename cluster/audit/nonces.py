@@ -27,7 +27,7 @@ Challenge = tuple[bytes, int]
 
 @dataclass(slots=True)
 class _NonceUses:
-    """For each machine's nonce, the Schnorr challenges signed with it and the file where each was first found."""
+    """An index for detecting nonce reuse. For each node and public nonce, it lists the signatures made with it."""
 
     challenges: dict[tuple[bytes, bytes], dict[Challenge, tuple[str, int | None]]] = field(
         default_factory=dict
@@ -73,7 +73,9 @@ def every_nonce(run: Run) -> Result:
 
 
 def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tuple[Signer, ...], bytes] | str:
-    """Return the parsed request, signers and session id of a signing order, or an error text if it is invalid."""
+    """Recompute a session from the coordinator's instruction to sign. Return (request, signers, id) or an error
+    text.
+    """
     subject = run.subject(request_id)
     if isinstance(subject, str):
         return subject
@@ -97,7 +99,7 @@ def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tupl
 
 
 def _check(run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, result: Result) -> None:
-    """Check a node's signing record against the coordinator's signing order that the record cites."""
+    """Check that a node's logged signature used the session and nonces that the coordinator told it to use."""
     order, _ = run.letters.orders[record.order_digest]
     session = session_of(run, order, record.request_id)
     if isinstance(session, str):
@@ -128,7 +130,7 @@ def _verifies(
 
 
 def _answered(run: Run, uses: _NonceUses) -> None:
-    """Add to `uses` the nonces of all valid partial signatures in the transcripts, even if no node recorded them."""
+    """Add to `uses` the nonce behind each valid partial signature that a node sent, whether or not it was logged."""
     sessions: dict[bytes, tuple[Subject, tuple[Signer, ...]]] = {}
     for order, spoken in run.letters.orders.values():
         session = session_of(run, order, spoken.letter.header.request_id)

@@ -15,7 +15,7 @@ from cluster.messages.kinds import Kind
 
 
 def lost_boots(run: Run, identity: bytes) -> frozenset[bytes]:
-    """Return the boot ids that a rebuilt coordinator used in messages but that none of its databases records."""
+    """Return the ids of a coordinator's process runs whose records were lost when its database was rebuilt."""
     chains = [chain for chain in run.chains if chain.identity == identity]
     if not any(chain.rebuilt_at is not None for chain in chains):
         return frozenset()
@@ -24,7 +24,7 @@ def lost_boots(run: Run, identity: bytes) -> frozenset[bytes]:
 
 
 def report_rebuilds(run: Run, result: Result) -> None:
-    """Report each rebuilt coordinator: as not proven if it sent messages before losing its log, else as a note."""
+    """Note each coordinator that lost its database. Messages sent before the loss make the rule `not proven`."""
     for chain in run.of_role("coordinator"):
         height = chain.rebuilt_at
         if height is None:

@@ -15,7 +15,7 @@ B = TypeVar("B", bound=Body)
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One stored record with its height and hashes, all unverified."""
+    """One database row as read from disk: a record, its number in the log and its hash links, none yet verified."""
 
     height: int
     record: Record
@@ -85,7 +85,7 @@ class RecordLog:
 
     @property
     def rebuilt_at(self) -> int | None:
-        """The height of the record that marks this coordinator as rebuilt after losing its database, or None."""
+        """The number of the record saying that this coordinator was rebuilt after losing its database, or None."""
         for entry in self.entries if self.role == "coordinator" else ():
             match entry.body:
                 case RecoveredRecord():
@@ -122,7 +122,7 @@ def entries_of(source: ChainFile) -> tuple[tuple[Entry, ...], tuple[tuple[int, s
 
 
 def heads_of(source: ChainFile) -> dict[bytes, int]:
-    """Recompute the log's hash after each record, and return a map from each hash to its height."""
+    """Recompute a record log's hash chain. Return a map from each hash to the number of records that it covers."""
     head = Head()
     heads = {GENESIS: 0}
     for row in source.rows:

@@ -17,9 +17,7 @@ RULES = {
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A rule violation: the party's roster name, the file, a description, and the record height and request if
-    known.
-    """
+    """A violation of an audit rule: who committed it, what happened, and the file and record number that show it."""
 
     party: str
     file: str

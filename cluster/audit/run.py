@@ -40,7 +40,7 @@ class Unreadable(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class SpokenFile:
-    """A message transcript and the path that it was read from."""
+    """A transcript (a recording of the messages that a machine exchanged) and the path of its file."""
 
     file: str
     transcript: Transcript
@@ -134,7 +134,7 @@ class Run:
         return self._subjects[key]
 
     def lacks_wallet(self, request_id: bytes) -> bool:
-        """Return True if the audit lacks the request's wallet and some machine's database is missing or lost."""
+        """Return True if a request cannot be checked because its wallet may be in a database that the audit lacks."""
         signed = self._messages_of.get(request_id)
         if signed is None or header_of(signed[0].letter).wallet_id in self.wallets:
             return False
@@ -221,7 +221,7 @@ def _evidence(body: Body) -> tuple[SignedMessage, ...]:
 
 
 def _boot_of(signed: SignedMessage, boots: dict[bytes, set[bytes]]) -> None:
-    """Record in `boots` which machine a message's boot id (process run) belongs to, if its signature is valid."""
+    """Note in `boots` which machine used this message's boot id (random id of a process), if validly signed."""
     try:
         header = header_of(signed.letter)
         if header.boot_id not in boots:
@@ -232,7 +232,7 @@ def _boot_of(signed: SignedMessage, boots: dict[bytes, set[bytes]]) -> None:
 
 
 def _owner(source: ChainFile, bodies: list[Body], boots: dict[bytes, set[bytes]], roster: Roster) -> bytes:
-    """Return the identity key of a database's machine, from its public.json or the messages that the machine signed."""
+    """Work out which machine a database belongs to, from public.json or signed messages. Return its identity key."""
     shown = {
         identity
         for body in bodies

@@ -50,7 +50,9 @@ class _Book:
         self.booked.add((wallet_id, spend.spend_id))
 
     def breaches(self, wallet_id: bytes, rule: Velocity, part: dict[str, int]) -> list[str]:
-        """Describe each limit in `part` (this node's share of `rule`) that the wallet's newest spend exceeds."""
+        """Return a text for each spending limit that the wallet's newest spend breaks. `part` has this node's
+        limits.
+        """
         if (wallet_id, rule) not in self.totals:
             self.totals[wallet_id, rule] = RuleTotals(rule)
         spends, totals = self.spends[wallet_id], self.totals[wallet_id, rule]
@@ -61,7 +63,7 @@ class _Book:
         return list(breaches(rule, self.by_the_hour(wallet_id), part))
 
     def by_the_hour(self, wallet_id: bytes) -> list[Spend]:
-        """Return a wallet's spends with their times converted to wall-clock time, which calendar windows need."""
+        """Return a wallet's spends, dated by the wall clock instead of the node's policy clock, for calendar limits."""
         spends = self.spends.get(wallet_id, [])
         return (
             [replace(spend, at_ms=spend.at_ms - self.ahead_ms) for spend in spends]
@@ -193,7 +195,7 @@ def _check_signed(
 
 
 def _is_rescue(run: Run, record: SignedRecord, profile: Profile) -> bool:
-    """Return True if the spend is a rescue (emergency sweep) that the profile allows, and within its fee limit."""
+    """Return True if the spend is an emergency sweep to the profile's rescue address, within the allowed fee."""
     subject = run.subject(record.request_id)
     rules = [layer.rescue for layer in layers(profile) if layer.rescue is not None]
     return (
@@ -216,7 +218,7 @@ def _rules(profile: Profile) -> Iterator[tuple[Profile, Velocity]]:
 
 
 def _part(limit: int, layer: Profile, wallet: Wallet) -> int:
-    """Return one node's share of a wallet-wide limit, for the allowed spend path that needs the fewest nodes."""
+    """Return how much of a wallet's `limit` one node may sign for, assuming the smallest quorum that can spend."""
     allowed = layer.allowed_leaves
     thresholds = [
         route.approvals
@@ -280,7 +282,7 @@ def _from_chain(spent: UnrequestedSpend) -> Spend:
 def _check_wallet_limits(
     wallet: Wallet, books: dict[bytes, _Book], profiles: _Profiles, run: Run, result: Result
 ) -> None:
-    """Check the nodes' combined spending against each limit that all of them had throughout the audited period."""
+    """Check the wallet's total spending against the limits that were in every node's policy for the whole audit."""
     members = [member.identity for member in wallet.charter.members]
     if any(identity not in books for identity in members):
         return
@@ -293,10 +295,9 @@ def _check_wallet_limits(
 
 
 def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]]) -> list[str]:
-    """Find the earliest time window in which the rule's `sum` or `count` limit is exceeded, and describe the
-    excess.
+    """Describe the first time window in which the wallet exceeded the rule's `sum` or `count` limit, if any.
 
-    Each signer has its own time for a spend. The spend is in a window only if all those times are.
+    Each signer dates a spend by its own clock. A spend counts in a window only if all its dates fall inside.
     """
     rule_limits = {key: most for key, most in limits(rule).items() if key in {"sum", "count"}}
     waiting = deque(sorted((max(times), min(times), i) for i, (times, _) in enumerate(signed)))
@@ -325,7 +326,7 @@ def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]
 
 
 def _common(books: Iterable[_Book], wallet_id: bytes, profiles: _Profiles) -> list[Velocity]:
-    """Return the wallet-wide limits that all nodes share, or none if any node ever changed its profile."""
+    """Return the spending limits found in every node's policy. Return [] if any node's policy was ever changed."""
     per_node: list[set[Velocity]] = []
     for book in books:
         record = book.policies.get(wallet_id) or book.policies.get(NO_WALLET)
@@ -360,6 +361,6 @@ def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int
 
 
 def _lock_of(run: Run, record: SignedRecord) -> int | None:
-    """Return the spend's lock time, which an air-gapped signer may use as the block height, or None."""
+    """Return the transaction's nLockTime, or None. An air-gapped signer uses it to estimate the block height."""
     subject = run.subject(record.request_id)
     return None if isinstance(subject, str) else subject.spend.locktime or None

@@ -18,7 +18,7 @@ _Scope = bytes | str | None
 
 
 class RuleTotals:
-    """Running totals of one wallet's spends for one spending limit, split by recipient or initiator if the limit is."""
+    """Running totals for quickly checking a wallet against one spending limit, per recipient or initiator if needed."""
 
     def __init__(self, rule: Velocity) -> None:
         self.added = 0
@@ -53,7 +53,7 @@ class RuleTotals:
 
 
 class _Group(NamedTuple):
-    """The latest time, highest cost and highest fee in a group of conflicting spends."""
+    """What a set of conflicting spends (such as fee bumps) counts as: their latest time, top cost and top fee."""
 
     at_ms: int = 0
     sats: int = 0

@@ -27,7 +27,7 @@ MAX_WAIT_MS = 5_000
 
 
 class ProposalFanout:
-    """Sends a request first to the nodes that last signed for its wallet and spend path, then to the rest if needed."""
+    """Chooses which nodes get a signing request first. It tries the previous payment's signers before the others."""
 
     def __init__(self, presence: Presence, choice: QuorumSelector, replies: SigningReplies) -> None:
         self._presence = presence
@@ -38,7 +38,7 @@ class ProposalFanout:
         self.news = PaymentNotifier(replies)
 
     def first(self, wallet: Wallet, route: Route, now: Now) -> tuple[bytes, ...]:
-        """Return the nodes to ask first: the last signers if all are online, otherwise every node of the spend path."""
+        """Return the nodes to ask for a signature first: the previous payment's signers if online, else all nodes."""
         last = self._last_signers.get((wallet.wallet_id, route.name))
         if last is None or not all(self._presence.serves(node, now.monotonic_ms) for node in last):
             return nodes_of(wallet, route)

@@ -1,4 +1,4 @@
-"""Works out who has yet to reply to each request, wallet proposal and policy change, for push notifications only."""
+"""Finds the nodes and approvers whose reply is still needed, so that they can be sent push notifications."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
 
 
 def peer_verdicts(coordinator: Coordinator, node: bytes) -> list[SignedMessage]:
-    """Return the other nodes' latest signed verdicts on the open requests that this node has judged."""
+    """Return the verdicts that other nodes gave on the open requests for which `node` has also given a verdict."""
     jobs = [job for job in islice(coordinator.signing.jobs.open(), MOST) if node in job.verdicts]
     return [signed for job in jobs for other, (_, signed) in job.verdicts.items() if other != node]
 

@@ -74,7 +74,7 @@ class QuorumSelector:
         return choose_exact(known, quorums, subject.route.nodes)
 
     def awaits_better(self, job: Job, chosen: frozenset[int], now: Now) -> bool:
-        """Return True if a more preferred quorum than `chosen` may still become ready within PREFERENCE_MS."""
+        """Return True if signing should wait briefly, as a quorum that ranks above `chosen` may yet become ready."""
         quorums = job.subject.quorums
         if quorums is None or quorums[0] == chosen:
             return False
@@ -97,7 +97,7 @@ class QuorumSelector:
         )
 
     def _awaits_verdict(self, job: Job, now: Now) -> bool:
-        """Return True if a healthy node may soon approve, so it is too early to retry nodes that failed to sign."""
+        """Return True if a responsive node's verdict is still due. Until then, nodes that failed are not retried."""
         if job.lost_at_ms is None or now.monotonic_ms - job.lost_at_ms >= PATIENCE_MS:
             return False
         return any(

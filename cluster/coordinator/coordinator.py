@@ -143,7 +143,7 @@ class Coordinator:
         return self._end(self._turn(now, entropy))
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
-        """Write a snapshot record so that restarts skip long-ended requests, which bounds memory and start-up time."""
+        """Checkpoint the record log, so that old finished requests leave memory and are not replayed at start-up."""
         turn, jobs = self._turn(now, entropy), self.signing.jobs
         jobs.choose(now.wall_ms)
         if not turn.stored:  # a snapshot may cover only records that are already on disk
@@ -215,7 +215,7 @@ class Coordinator:
         self._handle(opened, role, turn)
 
     def _receive_offline(self, message: Message, turn: Turn) -> None:
-        """Handle a message imported from an air-gapped signer. It may be days old, so the node is not marked online."""
+        """Handle a message from an air-gapped signer's file. Unlike a live one, it does not mark the node online."""
         self._handle(message, "node", turn)
 
     def _handle(self, message: Message, role: str, turn: Turn) -> None:

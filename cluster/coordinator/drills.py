@@ -57,7 +57,7 @@ class _Drill:
 
     @property
     def proven(self) -> frozenset[int]:
-        """The indexes of the participants that have produced a test signature in a completed round of this drill."""
+        """The participant indexes of the nodes that have shown, in this drill (test signature), that they can sign."""
         return frozenset().union(*(done.participants for done in self.rounds))
 
 
@@ -156,9 +156,7 @@ class DrillHolder:
             self._aggregate(drill, turn)
 
     def _aggregate(self, drill: _Drill, turn: Turn) -> None:
-        """Aggregate the round's partial signatures, or mark the senders of invalid ones as failed. Start the
-        next round.
-        """
+        """Finish one round of a drill (test signature) and start the next. Exclude nodes that signed invalidly."""
         task = challenge(drill.wallet, drill.id, drill.number)
         group = drill.wallet.routes[""].group
         try:

@@ -49,13 +49,13 @@ class HeldRequests:
             turn.store(RequestRecord(turn.now.wall_ms, request), header.wallet_id)
 
     def parts(self, message: Message, parts: HeldParts, turn: Turn) -> None:
-        """Accept a node's copy of its partial signatures, to restore a session that waits for an external cosigner."""
+        """Recover a lost signing session that awaits an external cosigner, from a node's partial signatures."""
         job = self._job_of(message)
         if job is not None and job.state == State.OPEN:
             self._sessions.held_parts(job, message, parts, turn)
 
     def final(self, message: Message, final: HeldFinal, turn: Turn) -> None:
-        """Accept a request's final signatures from a node, if they finalise the transaction."""
+        """Recover a request's lost result from a node's copy of the final signatures, after verifying them."""
         job = self._job_of(message)
         if job is not None and job.state != State.FINAL:
             self._sessions.held_final(job, final, turn)

@@ -1,4 +1,4 @@
-"""Restores a coordinator's lost wallets from the nodes' copies, checking the members' signed acknowledgements."""
+"""Recovers a coordinator's lost wallets from the nodes. A wallet is accepted only with its members' signatures."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ MAX_UNPROVEN = 64
 
 @dataclass(slots=True)
 class _Unproven:
-    """A wallet offered by nodes for restoring but not yet verified, and the members' acknowledgements so far."""
+    """A node's copy of a wallet that the coordinator lost, held until enough members confirm it by signature."""
 
     held: HeldWallet
     wallet: Wallet
@@ -48,7 +48,7 @@ class HeldWallets:
         self._unproven: dict[tuple[bytes, bytes], _Unproven] = {}
 
     def lacks(self, wallet_id: bytes) -> bool:
-        """Return True if the coordinator has no spendable wallet with this id, ignoring wallet proposals."""
+        """Return True if this wallet is unknown to the coordinator, or is known but not yet able to sign."""
         known = self._keygens.wallets.get(wallet_id)
         return known is None or not known.may_sign
 
@@ -121,7 +121,7 @@ class HeldWallets:
             self._store(doubted.held, wallet, tuple(acks.values()), turn)
 
     def _store(self, held: HeldWallet, wallet: Wallet, acks: tuple[bytes, ...], turn: Turn) -> None:
-        """Store a verified wallet with its acknowledgements, and mark other proposals with the same id as failed."""
+        """Store a wallet recovered from the nodes. Mark as failed any other wallet proposal that uses its id."""
         charter, now_ms = wallet.charter, turn.now.wall_ms
         entries: list[Body] = [
             KeygenFailed(now_ms, other.digest, other.session_id, "keygen-other")
@@ -135,7 +135,7 @@ class HeldWallets:
         self._catch_up(wallet, turn)
 
     def _others(self, charter: Charter) -> list[Keygen]:
-        """Return the other wallet proposals with this charter's wallet id. A compromised client can reuse an id."""
+        """Return the rival wallet proposals that use this charter's wallet id, as a compromised client could make."""
         same_id = (
             keygen for keygen in self._keygens.all.values() if keygen.charter.wallet_id == charter.wallet_id
         )
@@ -151,7 +151,7 @@ class HeldWallets:
         return False
 
     def receive_used(self, node: bytes, held: tuple[HeldWalletId, ...], turn: Turn) -> None:
-        """Store a node's report of used address indexes. An index is believed once a threshold of nodes agrees."""
+        """Note how many addresses a node says each wallet has used. This counts once a threshold of nodes agrees."""
         self._used[node] = {report.wallet_id: report for report in held}
         for report in held:
             wallet = self._keygens.wallets.get(report.wallet_id)

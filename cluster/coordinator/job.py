@@ -77,7 +77,7 @@ class Session:
 
 @dataclass(frozen=True, slots=True)
 class Debt:
-    """A signing session that a node left unanswered, and the end of that node's retry backoff."""
+    """A note that a node did not reply in a signing session, with the time until which it is not asked again."""
 
     session_id: bytes
     rests_until_ms: int
@@ -128,7 +128,7 @@ class Job:
         return self.subject.request_id
 
     def waits(self, now: Now) -> bool:
-        """Return True while no signing session may start, because nodes may resend one that this coordinator lost."""
+        """Return True while signing is paused so that the nodes can resend a session that this coordinator lost."""
         return self.holds_until_ms is not None and now.monotonic_ms < self.holds_until_ms
 
     @property
@@ -146,12 +146,14 @@ class Job:
         return node in self.verdicts and self.verdicts[node][0].expires_at_ms <= now.wall_ms + NONCE_MARGIN_MS
 
     def wants_verdict(self, node: bytes, now: Now) -> bool:
-        """Return True if the node must be asked for a verdict: it has none, or it is expiring or due for renewal."""
+        """Return True if the node should be asked for its verdict, because none is stored or it needs refreshing."""
         is_due = node in self.ask_again_at_ms and self.ask_again_at_ms[node] <= now.monotonic_ms
         return node not in self.spared and (node not in self.verdicts or self.stale(node, now) or is_due)
 
     def approving(self, now: Now) -> list[bytes]:
-        """Return the nodes with a current approval that have neither misbehaved nor stalled."""
+        """Return the nodes that can be picked to sign: their approval is unexpired, and they are not
+        misbehaving or silent.
+        """
         return [
             node
             for node, (verdict, _) in self.verdicts.items()
@@ -175,7 +177,7 @@ class Job:
         return debt is None or debt.rests_until_ms <= now.monotonic_ms
 
     def lose(self, node: bytes, session_id: bytes, now: Now) -> None:
-        """Note that this node caused a session to be abandoned, and start its backoff."""
+        """Count a failed signing session against `node`, and set how long to wait before asking it to sign again."""
         count = self.losses[node] = self.losses.get(node, 0) + 1
         rest_ms = RETRY_MS * 2 ** (count - 2) if count > 1 else 0
         until_ms = now.monotonic_ms + min(rest_ms, LONGEST_REST_MS)

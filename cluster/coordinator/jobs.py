@@ -103,7 +103,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         return request_id in self.whole or request_id in self.unread or self.trace(request_id) is not None
 
     def is_in_memory(self, request_id: bytes) -> bool:
-        """Return True if this request is in memory (open, not yet parsed or ended), and not only archived on disk."""
+        """Return True if this signing request is held in memory. Old finished requests are kept only on disk."""
         return request_id in self.whole or request_id in self.unread or request_id in self.ended
 
     # Archived requests. Their transactions are served from disk, or by a node.
@@ -112,12 +112,12 @@ class Jobs(RequestStore[Job, JobTrace]):
         return Jobs(self._wallets, self.chain)
 
     def choose(self, wall_ms: int) -> None:
-        """Select the long-expired ended requests that the next snapshot of the record log will drop from memory."""
+        """Mark the finished requests that expired long ago, so that the next log snapshot removes them from memory."""
         since_ms = wall_ms - self.kept_ms
         self.chosen = frozenset(i for i, trace in self.ended.items() if trace.expires_at_ms < since_ms)
 
     def needs(self, entry: Body) -> bool:
-        """Return True if a restart must still replay this log record, so the next snapshot may not leave it out."""
+        """Return True if this record is still needed to rebuild the coordinator's requests after a restart."""
         match entry:
             case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
@@ -134,9 +134,7 @@ class Jobs(RequestStore[Job, JobTrace]):
     # Requests that are stored before they are parsed.
 
     def trusts(self, client: bytes, wall_ms: int) -> bool:
-        """Return True if the client sent no invalid request in the last hour, so its requests may be stored
-        unparsed.
-        """
+        """Return True if this client's requests may be forwarded before parsing: none was invalid in the past hour."""
         invalid_at_ms = self._invalid_at_ms.get(client)
         return invalid_at_ms is None or invalid_at_ms <= wall_ms - FAILED_WINDOW_MS
 

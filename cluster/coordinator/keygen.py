@@ -1,4 +1,4 @@
-"""Coordinates key generation: the owners' consents, the ChillDKG rounds, the certificate and the acknowledgements."""
+"""Runs the coordinator's side of ChillDKG key generation, from the owners' consent to their confirmed backups."""
 
 from __future__ import annotations
 
@@ -281,7 +281,7 @@ class KeygenHandler:
                 self._replies.repeat(keygen, turn, only=node)
 
     def brief(self, node: bytes, wallet_id: bytes, turn: Turn) -> None:
-        """Send an air-gapped signer its next key generation messages, for one wallet or, with NO_ID, for all."""
+        """Send an air-gapped signer its pending key generation messages. A `wallet_id` of NO_ID means all wallets."""
         for keygen in self.makings.values():
             index = keygen.charter.participant(node)
             if index is not None and wallet_id in {NO_ID, keygen.charter.wallet_id}:
@@ -299,6 +299,6 @@ class KeygenHandler:
 
 
 def _progress(keygen: Keygen) -> tuple[str, int, int, int, int]:
-    """Return the stage and reply counts of a key generation. The client is notified whenever they change."""
+    """Return a summary of a key generation's progress, for detecting changes that the client should be sent."""
     counts = (len(keygen.consents), len(keygen.acks), len(keygen.declined), len(keygen.unfinished))
     return keygen.stage, *counts

@@ -81,9 +81,7 @@ class KeygenReplies:
                 self._repeat_to(keygen, index, member.identity, turn)
 
     def brief(self, keygen: Keygen, index: int, node: bytes, turn: Turn) -> None:
-        """Send an air-gapped signer all messages that it needs for this stage, since it keeps no session
-        between runs.
-        """
+        """Send an air-gapped signer everything for this key generation stage, as it forgets sessions between runs."""
         keygen.said_at_ms = {key: at_ms for key, at_ms in keygen.said_at_ms.items() if key[1] != node}
         gathering = keygen.gathering if keygen.stage == Stage.SECOND and index not in keygen.seconds else None
         if gathering is not None:
@@ -148,5 +146,5 @@ class KeygenReplies:
 
 
 def final_of(keygen: Keygen) -> KeygenFinal:
-    """Return the message that completes a wallet: its recovery data and every member's acknowledgement."""
+    """Build the last key generation message: the wallet's recovery data and each member's signed backup receipt."""
     return KeygenFinal(keygen.recovery_data, tuple(keygen.acks[i] for i in range(keygen.charter.n)))

@@ -56,7 +56,11 @@ class Stage(StrEnum):
 
 @dataclass(slots=True)
 class Keygen:
-    """The coordinator's state for one proposed wallet. `unfinished` holds the error of each member that got no key."""
+    """The coordinator's record of one wallet's key generation: its charter, its stage and the members'
+    messages.
+
+    `unfinished` holds the error code of each member that ended up without a key.
+    """
 
     charter: Charter
     exact: bytes
@@ -110,7 +114,7 @@ class Keygens:
         self.wallets: Mapping[bytes, Wallet] = self._wallets
 
     def borrow(self, wallet: Wallet) -> None:
-        """Add a wallet in memory only. This is for the emergency (rescue) coordinator, which has no database."""
+        """Add a wallet without storing it on disk, for an emergency coordinator that runs with no database."""
         self._wallets[wallet.wallet_id] = wallet
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
@@ -170,7 +174,7 @@ class Keygens:
             self._wallets[wallet_id] = wallet.with_acks(participant)
 
     def _take(self, entry: WalletHeld) -> None:
-        """Add a wallet that was restored from the nodes. Its proposer may be unknown."""
+        """Add a wallet that the coordinator recovered from a node's copy, even if the proposing client is unknown."""
         subject = digest(entry.charter)
         charter = decode(entry.charter, Charter)
         keygen = self.all.get(subject) or Keygen(charter, entry.charter, NO_REQUEST, NO_ID, 0)
@@ -187,14 +191,14 @@ class Keygens:
         )
 
     def listed(self, *, whole: bool) -> tuple[bytes, ...]:
-        """Return the ids of the newest spendable wallets. With `whole`, omit any that a member has not acknowledged."""
+        """Return the ids of the newest wallets that can sign. `whole` requires every member's backup receipt too."""
         made = (item for item in self.all.values() if item.stage in {Stage.MADE, Stage.COMPLETE})
         wallets = [self.wallets[item.charter.wallet_id] for item in made]
         usable = [item.wallet_id for item in wallets if item.may_receive or (item.may_sign and not whole)]
         return tuple(usable[-MAX_LISTED_WALLETS:])
 
     def shown(self, wallet_id: bytes) -> WalletShown:
-        """Return a wallet's charter, recovery data, acknowledgements and used indexes, for a device to verify."""
+        """Return the public data from which a client or approver can verify this wallet and derive its addresses."""
         keygen, wallet = self.of_wallet(wallet_id), self.wallets[wallet_id]
         acks = tuple(keygen.acks[participant] for participant in sorted(wallet.acked))
         return WalletShown(keygen.exact, keygen.recovery_data, acks, *wallet.next_indexes)

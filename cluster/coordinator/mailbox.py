@@ -14,7 +14,7 @@ from cluster.messages.kinds import Kind
 
 @dataclass(slots=True)
 class Mail:
-    """A signed message awaiting delivery. `count` is the number of messages that its sender has sent on the subject."""
+    """A signed message kept for delivery to the nodes. `count` is 1 plus the number of messages that it superseded."""
 
     letter: Message
     count: int
@@ -37,7 +37,7 @@ class Mailbox:
         return self.of(kind).get(subject_id, {})
 
     def put(self, message: Message, subject_id: bytes) -> Mail:
-        """Store a message as not yet delivered, replacing its sender's earlier one of this kind about `subject_id`."""
+        """Queue a message about a request, policy change or wallet. It replaces the sender's previous such message."""
         by_sender = self._mail.setdefault(message.header.kind, {}).setdefault(subject_id, {})
         old = by_sender.get(message.header.sender)
         mail = by_sender[message.header.sender] = Mail(message, 1 if old is None else old.count + 1)

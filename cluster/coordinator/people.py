@@ -178,7 +178,7 @@ class PeopleHandler:
     # Receipts from nodes.
 
     def receipt(self, message: Message, turn: Turn) -> None:
-        """Store a node's receipt for an approver's latest reply, so that the reply is no longer resent to that node."""
+        """Note that a node has received an approver's latest approval or rejection, so as to stop resending it."""
         body, node = message.body, message.header.sender
         assert isinstance(body, PersonReceipt)
         reply = self._replies.get(message.header.request_id, {}).get(body.person)
@@ -228,10 +228,10 @@ class PeopleHandler:
                 self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
 
     def _lacking(self, job: Job, reply: Mail, turn: Turn) -> list[bytes]:
-        """Return the online nodes to send an approver's reply to now: those with a verdict but no receipt for
-        the reply.
+        """Return the online nodes that still need to be sent an approver's decision on this request.
 
-        A refused request collects no more verdicts, so replies to it also go to nodes that sent no verdict.
+        A node normally gets the decision only after it has sent its verdict. A refused request collects no more
+        verdicts, so there the decision goes to the nodes without one too.
         """
         now_ms = turn.now.monotonic_ms
         spends = {node: verdict.spend_id for node, (verdict, _) in job.verdicts.items()}
@@ -246,7 +246,7 @@ class PeopleHandler:
         ]
 
     def _send_status(self, job: Job, person: bytes, turn: Turn) -> None:
-        """Send an approver a request's status, with each node's receipt for that approver's reply."""
+        """Send an approver a request's status, including which nodes have confirmed receiving their decision."""
         nodes = tuple(
             NodeStatus(
                 member.identity,

@@ -51,7 +51,7 @@ _DAY_MS = 24 * 3_600_000
 
 @dataclass(slots=True)
 class _Announced:
-    """A node's latest announcement of a policy change. `ended` is the node's notice that the change is over."""
+    """A policy change that a node has announced. `ended` holds the node's later message giving the outcome."""
 
     terms: Terms
     letter: Message
@@ -61,10 +61,10 @@ class _Announced:
 
 
 class PolicyForwarder:
-    """Relays a node's policy change announcement to the other nodes and approvers, and their replies to that node."""
+    """Relays a node's planned policy change to the other nodes and approvers, and returns their consents or vetoes."""
 
     def __init__(self, roster: Roster, mailbox: Mailbox, offline: Container[bytes] = ()) -> None:
-        """Start with no announcements. `offline` holds the air-gapped signers, whose announcements are kept longer."""
+        """Create an empty forwarder. `offline` holds the identity keys of the air-gapped signers."""
         self._offline = offline
         self._roster = roster
         self._nodes = tuple(entry.identity for entry in roster.nodes)
@@ -93,7 +93,7 @@ class PolicyForwarder:
 
     @staticmethod
     def needs(entry: Body, wall_ms: int) -> bool:
-        """Return False for the record of an expired announcement, which a restart need not replay."""
+        """Return True if this record must be replayed at start-up. Only expired policy change notices need not be."""
         return not isinstance(entry, ChangeAnnounced) or entry.at_ms + ROUND_TRIP_MS >= wall_ms
 
     def carry(self, message: Message, turn: Turn) -> None:
@@ -186,9 +186,7 @@ class PolicyForwarder:
     # Stored announcements.
 
     def _announce(self, message: Message, turn: Turn) -> None:
-        """Store a policy change announcement, and resend to its author the approvers' replies that it has not
-        confirmed.
-        """
+        """Store a node's notice of a policy change. Resend to that node any approver replies that it has missed."""
         self._forget_old(turn)
         node, wall_ms, change_id = message.header.sender, turn.now.wall_ms, terms_of(message).id
         old = self._find(change_id)
@@ -218,7 +216,7 @@ class PolicyForwarder:
         self._keep_only(header.sender, kept)
 
     def _keep_only(self, node: bytes, kept: list[_Announced]) -> None:
-        """Replace a node's announcements, and drop the replies to those that were removed."""
+        """Set a node's announced policy changes to `kept`, and delete approvers' replies to its other changes."""
         for gone in {announced.terms.id for announced in self._announced.get(node, ())} - {
             announced.terms.id for announced in kept
         }:
@@ -245,7 +243,7 @@ class PolicyForwarder:
             turn.store(veto, announced.terms.wallet_id)
 
     def _received(self, message: Message) -> list[bytes]:
-        """Store a node's receipt for a consent, and return the approver to relay it to."""
+        """Note that a node received an approver's consent to a policy change. Return that approver, to be notified."""
         body = message.body
         assert isinstance(body, PolicyReceipt)
         if self._roster.person(body.person) is None:

@@ -35,7 +35,7 @@ class Presence:
         self._wrong_clocks: dict[bytes, SignedMessage] = {}
 
     def receive_clock(self, message: Message, wall_ms: int) -> None:
-        """Keep a node's heartbeat as proof of a wrong clock if its time is off by more than MESSAGE_LIFE_MS."""
+        """Check the time in a node's heartbeat. If it is off by over MESSAGE_LIFE_MS, keep the heartbeat as proof."""
         if isinstance(message.body, Heartbeat):
             self._wrong_clocks.pop(message.header.sender, None)
             is_wrong = abs(message.body.clock_ms - wall_ms) > MESSAGE_LIFE_MS

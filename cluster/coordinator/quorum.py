@@ -1,4 +1,4 @@
-"""Finds a quorum that meets each signer's policy conditions on its co-signers, preferring the fastest nodes."""
+"""Chooses signers so that every signer's policy accepts the others. Nodes that replied first are preferred."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def _nodes(chosen: list[Candidate]) -> tuple[bytes, ...]:
 
 
 def _grow(chosen: list[Candidate], pool: list[Candidate]) -> Candidate | None:
-    """Add nodes from `pool` to `chosen` to meet all co-signer conditions. Return any node left unsatisfied."""
+    """Extend `chosen` from `pool` until each node's policy accepts the group. Return a node that objects, or None."""
     while True:
         unsatisfied = next((c for c in chosen if _is_unsatisfied(c, chosen)), None)
         if unsatisfied is None or _distrusted(unsatisfied, chosen):
@@ -85,7 +85,7 @@ def _grow(chosen: list[Candidate], pool: list[Candidate]) -> Candidate | None:
 
 
 def _helps(candidate: Candidate, unsatisfied: Candidate, chosen: list[Candidate]) -> bool:
-    """Return True if adding the candidate brings the quorum closer to meeting a member's conditions."""
+    """Return True if adding `candidate` to `chosen` supplies a role or signer count that `unsatisfied` requires."""
     roles = {other.seat.role for other in chosen}
     missing = set(unsatisfied.conditions.roles) - roles
     forbidden_alone = [never for never in unsatisfied.conditions.never_only if roles <= never]
@@ -107,7 +107,7 @@ def _distrusted(candidate: Candidate, chosen: list[Candidate]) -> list[Candidate
 
 
 def _to_drop(unsatisfied: Candidate, chosen: list[Candidate], pool: list[Candidate]) -> Candidate:
-    """Return the node to leave out: `unsatisfied` or a node it refuses to sign with, whichever has more conflicts."""
+    """Pick a node to exclude from a failed quorum: of `unsatisfied` and the peers it rejects, the most disputed."""
 
     def pairs(one: Candidate) -> int:
         return sum(one.node in other.doubts or other.node in one.doubts for other in pool)

@@ -48,7 +48,7 @@ REPEAT_MS = 2_000
 
 @dataclass(frozen=True, slots=True)
 class _Asked:
-    """A pending fetch of a lost wallet or request from `node`. No other node is asked for it before `until_ms`."""
+    """A note that `node` was asked for its copy of a lost wallet or request, and has until `until_ms` to reply."""
 
     node: bytes
     until_ms: int
@@ -67,9 +67,7 @@ class RebuildingHandler:
         self._overdue: dict[bytes, list[bytes]] = {}
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Handle a node's list of its wallets and requests, or a copy of one. Raise BadMessage if unsolicited
-        or invalid.
-        """
+        """Handle a node's message that helps to restore lost data. Raise BadMessage if it is unrequested or invalid."""
         match message.body:
             case HeldList() as held:
                 self._lists[message.header.sender] = held

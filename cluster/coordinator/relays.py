@@ -1,4 +1,4 @@
-"""Forwards messages unchanged, without storing them on disk: freezes, heartbeats, clock checks, dry runs and swaps."""
+"""Relays messages that the coordinator does not act on, such as wallet freezes and heartbeats. None is put on disk."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ MAX_KEPT = 8
 
 
 class FreezeForwarder:
-    """Relays wallet freezes to the nodes, and the receipts back. Issuers resend freezes, so none is stored on disk."""
+    """Relays orders to freeze a wallet to the nodes, and their receipts back. It uses no disk, as senders retry."""
 
     def __init__(self, roster: Roster, mailbox: Mailbox) -> None:
         self._roster = roster
@@ -105,7 +105,7 @@ would miss one whenever their order of arrival changed.
 
 
 class HeadForwarder:
-    """Keeps each node's latest heartbeats, and answers a heartbeat with those of the other nodes."""
+    """Shares the nodes' heartbeats with each other, so that they can detect a node restored from an old backup."""
 
     def __init__(self, roster: Roster) -> None:
         self._nodes = tuple(entry.identity for entry in roster.nodes)
@@ -147,7 +147,7 @@ class HeadForwarder:
         return list(self._newest.get(node, {}).values())
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Keep a heartbeat, relay a log head query to all other nodes, or relay a reply to the node that asked."""
+        """Handle a rollback-detection message: keep a heartbeat, or relay a query or reply about a node's log."""
         body = message.body
         if isinstance(body, Heartbeat):
             self._beat(message, turn)

@@ -104,7 +104,11 @@ class RescueCoordinator(Coordinator):
         super()._handle(message, role, turn)
 
     def _end(self, turn: Turn) -> Step:
-        """Finish the step, dropping messages meant for the client: they would go to the node whose identity we use."""
+        """Finish the step, and drop the messages that are meant for a client.
+
+        This coordinator is its own client. It may run under a node's identity, and that node would receive
+        them.
+        """
         step = super()._end(turn)
         people = {person.identity for person in self.roster.people}
         return Step(

@@ -54,7 +54,7 @@ class Sessions:
         self._replies = replies
 
     def advance(self, job: Job, turn: Turn) -> None:
-        """Start a session if a quorum is ready, or else request the nonces that one needs."""
+        """Start a signing session if enough nodes have approved and sent nonces, or else ask for missing nonces."""
         if job.state != State.OPEN or job.current is not None or job.waits(turn.now):
             return
         for nodes in self._choice.tiers(job, turn.now):
@@ -144,9 +144,7 @@ class Sessions:
             self._check_abandoned(job, session, turn)
 
     def _check_abandoned(self, job: Job, session: Session, turn: Turn) -> None:
-        """Verify the replies to an abandoned session. Exclude nodes that sent invalid ones; the rest may be
-        chosen again.
-        """
+        """Check the partial signatures of a session that was given up. Exclude only nodes that sent invalid ones."""
         guilty = self._invalid_signers(job, session)
         for node in session.psigs.keys() - guilty:
             job.settle(node, session.session_id)
@@ -170,7 +168,7 @@ class Sessions:
         return set()
 
     def _finish(self, job: Job, session: Session, turn: Turn) -> None:
-        """Aggregate a session in which all nodes have signed, or store their parts for a cosigner who signs last."""
+        """Combine the nodes' partial signatures. If an external cosigner has yet to sign, store them instead."""
         charter, subject = job.subject.wallet.charter, job.subject
         parts = {
             i: session.psigs[m.identity][0]
@@ -260,7 +258,7 @@ class Sessions:
             raise BadMessage("final-invalid", str(bad)) from None
 
     def cosigned(self, job: Job, message: Message, body: Cosigned, turn: Turn) -> None:
-        """Complete a request with the cosigners' signatures that its client submitted, or reject them if invalid."""
+        """Finish a request using the external cosigners' signatures. If they are invalid, send the client an error."""
         try:
             signed = ended(job.subject, job.parts, body)
         except Blame:
@@ -302,7 +300,7 @@ class Sessions:
     def _convict(
         self, job: Job, session: Session, faults: Mapping[bytes, tuple[str, SignedMessage]], turn: Turn
     ) -> None:
-        """Exclude the misbehaving signers, and store the session's verdicts, nonces and their replies as evidence."""
+        """Exclude the nodes in `faults` from signing this request, and store the signed messages that prove why."""
         session.open = False
         proof = tuple(part for entry in session.order.entries for part in (entry.verdict, entry.nonces))
         for identity, (code, answer) in faults.items():
@@ -319,11 +317,11 @@ class Sessions:
         turn.store(record, job.subject.wallet.wallet_id)
 
     def lost(self, job: Job, node: bytes, turn: Turn, about: bytes = NO_ID) -> None:
-        """Abandon the current signing session, which `node` cannot finish, and prefer other signers from now
-        on.
+        """Give up the current signing session because `node` cannot finish it. This does not count as
+        misbehaviour.
 
-        This does not count as misbehaviour. If `node` refuses to sign with the node `about`, then `about` is
-        the one avoided in later sessions, but only if it is the first peer that `node` refused in this request.
+        Later sessions normally avoid `node`. If `node` refuses to sign with the peer `about`, they avoid that
+        peer instead. A node can displace only one peer in this way for each request.
         """
         job.nonces.pop(node, None)
         session = job.current
@@ -335,7 +333,7 @@ class Sessions:
             self.pass_over(job, session, [about if first else node], turn)
 
     def pass_over(self, job: Job, session: Session, nodes: Iterable[bytes], turn: Turn) -> None:
-        """Abandon a signing session that `nodes` did not complete, and avoid choosing them until they reply to it."""
+        """Give up a signing session because `nodes` did not sign. Prefer other signers until these nodes reply."""
         session.open = False
         for node in nodes:
             job.lose(node, session.session_id, turn.now)

@@ -75,7 +75,7 @@ class SigningHandler:
     # Messages from clients.
 
     def request(self, message: Message, turn: Turn) -> None:
-        """Store a client's signed request and propose it to the nodes. Parsing its PSBT may be deferred to `read`."""
+        """Store a client's signing request and forward it to the nodes. To save time, its PSBT may be parsed later."""
         header = message.header
         if self._send_status(message, turn):
             return
@@ -115,7 +115,9 @@ class SigningHandler:
         )
 
     def _decline(self, header: Header, code: str, turn: Turn) -> None:
-        """Reject a request, or tell the client to retry if our outdated address indexes may be the cause."""
+        """Reject a request. If the coordinator may merely not know the newest addresses yet, ask for a retry
+        instead.
+        """
         if code in BEHIND:
             self._busy(header, turn)
         else:
@@ -126,7 +128,7 @@ class SigningHandler:
         turn.send_about(header, Kind.BUSY, header.sender, Busy(10_000))
 
     def read(self, turn: Turn) -> None:
-        """Parse the requests that an earlier step stored and forwarded unparsed, and close the invalid ones."""
+        """Parse the requests that were forwarded to the nodes unparsed to save time. Close any that is invalid."""
         for trace in list(self.jobs.unread.values()):
             assert trace.request is not None  # an unread trace still holds its request
             header = header_of(trace.request.letter)
@@ -151,9 +153,7 @@ class SigningHandler:
                 job.untold = True
 
     def cosigned(self, message: Message, body: Cosigned, turn: Turn) -> None:
-        """Handle the signatures that an external cosigner added to a partly signed request, as submitted by its
-        client.
-        """
+        """Handle a client's message with an external cosigner's signatures for a request that the nodes have signed."""
         job = self.jobs.whole.get(message.header.request_id)
         if job is None or job.state != State.COSIGNING or job.subject.client != message.header.sender:
             self.query(message, turn)

@@ -102,7 +102,7 @@ class SigningReplies:
         *,
         session_id: bytes = NO_ID,
     ) -> None:
-        """Send a message unless the node got one of this kind, for this session, less than REPEAT_MS ago."""
+        """Send `node` a message about a request, unless the same kind went to it for this session within REPEAT_MS."""
         last = job.said_at_ms.get((kind, node + session_id))
         if last is not None and turn.now.monotonic_ms - last < REPEAT_MS:
             return

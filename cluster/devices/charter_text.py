@@ -35,7 +35,11 @@ _HELP = (
 
 @dataclass(frozen=True, slots=True)
 class Parts:
-    """A new wallet's parsed external keys, recovery leaves and key-path signers (participant indexes, `favourite`)."""
+    """The parsed options of a new wallet: its external keys, its recovery scripts and who signs by the key
+    path.
+
+    `favourite` holds the participant indexes of the Taproot key-path signers.
+    """
 
     outsiders: tuple[Outsider, ...] = ()
     leaves: tuple[LeafPlan, ...] = ()
@@ -82,7 +86,7 @@ class Shape:
 
     @property
     def spec(self) -> str:
-        """The specification versions that this program implements for the wallet's signing scheme (FROST or MuSig2)."""
+        """The version label of the FROST or MuSig2 specification that the new wallet will follow."""
         return spec_of(self.scheme)
 
     def favourite(self, members: int) -> tuple[int, ...]:

@@ -90,7 +90,7 @@ class Client(Device):
         self._swaps: SwapSearch | None = None
 
     def start(self, now: Now, entropy: bytes) -> Step:
-        """Send `Hello`. Open requests are queried once a coordinator has replied."""
+        """Greet the coordinator with a `Hello` message. Queries about open requests follow once it has replied."""
         turn = self._turn(now, entropy)
         self._greet(turn)
         return turn.step(now.monotonic_ms + REPEAT_MS)
@@ -107,7 +107,7 @@ class Client(Device):
         intent: SignedMessage | None = None,
         leaf: str = "",
     ) -> tuple[bytes, Step]:
-        """Request signatures for a PSBT. Return the 32-byte request id and the step, or raise BadRequest."""
+        """Ask the cluster to sign a PSBT. Return the request id and the `Step` (I/O to do), or raise BadRequest."""
         subject = read_once(wallet, Request(psbt, note, NO_ID, intent, leaf), self._message_signer.public)
         return self.ask_for(subject, now, entropy, life_ms=life_ms)
 
@@ -138,7 +138,7 @@ class Client(Device):
     def propose(
         self, charter: Charter, now: Now, entropy: bytes, *, life_ms: int = REQUEST_LIFE_MS
     ) -> tuple[bytes, Step]:
-        """Propose a wallet. Return the charter's 32-byte digest and the step."""
+        """Ask the nodes to create a wallet. Return the charter's digest and the `Step` (I/O for the caller to do)."""
         turn = self._turn(now, entropy)
         encoded = encode(charter)
         subject = digest(encoded)
@@ -164,7 +164,7 @@ class Client(Device):
         return self._said(turn)
 
     def drill(self, wallet: Wallet, copy: bytes, now: Now, entropy: bytes) -> tuple[bytes, Step]:
-        """Start a drill (a test signature by every node). `copy` is the `copy_digest` of the wallet backup to check."""
+        """Ask every node for a test signature (drill). `copy` is the hash of a wallet backup for the nodes to check."""
         turn = self._turn(now, entropy)
         body = DrillRequest(turn.random(), now.wall_ms, copy)
         drill = drill_id(wallet.wallet_id, self._message_signer.public, body)
@@ -211,7 +211,7 @@ class Client(Device):
         return self._swaps, self._said(turn)
 
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
-        """Request a bundle for an air-gapped signer, or submit its answer. The reply arrives in `self.courier`."""
+        """Ask a coordinator to export a file for an air-gapped signer, or import its reply. See `self.courier`."""
         turn = self._turn(now, entropy)
         self.courier.ask(ask, self._turning.all, turn)
         return self._said(turn)
@@ -263,7 +263,7 @@ class Client(Device):
                 plan.state = StatusState.UNSENT
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
-        """Query the status of open requests, and return the unacknowledged messages to resend unchanged."""
+        """Poll the coordinator about open requests. Return the messages that it has not confirmed, for resending."""
         wall_ms = turn.now.wall_ms
         if self.search is not None:
             self.search.ask(turn)
@@ -362,7 +362,7 @@ class Client(Device):
             turn.store(record, drill.wallet.wallet_id)
 
     def _receive_from_other(self, request_id: bytes, reply: Status | Busy) -> None:
-        """Handle a status from a coordinator other than the current one, noting only that the request is still open."""
+        """Handle a status from a standby coordinator. If it says that the request is open, forget reported failures."""
         if request_id in self.signing and isinstance(reply, Status) and reply.state not in ENDED:
             self.signing[request_id].given_up_by.clear()
 
@@ -387,7 +387,7 @@ class Client(Device):
         return drill.whole or (sender == self.coordinator and self._asked_all(drill))
 
     def _asked_all(self, view: SigningView | DrillView) -> bool:
-        """Note that this coordinator reported a failure. Return True if all have been tried, or schedule a failover."""
+        """Note that the current coordinator gave up. Return True if all were tried; otherwise schedule a failover."""
         since = view.given_up_by.setdefault(self.coordinator, self._turning.turned)
         if since < self._turning.turned or len(view.given_up_by) == len(self._turning.all):
             return True

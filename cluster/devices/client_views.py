@@ -61,18 +61,17 @@ class NodeView:
         return self.verdict is not None and self.verdict.decision is Decision.REFUSE
 
     def clock_off_ms(self, wall_ms: int) -> int:
-        """Return how many ms an online node's clock is ahead of ours, or 0 if it is off by at most MESSAGE_LIFE_MS."""
+        """Return how many ms this node's clock is ahead of ours. Return 0 if offline or within MESSAGE_LIFE_MS."""
         off_ms = 0 if self.beat is None or self.reach != "online" else self.beat.clock_ms - wall_ms
         return off_ms if abs(off_ms) > MESSAGE_LIFE_MS else 0
 
 
 @dataclass(slots=True)
 class SigningView:
-    """A client's view of one signing request.
+    """The progress of one signing request, as its client sees it.
 
-    `given_up_by` holds the coordinators that reported the request as failed, each with the client's failover
-    count at the time. `fault` is set if the two independent PSBT parsers disagree about the request; no reply
-    is accepted after that.
+    `given_up_by` maps each coordinator that reported a failure to the number of failovers made by then. `fault`
+    is set if two independent PSBT parsers disagree about the request. No reply is accepted after that.
     """
 
     asked: ClientRequest
@@ -121,12 +120,12 @@ class SigningView:
 
     @property
     def open(self) -> bool:
-        """True until the request fails or valid signatures arrive, even if the coordinator claims that it is signed."""
+        """True while the client still waits for signatures. A coordinator's mere claim of success does not end this."""
         return self.final is None and not self.parts and self.state not in ENDED
 
     @property
     def hopeless(self) -> bool:
-        """True if some nodes are reported as misbehaving, and without them and the refusing nodes no quorum remains."""
+        """True if the coordinator blames some nodes, and too few remain to sign without those and any that refused."""
         misbehaved = {node for node, seen in self.nodes.items() if seen.reach == "misbehaved"}
         return bool(misbehaved) and not self._possible_without(
             misbehaved | {node for node, seen in self.nodes.items() if seen.refuses}
@@ -213,7 +212,7 @@ class KeygenView:
 
 @dataclass(slots=True)
 class ClusterView:
-    """The coordinator's report of which nodes are online. It may be stale until its `Hello` arrives (`greeted`)."""
+    """The coordinator's report of which nodes are online. It is known to be current only once `greeted` is True."""
 
     nodes: dict[bytes, NodeView] = field(default_factory=dict)
     heard: bool = False
@@ -233,7 +232,7 @@ def check_versions(hello: Hello) -> None:
 def receive_nodes(
     nodes: dict[bytes, NodeView], status: Status, charter: Charter, request_id: bytes, wall_ms: int
 ) -> None:
-    """Update `nodes` from a status. Raise BadMessage for a non-member, or a verdict that its node did not sign."""
+    """Copy each node's state from a coordinator's report into `nodes`. Raise BadMessage if an entry is forged."""
     for node in status.nodes:
         if charter.participant(node.node) is None:
             raise BadMessage("status-stranger", "the status lists a node that is not a member of the wallet")
@@ -280,7 +279,7 @@ class DrillView:
         return all(self.word(member.identity) == "signs" for member in self.wallet.charter.members)
 
     def reject(self, code: str) -> None:
-        """End the drill (test signature) after all coordinators rejected it. Results already received still count."""
+        """End a drill (test signature) that every coordinator rejected with `code`, keeping any results so far."""
         if self.said:
             self.over = True
         else:

@@ -1,4 +1,4 @@
-"""A client's wallets, rebuilt from its record log. Its signing requests are read on demand, in `asked.py`."""
+"""The wallets that a client knows, rebuilt from its record log. See `asked.py` for its signing requests."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _NOT_OF_WALLETS = frozenset({"request", "cosigning", "closed"})
 
 
 def full_name(charter: Charter) -> str:
-    """Return `NAME@DIGEST`, which distinguishes wallets with the same name by a prefix of the charter's digest."""
+    """Return a wallet's unambiguous name, `NAME@DIGEST`, where DIGEST is the start of its charter's hash."""
     return f"{charter.name}@{digest(encode(charter)).hex()[:16]}"
 
 
@@ -62,13 +62,13 @@ class Proposed:
 
     @property
     def stage(self) -> str:
-        """`complete` once every member has acknowledged the wallet's backup, and the stage name `copied` until then."""
+        """The wallet's setup stage: `complete` if every member has confirmed its backup, otherwise `copied`."""
         return "complete" if self.wallet is not None and self.wallet.may_receive else "copied"
 
 
 @dataclass(slots=True)
 class ClientWallets:
-    """A client's wallets by charter digest, changed only by records, whether newly written or replayed at start."""
+    """The wallets that a client has proposed or imported. They change only when a log record is applied."""
 
     proposed: dict[bytes, Proposed] = field(default_factory=dict)
 
@@ -102,7 +102,7 @@ class ClientWallets:
 
     @property
     def known(self) -> Known:
-        """The keys of the FROST wallets that a new wallet's recovery leaves may refer to."""
+        """The public keys of this client's FROST wallets, which a new wallet may use in a recovery script."""
         return known_keys(self.by_id)
 
     @property
@@ -168,7 +168,7 @@ class ClientWallets:
                 pass
 
     def _put_last(self, finished: Proposed) -> None:
-        """Move a newly finished wallet to the end of `proposed`, so that the older wallet wins a name collision."""
+        """Move a newly created wallet to the end of `proposed`. If two wallets share a name, the earlier keeps it."""
         self.proposed.pop(digest(finished.exact), None)
         self.proposed[digest(finished.exact)] = finished
 

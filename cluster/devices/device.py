@@ -28,7 +28,10 @@ REPEAT_MS = 2_000
 
 
 class Enrolled(TypedDict):
-    """A device's identity and cluster. `coordinators` lists identity keys, starting with the one to use first."""
+    """The constructor arguments of a client or approver: its identity and its cluster's roster.
+
+    `coordinators` lists the coordinators' identity keys in the order in which they are tried.
+    """
 
     roster: Roster
     roster_digest: bytes
@@ -100,7 +103,7 @@ class Device(ABC):
 
     @abstractmethod
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
-        """Update the device from a record being written to its log. Nothing else may change its durable state."""
+        """Apply a new log record to the device's state. This is the only way in which persistent state may change."""
 
     @abstractmethod
     def _handle(self, message: Message, turn: Turn) -> None:
@@ -133,7 +136,7 @@ class Device(ABC):
         self._turned()
 
     def _said(self, turn: Turn) -> Step:
-        """Return the `Step` with this turn's records and outgoing messages, and restart the retry timer."""
+        """Finish handling an event: restart the retry timer, and return the records to store and messages to send."""
         self._said_at_ms = turn.now.monotonic_ms
         return turn.step(turn.now.monotonic_ms + REPEAT_MS)
 

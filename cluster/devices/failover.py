@@ -1,4 +1,4 @@
-"""Decides which coordinator a device uses and when to fail over. All are untrusted and interchangeable."""
+"""Decides when a client or approver switches to another coordinator. Any coordinator will do, as none is trusted."""
 
 from __future__ import annotations
 
@@ -43,11 +43,15 @@ class Failover:
             self._heard_at_ms = now_ms
 
     def doubt(self, sender: bytes) -> None:
-        """Schedule a failover if `sender` is the current coordinator. Call this when its reply is false or unproven."""
+        """Schedule a switch away from coordinator `sender`, if it is in use, after a false or unverifiable reply."""
         self._doubted = self._doubted or sender == self.current
 
     def turns(self, now_ms: int, *, stalls: bool) -> bool:
-        """Switch coordinator and return True if it is silent, distrusted, or slow with pending work (`stalls`)."""
+        """Switch to the next coordinator if the current one is silent, suspect or too slow. Return True if
+        switched.
+
+        Slowness counts only if `stalls` is True, which means that work is pending.
+        """
         if self._since_ms is None:
             self._since_ms = self._heard_at_ms = now_ms
         is_silent = now_ms - self._heard_at_ms >= SILENT_MS

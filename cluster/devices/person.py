@@ -62,10 +62,10 @@ MAX_INDEX = 100_000
 
 
 class Person(Device):
-    """An approver's device. It shows the open requests that one coordinator at a time reports."""
+    """The state machine of an approver: a person who reviews payment requests and approves or rejects them."""
 
     def __init__(self, *, book: ApproverRecords, read_texts: ReadTexts, **enrolled: Unpack[Enrolled]) -> None:
-        """Create an approver with the wallets and replies in `book`, which `ApproverRecords.of` loads from its log."""
+        """Create an approver. `book` holds the wallets and past decisions loaded from the approver's record log."""
         super().__init__(**enrolled)
         self.book = book
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
@@ -140,7 +140,7 @@ class Person(Device):
 
     @property
     def is_loaded(self) -> bool:
-        """True once the coordinator's wallets and the wanted open requests were all fetched or found to be invalid."""
+        """True once every listed wallet and every wanted request has been downloaded or rejected as invalid."""
         return self.listed is not None and not self._missing_wallets() and not self._missing_requests()
 
     @property
@@ -166,7 +166,7 @@ class Person(Device):
         self._asked_ms.clear()
 
     def _repeat(self, turn: Turn) -> list[Outgoing]:
-        """Fetch missing data and poll the requests that we replied to. Return our unconfirmed replies to resend."""
+        """Retry pending queries. Return the approvals and rejections that no node has confirmed, for resending."""
         self._fetch(turn)
         self.changes.ask(turn)
         self.freezes.ask(turn)
@@ -275,7 +275,7 @@ class Person(Device):
         self.wallets[wallet_id] = known.with_used(*used)
 
     def _awaited_wallets(self, charter: Charter) -> set[bytes]:
-        """Return the ids of wallets that this charter's recovery leaves use and that the coordinator can supply."""
+        """Return the ids of other wallets to fetch first, because this charter's recovery scripts use their keys."""
         return {
             wallet_id
             for wallet_id in charter.named_wallets

@@ -47,7 +47,7 @@ MAX_FETCHED = 4
 
 @dataclass(slots=True)
 class ChangeView:
-    """A verified policy change. `kept` is True once its node has acknowledged this approver's consent."""
+    """A node's policy change as an approver sees it. `kept` is True once the node has confirmed their consent."""
 
     terms: Terms
     change: PolicyChange
@@ -60,7 +60,7 @@ class ChangeView:
 
     @property
     def state(self) -> str:
-        """The change's outcome if it has ended, otherwise this approver's reply or `pending`."""
+        """The policy change's status: its outcome if it is over, else this approver's decision, else `pending`."""
         return self.ended or ChangeState.after(self.answered)
 
     @property
@@ -210,7 +210,7 @@ class PolicyChangeViews:
         return any(entry.change_id == change_id for entry in self.listed or ())
 
     def receive_unknown(self, change_id: bytes, code: str) -> None:
-        """Note that the coordinator no longer has a policy change, unless this device has already fetched it."""
+        """Mark a listed policy change as unavailable, for reason `code`. Do nothing if it was already downloaded."""
         if change_id not in self.views:
             self.unread[change_id] = code
 
@@ -262,14 +262,14 @@ class PolicyChangeViews:
         self._update_view(terms.id)
 
     def _change_key(self, message: Message, change_id: bytes) -> tuple[bytes, bytes]:
-        """Return the (node, change id) key of a message. Raise BadMessage unless the coordinator listed that change."""
+        """Return (sender, `change_id`) as a lookup key. Raise BadMessage if that node has no such change listed."""
         key = (message.header.sender, change_id)
         if key not in {(entry.node, entry.change_id) for entry in self.listed or ()}:
             raise BadMessage("change-node", "the coordinator did not list this policy change for its sender")
         return key
 
     def _update_view(self, change_id: bytes) -> None:
-        """Update a change's view from the receipt and outcome that its node has sent."""
+        """Refresh the view of a policy change with the node's latest news: consent received, or change ended."""
         view = self.views.get(change_id)
         if view is None:
             return

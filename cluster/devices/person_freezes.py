@@ -15,7 +15,7 @@ from cluster.wallets.wallet import Wallet
 
 @dataclass(slots=True)
 class FreezeView:
-    """An approver's view of one freeze and the nodes' receipts for it."""
+    """An approver's request that the nodes stop signing for a wallet (a freeze), and their signed confirmations."""
 
     wallet: Wallet
     said: FreezeRequest
@@ -23,9 +23,7 @@ class FreezeView:
 
     @property
     def holding(self) -> tuple[bytes, ...]:
-        """The identity keys of the nodes that confirm an active freeze by this approver, from this or an
-        earlier request.
-        """
+        """The identity keys of the nodes that confirm that they currently keep the wallet frozen for this approver."""
         return tuple(node for node, receipt in self.receipts.items() if receipt.left_ms)
 
     @property

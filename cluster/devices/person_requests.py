@@ -1,4 +1,4 @@
-"""An approver's view of one request: its reply, and the nodes' signed receipts for that reply."""
+"""Tracks one payment request for an approver: their approval or rejection, and which nodes have received it."""
 
 from __future__ import annotations
 
@@ -13,12 +13,14 @@ from cluster.requests.subject import Subject
 
 @dataclass(slots=True)
 class RequestView:
-    """An approver's view of one request, parsed from its client's signed message. `state` is a coordinator's
-    claim.
+    """A payment request as an approver sees it, with the delivery status of the approver's decision.
 
-    `told` is the number of coordinators that were sent the approver's reply. `taken_by` holds those that
-    accepted the reply, `faults` the error codes of those that rejected it, and `ended_at` those that report
-    that the request has ended.
+    Attributes:
+        state: the request's state according to a coordinator, unverified.
+        told: the number of coordinators that were sent the decision.
+        taken_by: the coordinators that accepted the decision.
+        faults: the error code from each coordinator that rejected the decision.
+        ended_at: the coordinators that report that the request has ended.
     """
 
     subject: Subject
@@ -48,7 +50,7 @@ class RequestView:
 
     @property
     def over(self) -> bool:
-        """True if every coordinator has either rejected the reply or reported that the request has ended."""
+        """True if resending the approver's decision is pointless: each coordinator refused it or ended the request."""
         return len(self.faults.keys() | self.ended_at) >= self.told
 
     def acknowledged_nodes(self) -> tuple[bytes, ...]:
@@ -74,7 +76,7 @@ class RequestView:
         return len(self.acknowledged_nodes()) >= enough or (is_approval and is_signed)
 
     def says(self, signed: SignedMessage, body: ApproverReply, told: int) -> None:
-        """Keep the approver's new reply, sent to `told` coordinators, and forget responses to the previous one."""
+        """Note the approver's new decision, and reset its delivery status. `told` coordinators were sent it."""
         self.said, self.body, self.told = signed, body, told
         self.taken_by.clear()
         self.faults.clear()

@@ -35,7 +35,7 @@ def _conflicts_with(spend: Spend | PsbtFacts, other: Spend | PsbtFacts) -> bool:
 def approved_before(
     records: Iterable[Record], wallets: Mapping[bytes, Wallet], spend: Spend
 ) -> tuple[Earlier, ...]:
-    """Return the spends that this approver approved earlier, signed or not, that share an input with `spend`."""
+    """Return the transactions that `spend` would replace: any that this approver approved and that share an input."""
     txids = {coin.outpoint.txid for coin in spend.inputs}
     conflicts: dict[str, Earlier] = {}
     for record in records:

@@ -15,7 +15,7 @@ MAX_SWAPS = 200 * PAGE
 
 
 class SwapSearch:
-    """A paged query for a wallet's swaps. `waiting` maps each unfinished node to the number of swaps it has sent."""
+    """A download of a wallet's Lightning swaps from each node, page by page. `waiting` tracks each node's offset."""
 
     def __init__(self, wallet: Wallet, question: bytes) -> None:
         self._wallet_id, self.question = wallet.wallet_id, question

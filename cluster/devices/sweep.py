@@ -151,7 +151,7 @@ def read_coin(text: str, network: Network) -> Listed:
 
 
 def own_coins(wallet: Wallet, listed: Iterable[Listed]) -> tuple[tuple[Coin, ...], tuple[Listed, ...]]:
-    """Split listed UTXOs into the wallet's own, found by deriving its scripts, and the rest. Duplicates are dropped."""
+    """Return the `listed` UTXOs as two groups, without duplicates: those that the wallet owns, and all others."""
     wanted = {utxo.outpoint: utxo for utxo in listed}
     scripts = {utxo.script for utxo in wanted.values()}
     paths = wallet.public.locate(scripts, max(wallet.next_indexes) + MAX_INDEX)

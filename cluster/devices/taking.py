@@ -49,7 +49,7 @@ def import_records(
 
 
 def lacks(book: ClientWallets, backup: Backup, wallet: Wallet) -> bool:
-    """Return True if the backup has a wallet or acknowledgements that `book` lacks. Raise BackupError on a conflict."""
+    """Return True if importing `backup` would add anything to the client's wallets. Raise BackupError on a conflict."""
     same_id = [
         proposed for proposed in book.proposed.values() if proposed.charter.wallet_id == wallet.wallet_id
     ]

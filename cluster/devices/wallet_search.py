@@ -38,7 +38,7 @@ Shown = tuple[Charter, WalletShown]
 
 @dataclass(slots=True)
 class WalletSearch:
-    """A query for the cluster's wallets, with the replies. `behind` holds the coordinators too old to support it."""
+    """A client's search for the cluster's wallets. `behind` holds coordinators whose software is too old to answer."""
 
     roster: Roster
     question: bytes
@@ -110,7 +110,7 @@ class WalletSearch:
         return tuple(best.values())
 
     def used(self, charter: Charter) -> tuple[int, int] | None:
-        """Return a wallet's first unused index on each branch, or None until enough members have reported it."""
+        """Return the wallet's next unused (receive, change) address indexes, or None if too few nodes have replied."""
         return vouched_indexes(charter, self._used)
 
     # Internals.

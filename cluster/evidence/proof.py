@@ -162,7 +162,7 @@ def _opened(number: int, signed: SignedMessage) -> Message:
 
 
 def _psig_invalid(case: _Case) -> Finding:
-    """Prove that a node's partial signatures are invalid for the session that it signed them for."""
+    """Prove that a node sent partial signatures that fail verification in the signing session that it named."""
     message = case.one(Kind.PARTIAL_SIGNATURES)
     me = case.member(message)
     body = message.body
@@ -184,7 +184,7 @@ def _psig_invalid(case: _Case) -> Finding:
 
 
 def _session_of(case: _Case, message: Message) -> tuple[Signer, ...]:
-    """Reconstruct the signers of the session that a message names, from the nonce messages in the evidence."""
+    """Return the signers and nonces of `message`'s signing session, rebuilt from the evidence's nonce messages."""
     inside: dict[int, Signer] = {}
     for given in case.of(Kind.NONCES):
         assert isinstance(given.body, Nonces)
@@ -257,7 +257,7 @@ def _nonces_invalid(case: _Case) -> Finding:
 
 
 def _order_false(case: _Case) -> Finding:
-    """Prove that a coordinator's signing order has forged approvals or nonces, or an invalid signer set."""
+    """Prove that a coordinator told nodes to sign using forged approvals, forged nonces or an invalid quorum."""
     message = _of_coordinator(case, Kind.ORDER)
     order = message.body
     assert isinstance(order, Order)
@@ -305,7 +305,7 @@ def _final_false(case: _Case) -> Finding:
 
 
 def _records_forked(evidence: Evidence) -> Finding:
-    """Prove that a node signed two conflicting heads of its record log, so it was rolled back or runs twice."""
+    """Prove that a node signed two incompatible states of its log, so it was restored from a backup or cloned."""
     try:
         roster = evidence.wallet.read_roster()
         if len(evidence.letters) != 2:

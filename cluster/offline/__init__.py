@@ -1,1 +1,1 @@
-"""The air-gapped signer's logic: it verifies an imported bundle and produces the answer, without doing any I/O."""
+"""The logic of an air-gapped signer, without I/O. It verifies a bundle (file from a coordinator) and builds a reply."""

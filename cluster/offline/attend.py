@@ -1,4 +1,4 @@
-"""Processes a bundle on an air-gapped signer: rollback check, key generation, policy changes, signing, nonce pools."""
+"""The top-level steps by which an air-gapped signer processes a bundle (file of messages from a coordinator)."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class RunOptions:
 
 
 def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
-    """Process a bundle and the owner's options. Return the signed answer, or None if there is nothing to send back."""
+    """Act on a bundle (file from a coordinator) on an air-gapped signer. Return the signed reply, or None if empty."""
     if not options.older:
         run.check_age()
     with rejecting_bad_messages():
@@ -86,7 +86,7 @@ def _receive(run: OfflineRun, owner: Owner) -> None:
 
 
 def _advance_keygen(run: OfflineRun, owner: Owner) -> None:
-    """Advance key generation for each wallet that the bundle has messages for."""
+    """Take the next key generation step for each new wallet named in the file imported from the coordinator."""
     keygen = run.node.keygen
     named = {message.header.request_id for message in run.brought.letters}
     for proposal in [known for known in keygen.plans.values() if known.digest in named]:

@@ -21,7 +21,7 @@ from policy.profile.wording import remaining
 
 
 def advance_changes(run: OfflineRun, owner: Owner) -> None:
-    """Apply the online nodes' consents and cooldown times to this signer's policy changes, and show their status."""
+    """Update this air-gapped signer's pending policy changes from the online nodes' reports, and show what remains."""
     changes = run.node.policies.own
     for pending in list(changes.pending.values()):
         known_ms = run.do(partial(_witnessed, run, pending))
@@ -59,10 +59,11 @@ def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
 
 
 def _witnessed(run: OfflineRun, pending: Pending, turn: Turn) -> int | None:
-    """Record and return how long, in ms, enough other nodes have known of this signer's pending policy change.
+    """Return how many ms of a policy change's cooldown have passed, and store that time.
 
-    Return None if fewer than min(t, n-1) other members of any t-of-n wallet know of it. The same number of
-    nodes is needed to confirm a clock.
+    This air-gapped signer has no trusted clock, so it counts how long other nodes have known of the change. For
+    each t-of-n wallet, min(t, n-1) other members must know of it, as for confirming a clock. Otherwise return
+    None.
     """
     changes, known = run.node.policies.own, {}
     for peer, report in run.brought.reserved.items():

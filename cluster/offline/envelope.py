@@ -21,19 +21,19 @@ _CHECK_BYTES = 4
 
 
 class BundleEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A signed `Bundle` for an air-gapped signer."""
+    """The wrapper in which a coordinator's signed messages (a `Bundle`) travel to an air-gapped signer."""
 
     bundle: SignedMessage
 
 
 class AnswerEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An air-gapped signer's signed `BundleAnswer`."""
+    """The wrapper in which an air-gapped signer's signed reply travels back to the coordinator."""
 
     answer: SignedMessage
 
 
 class ServerEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The pairing server's reply to an air-gapped participant (`cluster.joining.messages.Heard`)."""
+    """The wrapper in which a reply from the pairing (cluster setup) server travels to an air-gapped device."""
 
     meeting: Bytes32
     heard: bytes

@@ -1,4 +1,4 @@
-"""Turns the coordinator's reply to a bundle export or import into an error with advice."""
+"""Builds the error that a user sees when an export to, or import from, an air-gapped signer fails."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ _HALF_SIGNED = (
 
 
 def bundle_error(reply: BundleReply, roster: Roster, *, is_import: bool) -> ClusterError:
-    """Return the error that explains why an export gave no bundle, or an import no transaction."""
+    """Return the user-facing error for a failed export to, or import from, an air-gapped signer."""
     errors = _ERRORS | {Outcome.AWAITED: _HALF_SIGNED if is_import else _NOT_YET}
     error, text = errors.get(reply.outcome, (PeerError, "unexpected reply from the coordinator"))
     listed = f"; open: {', '.join(one.hex()[:16] for one in reply.open)}" if reply.open else ""

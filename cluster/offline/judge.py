@@ -12,7 +12,7 @@ from policy.judging.facts import Facts
 
 
 class OfflineJudge(PolicyJudge):
-    """A `PolicyJudge` for an air-gapped signer, which estimates the block height from the lock times it signs."""
+    """The policy evaluator of an air-gapped signer. With no chain access, it infers block height from lock times."""
 
     def facts(self, subject: Subject, words: Replies, now: Now) -> Facts:
         """Return the inputs for policy evaluation, marked as coming from an air-gapped signer."""

@@ -12,7 +12,7 @@ from cluster.node.wallet_proposals import WalletProposal
 
 
 class Owner(Protocol):
-    """The owner's user interface. Any method may raise ClusterError to abort the run; committed records remain."""
+    """Prompts for an air-gapped signer's owner. A method may abort with ClusterError; stored records are kept."""
 
     def tell(self, text: str) -> None:
         """Show one line of text."""
@@ -37,7 +37,7 @@ class Owner(Protocol):
         """Ask the owner to approve a proposed wallet."""
 
     def keeps_copy(self, plan: WalletProposal) -> bytes:
-        """Write a new wallet's backup, read it back, and return the value by which the node verifies that copy."""
+        """Save a new wallet's backup and read it back. Return the check value that shows the node that it is intact."""
 
     def consents(self, question: ApprovalPrompt) -> bool | None:
         """Ask the owner to consent to another node's looser policy. Return None to postpone the decision."""

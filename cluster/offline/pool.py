@@ -28,7 +28,7 @@ from curve import tagged_hash
 
 
 class PoolStorage(Protocol):
-    """Storage for nonce pools, by wallet id. It is separate from the record log, which can never erase anything."""
+    """Erasable storage for each wallet's pregenerated nonces. The append-only record log could not delete used ones."""
 
     def read(self, wallet_id: bytes) -> bytes:
         """Return the wallet's stored pool, or b"" if there is none."""
@@ -38,9 +38,7 @@ class PoolStorage(Protocol):
 
 
 class StoredPool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A nonce pool on disk. `sealed` is the encrypted seed from which the unused nonces (index `used` on) are
-    derived.
-    """
+    """A batch of pregenerated nonces on disk. `sealed` is the encrypted seed of those from index `used` onwards."""
 
     digest: Bytes32
     lineage: Count
@@ -55,7 +53,7 @@ class StoredPool(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
     @property
     def words(self) -> str:
-        """A two-word code of the pool's state. The owner writes it on paper, where no disk restore can roll it back."""
+        """Two words that change whenever nonces are used. The owner notes them on paper to detect a restored disk."""
         return " ".join(request_words(self.mark).split()[:2])
 
     @property
@@ -65,7 +63,7 @@ class StoredPool(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class Pools:
-    """An air-gapped signer's pools of pregenerated nonces, checked against its record log to detect a rollback."""
+    """An air-gapped signer's pregenerated nonces, by wallet. They are discarded if the disk seems to be restored."""
 
     def __init__(self, vault: Vault, drawer: PoolStorage, chain: RecordLog) -> None:
         self._vault = vault

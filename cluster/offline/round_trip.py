@@ -45,9 +45,7 @@ def rejecting_bad_messages(what: str = "bundle") -> Iterator[None]:
 
 @dataclass(frozen=True, slots=True)
 class VerifiedBundle:
-    """A bundle whose signatures were verified. `reserved` holds each online node's report and nonces, by
-    identity key.
-    """
+    """A bundle (file for an air-gapped signer) with verified signatures. `reserved` has the online nodes' reports."""
 
     header: Header
     bundle: Bundle
@@ -56,9 +54,7 @@ class VerifiedBundle:
 
     @classmethod
     def read(cls, signed: SignedMessage, roster: Roster, me: bytes) -> VerifiedBundle:
-        """Verify and parse a bundle, without using any secret. Raise UsageError if it is invalid or for another
-        node.
-        """
+        """Parse a coordinator's file for the air-gapped signer `me`. Raise UsageError if invalid or not for `me`."""
         with rejecting_bad_messages():
             header, bundle, messages = read_bundle(signed, roster, me)
             reserved = dict(read_reserved(item, roster, me, header.request_id) for item in bundle.reserved)
@@ -78,7 +74,10 @@ class VerifiedBundle:
 
 @dataclass(frozen=True, slots=True)
 class RunContext:
-    """An air-gapped node and its I/O. `commit` returns once records are durable; `entropy` returns 32 random bytes."""
+    """The node, keys and storage with which an air-gapped signer runs.
+
+    `commit` returns once the given records are safely on disk. `entropy` returns 32 random bytes.
+    """
 
     node: Node
     vault: Vault
@@ -90,7 +89,7 @@ class RunContext:
 
 
 class OfflineRun:
-    """One run of an air-gapped signer: feeds a bundle's messages to the node and collects its replies."""
+    """One use of an air-gapped signer. It passes the imported messages to the node and collects the replies."""
 
     def __init__(self, premises: RunContext, brought: VerifiedBundle) -> None:
         self.premises, self.node, self.brought = premises, premises.node, brought
@@ -123,7 +122,10 @@ class OfflineRun:
             )
 
     def begin(self) -> bool:
-        """Start the node. Return False if its anchor file or its peers show that its record log was rolled back."""
+        """Start the node. Return False if its data directory may have been restored from an older backup.
+
+        A restore is detected by the anchor file or by the other nodes, which both remember the newest record.
+        """
         node = self.node
         node.policies.own.is_offline = True
         self._apply_step(node.start(self.now, self.premises.entropy()))
@@ -150,7 +152,7 @@ class OfflineRun:
         self._apply_step(self.node.answer(reply, self.now, self.premises.entropy()))
 
     def do(self, act: Callable[[Turn], T]) -> T:
-        """Call `act`, commit the records that it wrote, and only then return its result or raise its BadMessage."""
+        """Run `act` as one step of the node. Its records are saved before its result or BadMessage is passed on."""
         outcomes: list[T | BadMessage] = []
 
         def caught(turn: Turn) -> None:
@@ -165,7 +167,7 @@ class OfflineRun:
         return outcomes[0]
 
     def answer(self) -> SignedMessage | None:
-        """Return the signed answer, with the node's messages and log head, or None if there is nothing to send back."""
+        """Return this air-gapped signer's signed reply for the coordinator, or None if it has nothing to report."""
         header = self.brought.header
         self.do(lambda turn: turn.store(OfflineRunRecord(turn.now.wall_ms, header.request_id)))
         self.do(lambda turn: self.node.beats.send(self.node.heads.deeds, turn))

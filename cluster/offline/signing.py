@@ -24,7 +24,7 @@ _NEW_POOL = "create a new pool (`assent offline export`, then `assent offline si
 
 
 def sign(run: OfflineRun, owner: Owner) -> None:
-    """Judge the payment in the bundle, ask the owner, and store the verdict and any partial signatures in `run`."""
+    """Sign the imported payment if this air-gapped signer's policy and owner approve. Leave the results in `run`."""
     ticket, roster = _ticket(run), run.node.roster
     brought = run.brought
     quorums = verify_quorums(
@@ -86,7 +86,7 @@ def _ask(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
 def _acceptable_quorums(
     run: OfflineRun, ticket: Ticket, quorums: Sequence[VerifiedQuorum], turn: Turn
 ) -> list[VerifiedQuorum]:
-    """Return the quorums that this node's policy accepts, skipping supersets of those already chosen."""
+    """Return the quorums to sign for: those that this node's policy accepts, except any that contains another."""
     node, judgement = run.node, ticket.judgement
     mine = seat_of(node.roster, node.me, judgement.policy_digest)
     chosen: list[VerifiedQuorum] = []

@@ -1,4 +1,4 @@
-"""The quorums that a bundle offers to an air-gapped signer, each verified by its members' signed messages."""
+"""Verifies the quorums that a coordinator asks an air-gapped signer to join, using the other signers' signatures."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class VerifiedQuorum:
 def verify_quorums(
     bundle: Bundle, reserved: Mapping[bytes, Reserved], subject: Subject, roster: Roster, me: int
 ) -> list[VerifiedQuorum]:
-    """Verify and return all quorums in a bundle. Raise BadMessage if any fails verification."""
+    """Verify each set of signers that the coordinator proposes to this air-gapped signer, or raise BadMessage."""
     if not 0 < len(bundle.quorums) <= max_quorums(subject.count):
         raise BadMessage("bundle-quorum", "the bundle lists no quorum, or too many")
     approvals, pools = _approvals(reserved, subject, bundle.made_at_ms), _pools(bundle, subject, roster)

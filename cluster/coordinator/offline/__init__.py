@@ -1,1 +1,1 @@
-"""The coordinator's side of air-gapped signing: it exports bundles and completes sessions from the answers."""
+"""The coordinator's side of air-gapped signing: it exports request files (bundles) and imports the signed replies."""

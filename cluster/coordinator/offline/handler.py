@@ -29,7 +29,7 @@ PATIENCE_MS = 10_000
 
 
 class OfflineHandler:
-    """The part of the coordinator that exports bundles for air-gapped signers and imports their answers."""
+    """The part of the coordinator that exports files for air-gapped signers (bundles) and imports their replies."""
 
     def __init__(
         self,
@@ -48,7 +48,7 @@ class OfflineHandler:
         self._round_trips: dict[bytes, RoundTrip] = {}
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Handle a request to export a bundle or import an answer, or an online node's reply with reserved nonces."""
+        """Handle a message about air-gapped signing: an export, an import, or nonces set aside by an online node."""
         body = message.body
         if isinstance(body, Reserved):
             self._reserved(message, body, turn)
@@ -208,7 +208,7 @@ class OfflineHandler:
     # Timers.
 
     def tick(self, turn: Turn) -> int | None:
-        """Reply to finished bundle exports and imports, retry partly signed sessions, and return when to wake up."""
+        """Report finished air-gap exports and imports, and retry incomplete signing. Return the next wake-up time."""
         if not self._bundle_jobs and not self._round_trips:
             return None
         now_ms = turn.now.monotonic_ms

@@ -1,4 +1,4 @@
-"""The coordinator's stored knowledge of air-gapped signers: which nodes they are, and their nonce pools."""
+"""Tracks which nodes are air-gapped signers, and the public nonces that each has published in advance (its pool)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class KnownPool:
 
     @property
     def left(self) -> int:
-        """The number of nonces not yet assigned to a bundle."""
+        """The number of this air-gapped signer's pregenerated nonces that are not yet assigned to a session."""
         return len(self.pool.pubnonces) - self.drawn
 
 
@@ -67,9 +67,7 @@ class OfflineSigners:
             turn.store(OfflineAnswerReceived(turn.now.wall_ms, node))
 
     def take(self, message: Message, pool: Pool, turn: Turn) -> None:
-        """Store a nonce pool if it is newer than the node's stored one. Raise BadMessage beyond MAX_A_DAY pools
-        a day.
-        """
+        """Store an air-gapped signer's newer batch of nonces. Raise BadMessage if it sends over MAX_A_DAY a day."""
         old = self.stocks.get((message.header.wallet_id, message.header.sender))
         if old is not None and old.pool.place >= pool.place:
             return
@@ -78,7 +76,7 @@ class OfflineSigners:
         turn.store(PoolRecord(turn.now.wall_ms, message.signed), message.header.wallet_id)
 
     def draw(self, wallet_id: bytes, node: bytes, count: int, turn: Turn) -> int:
-        """Assign `count` nonces of a pool exclusively to one session, and return the index of the first."""
+        """Reserve `count` of an air-gapped signer's pregenerated nonces for a session. Return the first's index."""
         first = self.stocks[wallet_id, node].drawn
         turn.store(PoolDrawn(turn.now.wall_ms, node, first + count), wallet_id)
         return first

@@ -1,4 +1,4 @@
-"""Builds the bundle for an air-gapped signer from its pending messages and the online nodes' reserved nonces."""
+"""Builds a bundle: the file that brings an air-gapped signer its pending messages and the online nodes' nonces."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _MAX_MESSAGES_BYTES = 800 * 1024
 
 @dataclass(slots=True)
 class BundleJob:
-    """A bundle export or answer import that waits for the online nodes. `nodes[0]` is the air-gapped signer."""
+    """An export to, or import from, the air-gapped signer `nodes[0]`, waiting for the online nodes to reply."""
 
     letter: Message
     ask: BundleAsk
@@ -58,7 +58,7 @@ class Packer:
     policies: PolicyForwarder
 
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
-        """Return a reply with the bundle for the air-gapped signer, or with the reason why none can be exported."""
+        """Build the bundle (file for an air-gapped signer). Return a reply that holds it or says why that failed."""
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         messages = turn.packed(lambda: self._brief(node, round_trip, turn))
         bundle = Bundle(
@@ -108,10 +108,9 @@ class Packer:
 
 
 def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage, ...]:
-    """Return the online nodes' messages that reserve nonces for a bundle, discarding any that are no longer
-    valid.
+    """Return the online nodes' still valid nonce reservations, to be exported to an air-gapped signer.
 
-    A single expired or superseded reservation would make the air-gapped signer reject the whole bundle.
+    A single expired or superseded reservation would make that signer reject the whole export.
     """
     round_trip, valid = bundle_job.round_trip, []
     if round_trip is not None:
@@ -128,7 +127,7 @@ def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage,
 
 
 def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
-    """Drop the longest messages until the rest fit in a bundle, so that one node cannot block every export."""
+    """Drop the longest messages until the rest fit the export size limit, so that no node can block exports."""
     kept = list(messages)
     while len(kept) > MAX_BUNDLED or sum(len(signed.letter) for signed in kept) > _MAX_MESSAGES_BYTES:
         kept.remove(max(kept, key=lambda signed: len(signed.letter)))

@@ -1,4 +1,4 @@
-"""Lists alternative quorums for an air-gapped signer. It signs once for each, so any of them can finish later."""
+"""Lists the quorums that an air-gapped signer could join. It signs for each, as any online node may drop out later."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def _sets(round_trip: RoundTrip, away: frozenset[int]) -> Iterator[tuple[int, ..
 def _meets_conditions(
     round_trip: RoundTrip, online: Sequence[int], offline: Sequence[bytes], roster: Roster
 ) -> bool:
-    """Return True if the quorum meets each online node's co-signer conditions, except those on co-signers' policies."""
+    """Return True if every online node's policy accepts this set of signers. Rules on peers' policies are skipped."""
     approvals = [round_trip.reserved[item].approval for item in online]
     seats = [seat_of(roster, item.identity, item.verdict.policy_digest) for item in approvals]
     seats += [seat_of(roster, node, NO_ID) for node in offline]
@@ -61,7 +61,7 @@ def from_pools(
     known: OfflineSigners,
     turn: Turn,
 ) -> list[Quorum]:
-    """Assign pregenerated nonces of the air-gapped signers to each smallest quorum. Return those that got nonces."""
+    """Reserve the air-gapped signers' pregenerated nonces for the smallest `quorums`. Return the quorums supplied."""
     subject, wallet_id = round_trip.job.subject, round_trip.job.wallet_id
     members = subject.wallet.charter.members
     nodes = {item: members[item].identity for item in sorted(subject.wallet.charter.participants(offline))}

@@ -26,7 +26,7 @@ MAX_ATTEMPTS = 6
 
 @dataclass(frozen=True, slots=True)
 class SessionPart:
-    """One node's approval and nonces for a session. For an air-gapped signer, `answer` holds its partial signatures."""
+    """One node's contribution to a signing session: its approval, its nonces and, if air-gapped, its signatures."""
 
     entry: OrderEntry
     approval: Approval
@@ -59,7 +59,7 @@ class RoundTrip:
         self.reserved[approval.participant] = SessionPart(entry, approval)
 
     def take(self, node: bytes, verdict: SignedMessage, part: SignedOffline, now: Now) -> None:
-        """Store an air-gapped signer's part of a session. Raise BadMessage if it does not belong to this request."""
+        """Store an air-gapped signer's nonces and partial signatures. Raise BadMessage if for another request."""
         subject, entry = self.job.subject, OrderEntry(verdict, part.nonces)
         approval, psigs = self._read(node, entry, now), open_inner(part.psigs, Kind.PARTIAL_SIGNATURES)
         assert isinstance(psigs.body, PartialSignatures)
@@ -151,7 +151,7 @@ class RoundTrip:
 
 
 def _meets_conditions(given: list[SessionPart], roster: Roster) -> bool:
-    """Return True if the signers in `given` meet the co-signer conditions in each online signer's verdict."""
+    """Return True if the signers in `given` are a combination that every online signer's policy accepts."""
     seats = [seat_of(roster, part.approval.identity, part.approval.verdict.policy_digest) for part in given]
     online = (part.approval.verdict for part in given if part.answer is None)
     return not any(fault for verdict in online for fault in conditions_of(verdict).faults(seats))
