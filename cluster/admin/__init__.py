@@ -1,1 +1,1 @@
-"""The requests, replies and handlers of the Unix socket through which an owner controls a running process. No I/O."""
+"""The control socket, a Unix socket for managing a running process: its requests, replies and handlers. No I/O."""

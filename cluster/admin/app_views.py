@@ -105,10 +105,10 @@ def receive_address(node: Node, request: GetAddress) -> AddressShown:
 
 
 def signed_spends(node: Node, request: ListSigned, records: Iterable[Record]) -> SignedSpends:
-    """Return the latest spends that this node signed, newest first, with one entry for each request.
+    """Return the latest spends that this node signed, newest first, one for each request.
 
-    Spends that were never fully signed are included, since this node's signature stays usable while the coins
-    are unspent.
+    Incomplete transactions are listed too: the node's signature on them stays usable while their coins are
+    unspent.
     """
     wallet = called(request.wallet, node.keygen.wallets.values())
     latest: deque[SignedRecord] = deque(maxlen=MAX_SIGNED)

@@ -1,4 +1,4 @@
-"""Relays bundles between an air-gapped signer and the coordinators, for `assent offline export` and `import`."""
+"""Serves `assent offline export` and `import`, which move files between air-gapped signers and coordinators."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ __all__ = ["poll_job", "start_job"]
 
 
 def start_job(node: Node, request: StartBundleJob, now: Now, entropy: bytes) -> tuple[BundleJobStatus, Step]:
-    """Relay an air-gapped signer's export or import, replacing any earlier one. Raise UsageError if invalid."""
+    """Start an export or import for an air-gapped signer, replacing the last job. Raise UsageError if malformed."""
     try:
         step = node.carry(decode(request.ask, BundleAsk), now, entropy)
     except (ValueError, BadMessage):
@@ -26,7 +26,7 @@ def start_job(node: Node, request: StartBundleJob, now: Now, entropy: bytes) -> 
 
 
 def poll_job(node: Node, request: GetBundleJob) -> BundleJobStatus:
-    """Return the status of the current export or import job. Raise StateError if `request` has another job's id."""
+    """Report progress of an air-gapped signer's export or import. Raise StateError if a newer job replaced it."""
     if request.errand != node.courier.errand.hex():
         raise StateError(
             "another export or import started on this device; run this command again",

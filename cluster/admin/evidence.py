@@ -31,7 +31,7 @@ _EVIDENCE_CODES = {Kind.ORDER: "order-false", Kind.FINAL: "final-false"}
 
 @dataclass(frozen=True, slots=True)
 class WalletWithBackup:
-    """A wallet and its backup."""
+    """A wallet with its backup data, which an evidence file includes so that others can verify the evidence."""
 
     wallet: Wallet
     backup: Backup
@@ -46,7 +46,7 @@ class EvidenceHandler:
         roster: Roster,
         held: Callable[[bytes], WalletWithBackup | None],
     ) -> None:
-        """Create the handler. `held` returns the wallet with a given id, or any wallet if the id is 32 zero bytes."""
+        """Create the handler. `held` looks up a wallet and its backup by id. An all-zero id selects any wallet."""
         self._records = records
         self._roster = roster
         self._held = held
@@ -111,7 +111,7 @@ class EvidenceHandler:
 
 
 def _kind(complaint: ComplaintRecord) -> str:
-    """Return an evidence file's misbehaviour code: `FORKED`, a code for the bad message's kind, or `complaint.code`."""
+    """Return the code that names the type of misbehaviour in an exported evidence file."""
     if complaint.code == FORKED:
         return FORKED
     return _EVIDENCE_CODES.get(open_inner(complaint.evidence[-1], *Kind).header.kind, complaint.code)

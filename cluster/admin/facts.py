@@ -27,7 +27,7 @@ __all__ = [
 
 
 class Chartered(Protocol):
-    """Any object that describes a wallet and has that wallet's charter."""
+    """Any object with a `charter`, so that `called` can look it up by wallet name."""
 
     @property
     def charter(self) -> Charter:
@@ -51,7 +51,7 @@ def called(name: str, wallets: Iterable[C]) -> C:
 
 
 def address_window(wallet: Wallet) -> AddressWindow:
-    """Return a wallet's next unused receive and change indexes, and the index at which each gap limit ends."""
+    """Return the next unused receive and change address indexes, and where scanning stops for each (gap limit)."""
     receive, change = wallet.next_indexes
     known = {"next_receive": receive, "next_change": change}
     looked_for = (wallet.public.gap_end(RECEIVE, **known), wallet.public.gap_end(CHANGE, **known))
@@ -71,7 +71,7 @@ def is_drill_due(passed_ms: int | None, wall_ms: int) -> bool:
 def grant_facts(
     grant: Grant, wallet: str, network: str, now_ms: int, here: GrantLeftHere | None = None
 ) -> GrantShown:
-    """Summarize a grant (pre-approval). `here` is how much of the grant this node can still sign, if known."""
+    """Summarize a grant (pre-approval of payments) for display. `here` is this node's remaining allowance."""
     return GrantShown(
         id=grant.id.hex(),
         wallet=wallet,

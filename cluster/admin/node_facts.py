@@ -66,7 +66,7 @@ def _everywhere(node: Node, issued: Issued) -> FrozenEverywhere:
 
 
 def replaced_here(judge: Judge, subject: Subject) -> tuple[Earlier, ...]:
-    """Return the earlier spends signed by this node that use a coin which the request `subject` also spends."""
+    """Return the spends that the request `subject` would replace: this node signed them, and they share an input."""
     if not isinstance(judge, PolicyJudge):
         return ()
     coins = (coin.outpoint for coin in subject.spend.inputs)
@@ -103,7 +103,7 @@ def _grant_with_remainder(stored: ActiveGrant, node: Node, judge: Judge, now: No
 
 
 def heads_facts(node: Node, now: Now) -> Heads:
-    """Return the rollback status of this node's record log, what each peer reports of its own log, and all alarms."""
+    """Report whether this node or a peer seems restored from an old copy of its data, and list all alarms."""
     heads = node.heads
     return Heads(
         lineage=heads.lineage,

@@ -56,7 +56,7 @@ class Handler(Protocol):
     """An object that answers the requests on a running process's control socket."""
 
     def handle(self, request: Json, now: Now, entropy: bytes) -> Result:
-        """Return the reply, and any `Step` to commit before replying. A ClusterError means that nothing changed."""
+        """Answer a request, and return any records to store first. If ClusterError is raised, nothing changed."""
 
 
 class NodeHandler:
@@ -70,7 +70,7 @@ class NodeHandler:
         records: Callable[[], Iterable[Record]] = tuple,
         sessions: Sessions | None = None,
     ) -> None:
-        """Create the handler. `records` rereads the record log. `sessions` has the tokens issued by `assent unlock`."""
+        """Create the handler. `records` yields the stored records. `sessions` tracks unlocked terminals."""
         self._node = node
         self._judge = judge
         self._challenges = Challenges(node.me)

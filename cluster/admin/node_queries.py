@@ -97,7 +97,7 @@ class NodeQueries:
         return [plan for plan in self._node.keygen.plans.values() if plan.stage in stages]
 
     def matter(self, subject_id: bytes, policy_ms: int, lines: tuple[str, ...] = ()) -> Matter:
-        """Summarize the wallet proposal, request or policy change with this id. `lines` is its prompt to the owner."""
+        """Summarize a wallet proposal, signing request or policy change by id. `lines` is the approval prompt."""
         plan, ticket = self._node.plan(subject_id), self._node.ticket(subject_id)
         if plan is not None:
             return self._plan(plan, lines)
@@ -197,7 +197,7 @@ class NodeQueries:
         return replace(shown, **unusual.facts())
 
     def _trace(self, trace: TicketTrace) -> RequestShown:
-        """Summarize an ended request without rereading its PSBT from disk."""
+        """Describe a finished signing request from its in-memory summary, which has no payment details."""
         return RequestShown(
             id=trace.request_id.hex(),
             wallet=self._node.keygen.wallets[trace.wallet_id].charter.name,

@@ -1,8 +1,7 @@
-"""Control socket replies about the signing requests, wallets, backups and policy changes that await the owner.
+"""Control socket replies that describe what awaits the owner's decision, such as signing requests.
 
-Field names and order are those of the JSON. A field that has its default value is omitted. That happens, for
-example, when the request or change has ended, or when the running process is Assent release 1, which lacks the
-field.
+Field names and order match the JSON, which omits fields that have their default value. A field keeps its
+default if, for example, the request has ended or the process runs Assent release 1, which lacks that field.
 """
 
 from __future__ import annotations
@@ -72,7 +71,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):
-    """A proposed wallet. The CLI fills in `words`, the twelve-word fingerprint, from the hex-encoded `charter`."""
+    """A new wallet awaiting approval. The CLI computes `words`, the fingerprint that owners compare, from `charter`."""
 
     expires_at_ms: int
     lines: list[str]
@@ -81,7 +80,7 @@ class WalletProposed(_Matter, frozen=True, tag="wallet"):
 
 
 class CopyAwaited(_Matter, frozen=True, tag="copy"):
-    """A wallet whose key exists, and whose owner has yet to confirm a copy of the backup."""
+    """A newly generated wallet that is waiting for the node's owner to verify a copy of the wallet's backup."""
 
     expires_at_ms: int
     lines: list[str]
@@ -103,10 +102,10 @@ class Difference(Struct, frozen=True):
 
 
 class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
-    """A policy change proposed by this node (`own` is True) or announced by another node.
+    """A summary of a proposed policy change. `own` is True if the policy is this node's rather than a peer's.
 
-    If `own` is True, it also lists whose consent is still needed and how long the change must still wait. `version` is
-    None once the change is no longer pending.
+    For this node's policy, the summary includes the missing consents and the remaining wait. `version` is None
+    once the policy change has ended.
     """
 
     version: int | None = None
@@ -130,7 +129,7 @@ Matter = RequestShown | WalletProposed | CopyAwaited | ChangeShown
 
 
 class DecisionResult(Struct, frozen=True):
-    """The owner's decision (`answered` is True if approved), and the request, wallet or policy change it concerned."""
+    """The reply to an owner's decision. `answered` is True for an approval, and `about` is what was decided."""
 
     answered: bool
     about: Matter
@@ -148,7 +147,7 @@ class PolicySet(Struct, frozen=True, omit_defaults=True):
 
 
 class PolicyWeighed(Struct, frozen=True):
-    """How a profile differs from the active policy. `waits` is True if activating it needs consents and a delay."""
+    """A preview of switching to a new policy. `waits` is True if the switch would need consents and a delay."""
 
     digest: str
     waits: bool

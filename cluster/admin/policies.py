@@ -67,7 +67,7 @@ def policy_shown(node: Node) -> list[PolicyShown]:
 
 
 def texts_in(request: SetPolicy | SetShadow | Simulate) -> Texts:
-    """Return the profile and payee lists in a request. Raise UsageError if a list is invalid."""
+    """Extract the policy text and payee lists from a control request. Raise UsageError if a payee list is invalid."""
     return Texts(request.text, request.base, lists_in(request.payees or {}))
 
 
@@ -104,7 +104,7 @@ def wallet_named(node: Node, name: str) -> bytes:
 
 
 def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
-    """Compare a profile with a wallet's active policy. Raise StateError if the profile is invalid on this node."""
+    """Compare proposed policy text with a wallet's active policy. Raise StateError if this node cannot use the text."""
     try:
         return node.policies.profiles.weigh(texts, wallet_id)
     except ValueError as error:
@@ -112,12 +112,12 @@ def weighed(node: Node, texts: Texts, wallet_id: bytes) -> ProfileComparison:
 
 
 def diff_facts(diff: Diff, *, first: bool = False) -> tuple[str, list[Difference]]:
-    """Return how a policy changes overall (e.g. looser) and in detail, or `("first", [])` if it is the first policy."""
+    """Return a policy change's overall direction (e.g. looser) and its differences. With `first`: `("first", [])`."""
     return ("first", []) if first else (diff.direction.value, Difference.all_of(diff))
 
 
 def changes_shown(node: Node, now_ms: int) -> list[ChangeShown]:
-    """Return the pending policy changes, this node's first. `now_ms` is the time by the policy engine's clock."""
+    """List the pending policy changes of this node, then of its peers. `now_ms` comes from the policy engine."""
     own = [own_change(node, change, now_ms) for change in node.policies.own.pending.values()]
     return [*own, *(_heard_change(node, change) for change in node.policies.heard.heard.values())]
 
@@ -195,7 +195,7 @@ def _heard_change(node: Node, heard: PeerChange) -> ChangeShown:
 def change_facts(
     terms: Terms, diff: Diff | None, roster: Roster, *, wallet: str | None, state: str
 ) -> ChangeShown:
-    """Summarize a policy change for a node or an approver. `diff` is None if the profile cannot be parsed."""
+    """Summarize a policy change for display. Pass `diff=None` if the policy text could not be parsed."""
     direction, changes = ("unreadable", []) if diff is None else diff_facts(diff)
     return ChangeShown(
         id=terms.id.hex(),
@@ -213,7 +213,7 @@ def change_facts(
 
 
 def _wallet(node: Node, wallet_id: bytes) -> str | None:
-    """Return a wallet's name, a prefix of its id if this node does not know the wallet, or None for `NO_WALLET`."""
+    """Return a wallet's display name: an id prefix if the wallet is unknown, or None for `NO_WALLET`."""
     if wallet_id == NO_WALLET:
         return None
     wallet = node.keygen.wallets.get(wallet_id)

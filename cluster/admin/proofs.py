@@ -33,7 +33,7 @@ def proof_message(request: Request) -> bytes:
 
 
 def proof_of(request: Request, sign: Callable[[bytes], bytes]) -> Facts:
-    """Return the request with the owner's signature added as `proof`. The request must already have a `challenge`."""
+    """Sign a control request as the owner, adding the field `proof`. Set the node's `challenge` in it beforehand."""
     return {**request, "proof": sign(proof_message(request)).hex()}
 
 

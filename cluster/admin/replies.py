@@ -23,7 +23,7 @@ class BackupFile(Struct, frozen=True):
 
 
 class Copied(Struct, frozen=True):
-    """Confirmation that a backup copy is intact, with the stage that the wallet's creation has now reached."""
+    """The reply after an owner verifies a wallet backup. `stage` is how far wallet creation has progressed."""
 
     confirmed: bool
     stage: str
@@ -50,7 +50,7 @@ class WalletShown(Struct, frozen=True):
 
 
 class AddressWindow(Struct, frozen=True):
-    """A wallet's next unused receive and change indexes, and the indexes where its gap limits end (`looked_for`)."""
+    """A wallet's next unused address indexes. `looked_for` is where receive and change scanning stops (gap limit)."""
 
     wallet: str
     next_receive: int
@@ -59,7 +59,7 @@ class AddressWindow(Struct, frozen=True):
 
 
 class Hold(Struct, frozen=True):
-    """A wallet freeze that another node or an approver requested, and the time until it expires."""
+    """A temporary wallet freeze requested by `who` (another node or an approver). It expires in `left_ms`."""
 
     who: str
     left_ms: int
@@ -73,7 +73,7 @@ class Receipt(Struct, frozen=True):
 
 
 class FrozenEverywhere(Struct, frozen=True):
-    """The progress of asking all peers to freeze a wallet: the replies by node name, and the peers yet to reply."""
+    """The progress of freezing a wallet on all nodes. `taken` has the replies so far, keyed by node name."""
 
     wanted_ms: int
     taken: dict[str, Receipt]
@@ -81,9 +81,9 @@ class FrozenEverywhere(Struct, frozen=True):
 
 
 class NodeWallet(WalletShown, frozen=True):
-    """A node's wallet, with its emergency sweep addresses (`rescue`), freezes and last drill (test signature).
+    """A wallet as its node reports it: the public data, any freezes, and when a test signature last passed.
 
-    `frozen` is the reason why the wallet is frozen, or "" if it is not.
+    `rescue` lists the addresses allowed for an emergency sweep. `frozen` is the reason for a freeze, or "".
     """
 
     rescue: tuple[str, ...]
@@ -107,7 +107,7 @@ class FreezeState(Struct, frozen=True):
 
 
 class ChangeTexts(Struct, frozen=True):
-    """The new and old profile texts of a policy change, the base profile that each extends, and the new digest."""
+    """A policy's text after and before a change. `base` and `old_base` are the parent profiles that they extend."""
 
     text: str
     base: str
@@ -129,7 +129,7 @@ class PolicyShown(Struct, frozen=True):
 
 
 class Quarantined(Struct, frozen=True):
-    """Evidence that this node was restored from an old copy: `seen_by` saw more of its records than it now has."""
+    """Why a node stopped signing: it has fewer records than `seen_by` once saw, so its data is an old copy."""
 
     since_ms: int
     records_here: int
@@ -162,7 +162,7 @@ class Alarm(Struct, frozen=True):
 
 
 class Heads(Struct, frozen=True):
-    """A node's rollback checks, peers and alarms. `settled` is True once its data is known not to be an old copy."""
+    """The result of checking that a node's data is not an old copy (`settled` if it passed), with peers and alarms."""
 
     lineage: int
     settled: bool
@@ -175,7 +175,7 @@ class Heads(Struct, frozen=True):
 
 
 class Complaint(Struct, frozen=True):
-    """The number of invalid messages with one code from one sender."""
+    """A count of the invalid messages that the sender `about` has sent with the error `code`."""
 
     about: str
     code: str
@@ -183,7 +183,7 @@ class Complaint(Struct, frozen=True):
 
 
 class ChainShown(Struct, frozen=True):
-    """The chain tip from a node's backend. `fault` is the alarm code if the node distrusts the backend, else ""."""
+    """The newest block that a node's chain backend reports. `fault` says why the backend is distrusted, or is ""."""
 
     where: str
     height: int
@@ -192,14 +192,14 @@ class ChainShown(Struct, frozen=True):
 
 
 class StoreFinding(Struct, frozen=True):
-    """The reason why a node has stopped using its state store."""
+    """The reason why a node stopped using its state store (the remote encrypted copy of its records)."""
 
     code: str
     text: str
 
 
 class StoreShown(Struct, frozen=True):
-    """The status of a state store: how many records it has confirmed, how far it lags, and any error."""
+    """The status of the remote encrypted copy of a node's records: how many it has stored, its lag, and any error."""
 
     where: str
     store_id: str
@@ -224,10 +224,9 @@ class EvidenceShown(Struct, frozen=True):
 class NodeStatus(Struct, frozen=True):
     """The status of a node, as shown by `assent status`.
 
-    `clock_off_ms` is how far this node's clock is ahead of its peers', or 0 if too little to invalidate messages.
-    `wrong_clocks` has the same offset for other machines, by name, and `clocks_say` describes all offsets in a
-    sentence. The running process adds `links`, `state_store`, `machine_copies_heard` and `chain_trouble` just before it
-    sends the reply.
+    `clock_off_ms` is how far this node's clock is ahead of its peers' (0 if the offset is harmless).
+    `wrong_clocks` maps other machines' names to their offsets. `clocks_say` is a sentence about these offsets.
+    The serving loop fills in `links`, `state_store`, `machine_copies_heard` and `chain_trouble`.
     """
 
     role: str
@@ -282,7 +281,7 @@ class GatewayStatus(Struct, frozen=True):
 
 
 class CoordinatorStatus(Struct, frozen=True):
-    """The status of a coordinator. The serving loop fills in `traffic` and `door` (the phone gateway's status)."""
+    """A coordinator's status. `door` describes the gateway for phones. The serving loop sets `door` and `traffic`."""
 
     role: str
     name: str
@@ -299,7 +298,7 @@ class CoordinatorStatus(Struct, frozen=True):
 
 
 class GrantLeftHere(Struct, frozen=True):
-    """The amount and number of payments that this node may sign under a grant (pre-approval), in total and left."""
+    """This node's allowance under a grant (pre-approval): the total sats and payments, and how many of each remain."""
 
     sum_sats: int
     payments: int
@@ -308,7 +307,7 @@ class GrantLeftHere(Struct, frozen=True):
 
 
 class GrantShown(Struct, frozen=True):
-    """A grant (pre-approval of payments to one payee). `here` is what this node can still sign under it, if known."""
+    """A grant (pre-approval of payments to one payee). `here` is this node's remaining allowance, if known."""
 
     id: str
     wallet: str
@@ -392,11 +391,10 @@ class ClockConfirmation(Struct, frozen=True):
 
 
 class QuarantineEnd(Struct, frozen=True):
-    """Confirmation that a node which was restored from an old copy of its data is trusted to sign again.
+    """The reply after an owner lets a node sign again although that node's data was restored from an old copy.
 
-    `peer` is that node's name, or "" for the replying node. `lineage` is the generation
-    number of the replying node's record log, which rises each time that log resumes after a
-    rollback.
+    `peer` names the restored node ("" for this node). `lineage` numbers this node's record log, and rises each
+    time this node resumes after such a restore.
     """
 
     peer: str
@@ -447,9 +445,10 @@ class EncodedRoster(Struct, frozen=True):
 
 
 class BundleJobStatus(Struct, frozen=True):
-    """The status of a job that exports requests to, or imports replies from, an air-gapped signer.
+    """The progress of `assent offline export` or `import`, which exchange files with an air-gapped signer.
 
-    `errand` is the job's id. `told` is the best `BundleReply` from any coordinator so far, in hex, or "" if none.
+    `errand` is the job's id. `told` is the best coordinator reply so far (a `BundleReply` in hex), or "" if
+    none.
     """
 
     errand: str
@@ -470,7 +469,7 @@ class Locked(Struct, frozen=True):
 
 
 class ClientSecret(Struct, frozen=True):
-    """The client's transport secret key, in hex."""
+    """The secret key, in hex, with which this device's client authenticates its network connections."""
 
     secret: str
 

@@ -34,7 +34,7 @@ class VerdictShown(Struct, frozen=True):
 
 
 class BudgetShown(Struct, frozen=True):
-    """A spending limit over a time window. `limit` is for the whole wallet, and `part` is this node's portion."""
+    """A spending limit for a time window. `limit` applies to the whole wallet, and this node may sign `part` of it."""
 
     profile: str
     tier: str | None
@@ -53,7 +53,7 @@ class BudgetShown(Struct, frozen=True):
 
 
 class GrantBudget(Struct, frozen=True):
-    """The amount that this node may sign under a grant (pre-approval), and the amount and number of payments left."""
+    """This node's allowance under a grant (pre-approval): the total in sats, and the sats and payments remaining."""
 
     id: str
     sum_sats: int
@@ -88,9 +88,9 @@ class SurpriseShown(Struct, frozen=True):
 
 
 class Simulated(Struct, frozen=True, kw_only=True):
-    """The result of replaying past requests against a draft policy.
+    """The result of simulating a draft policy on past signing requests.
 
-    `wallet` and `newest` are unset if the requests came from a history file instead of a node.
+    `newest` is the limit on how many were replayed. It and `wallet` are unset if a history file was the source.
     """
 
     wallet: str | UnsetType = UNSET
@@ -113,7 +113,7 @@ class Dissent(Struct, frozen=True):
 
 
 class DraftShown(Struct, frozen=True):
-    """A draft policy that is evaluated beside the active one, with the count and the latest of their disagreements."""
+    """A draft policy being tried without enforcement. `differences` counts its disagreements with the active one."""
 
     wallet: str | None
     since_ms: int

@@ -161,7 +161,7 @@ class FreezeWallet(Request[replies.FreezeState], frozen=True, tag="freeze"):
 
 
 class ThawWallet(Request[replies.FreezeState], frozen=True, tag="thaw"):
-    """Lift the owner's own freeze of a wallet."""
+    """Unfreeze a wallet that this node's owner froze. Freezes requested by others remain."""
 
     needs_proof = True
     wallet: Text
@@ -174,7 +174,7 @@ class ConfirmClock(Request[replies.ClockConfirmation], frozen=True, tag="confirm
 
 
 class EndQuarantine(Request[replies.QuarantineEnd], frozen=True, tag="end-quarantine"):
-    """Trust a node again after its data was found to be rolled back. `peer` names it, or is empty for this node."""
+    """Let a node sign again after its data was restored from an old copy. An empty `peer` means this node."""
 
     needs_proof = True
     peer: Text
@@ -198,7 +198,7 @@ class Find(Request[pending.FoundMatters], frozen=True, tag="find"):
 
 
 class Decide(Request[pending.DecisionResult], frozen=True, tag="answer"):
-    """Approve or reject the request, wallet or policy change `id`. Approval needs the passphrase or an unlock token."""
+    """Approve or reject a signing request, new wallet or policy change. Approving needs the passphrase or `token`."""
 
     id: Id
     yes: Flag
@@ -312,13 +312,13 @@ class GetRoster(Request[replies.EncodedRoster], frozen=True, tag="roster"):
 
 
 class StartBundleJob(Request[replies.BundleJobStatus], frozen=True, tag="bundle-ask"):
-    """Start an export or import for an air-gapped signer by relaying an encoded `BundleAsk` to the coordinators."""
+    """Start `assent offline export` or `import`. The node forwards `ask`, an encoded `BundleAsk`, to coordinators."""
 
     ask: Hex
 
 
 class GetBundleJob(Request[replies.BundleJobStatus], frozen=True, tag="bundle-told"):
-    """Get the status of the export or import for an air-gapped signer whose job id is `errand`."""
+    """Get the progress of `assent offline export` or `import`. `errand` is the id that `StartBundleJob` returned."""
 
     errand: Text
 
@@ -331,7 +331,7 @@ class GetSessionChallenge(Request[replies.Challenge], frozen=True, tag="session-
 
 
 class Unlock(Request[replies.Unlocked], frozen=True, tag="unlock"):
-    """Unlock a terminal: for `life_ms`, accept the token whose hash is `digest` in place of the passphrase."""
+    """Let a terminal use a token instead of the passphrase for `life_ms`. `digest` is the token's hash."""
 
     needs_proof = True
     digest: Hex

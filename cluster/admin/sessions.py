@@ -53,11 +53,11 @@ class _Lifetime:
 
 @dataclass(slots=True)
 class Sessions:
-    """The tokens that `assent unlock` issued on one device. They are kept in memory only, so a restart revokes
-    them.
+    """The terminals unlocked by `assent unlock`. Their tokens are tracked in memory, so a restart locks them
+    all.
 
-    `owner` is the node's identity key. `client` and `transport_secret` are the keys of the device's client, if
-    any.
+    `owner` is the node's identity key. If this device also runs a client, `client` and `transport_secret` are
+    that client's keys.
     """
 
     owner: bytes
@@ -113,7 +113,7 @@ class Sessions:
 
 
 def _check_signable(message: bytes, now: Now, client: bytes) -> None:
-    """Raise AuthenticationError unless `message` is from `client`, expires soon and has a kind in `SIGNABLE_KINDS`."""
+    """Raise AuthenticationError unless a token suffices to sign `message`: check its sender, kind and expiry."""
     try:
         header = header_of(message.removeprefix(SIGNATURE_DOMAIN))
     except BadMessage:

@@ -86,9 +86,9 @@ class Seed(_Redacted):
         return Keys(self, network)
 
     def beside(self, role: str) -> Seed:
-        """Derive a separate seed for the `coordinator` or `client` that runs on the same device as this node.
+        """Derive the seed of another role (`coordinator` or `client`) that shares this node's device.
 
-        One seed phrase thus restores all roles, and a derived seed reveals nothing about the node's seed.
+        This lets one seed phrase restore every role. The derived seed reveals nothing about the node's seed.
         """
         return Seed(self._derive(f"{role} seed", "", 0))
 
@@ -143,14 +143,14 @@ class TransportKey(_Redacted):
 
 @dataclass(frozen=True, slots=True)
 class Secrets:
-    """A node's secret keys for one wallet index: the ChillDKG host key, and the key for MuSig2 and script leaves."""
+    """A node's two secret keys for one wallet: `host_key` for key generation, `signing_key` for MuSig2 and scripts."""
 
     host_key: SecretScalar = field(repr=False)
     signing_key: SecretScalar = field(repr=False)
 
 
 class ConnectionKeys(Protocol):
-    """A device's identity and transport keys, either derived from its seed or accessed through its running node."""
+    """A source of the two keys that a device needs to talk to peers. A seed or a running node can provide them."""
 
     def identity(self) -> Identity:
         """Return the key that signs the device's messages."""
@@ -185,10 +185,10 @@ class Keys:
         return self._by_index("musig2 signing key", index)
 
     def _by_index(self, purpose: str, index: int) -> SecretScalar:
-        """Derive the secret key for a wallet index.
+        """Derive the secret key that this node uses for wallet number `index`.
 
-        The roster lists the first LISTED_KEYS public keys. Later keys are children of the last listed key, so
-        the roster does not have to grow.
+        The roster lists public keys for only the first LISTED_KEYS wallets. Keys for later wallets are derived
+        from the last listed key, so the roster never has to grow.
         """
         if index > _MAX_INDEX:
             raise ValueError("the key index must be between 0 and 2^31 - 1")
@@ -210,7 +210,7 @@ class Keys:
         return TransportKey(self._seed._derive("transport key", self._network, index))
 
     def anchor_key(self) -> bytes:
-        """Return the 32-byte MAC key of the anchor file, which detects a rollback of the node's database."""
+        """Return the 32-byte key that authenticates the anchor file (which detects a restored old database)."""
         return self._seed._derive("anchor key", self._network, 0)
 
     def sealing_key(self, index: int = 0) -> bytes:
@@ -218,5 +218,5 @@ class Keys:
         return self._seed._derive("storage sealing key", self._network, index)
 
     def state_store_key(self, purpose: str, index: int = 0) -> bytes:
-        """Return a 32-byte key for the remote copy of the record log. `purpose` is `sealing`, `naming` or `login`."""
+        """Return a 32-byte key for the remote copy of the records, to use for `sealing`, `naming` or `login`."""
         return self._seed._derive(f"state store {purpose} key", self._network, index)

@@ -8,7 +8,7 @@ from cluster.messages.types import Bytes16, Bytes32, Count, Millis, SignedMessag
 
 
 class ClockAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's request for its peers' time. Replies must echo `attempt` and the asker's boot id (new at each start)."""
+    """A node's request for its peers' current time. Replies repeat `attempt`, so that old replies can be ignored."""
 
     attempt: Count
 
@@ -23,7 +23,7 @@ class ClockReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class ClockRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A clock request or reply, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
+    """A coordinator's envelope for forwarding a ClockAsk or ClockReply unchanged. `kind` says which is inside."""
 
     kind: Count
     letter: SignedMessage

@@ -211,7 +211,7 @@ def _decode(message: bytes, signature: bytes) -> Message:
 
 
 class MessageSigner:
-    """Builds and signs one identity's messages, numbering them in sequence within a process run (`boot_id`)."""
+    """Builds and signs one sender's messages. Sequence numbers restart with each process run, named by `boot_id`."""
 
     def __init__(self, identity: Identity, cluster_id: bytes, boot_id: bytes) -> None:
         self._identity = identity
@@ -275,12 +275,11 @@ class MessageVerifier:
     def of(
         cls, cluster_id: bytes, public: bytes, peers: Iterable[bytes] = (), late: Iterable[Kind] = ()
     ) -> MessageVerifier:
-        """Create a verifier for messages of this cluster that are addressed to the identity key `public`.
+        """Create a verifier for the recipient whose identity key is `public`.
 
-        Args:
-            peers: other addressees that are accepted for the kinds in `IDEMPOTENT`.
-            late: kinds accepted even when expired, so that a peer with a wrong clock does not seem to be
-            missing.
+        `peers` are other recipients whose messages are also accepted, for the kinds in `IDEMPOTENT` only.
+        `late` lists kinds to accept even when expired, so that a peer with a wrong clock does not appear
+        offline.
         """
         return cls(cluster_id, public, frozenset(peers), frozenset(late), {})
 

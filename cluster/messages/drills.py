@@ -1,6 +1,4 @@
-"""Messages of a drill: a test signature that shows that every share still signs and that the client's copy of
-the wallet matches the nodes'.
-"""
+"""Messages of a drill (test signature), which checks every share and the client's copy of the wallet."""
 
 from __future__ import annotations
 
@@ -17,9 +15,10 @@ every node.
 
 
 class DrillRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client's request for a drill (test signature). `copy` is the digest of the client's copy of the wallet.
+    """A client's request that the nodes make a test signature (a drill) to prove that their shares work.
 
-    The drill id, in the header, commits to the wallet, the client and this body.
+    `copy` hashes the client's wallet data for comparison. The header's id hashes the wallet, client and this
+    body.
     """
 
     nonce: Bytes32
@@ -35,7 +34,7 @@ class DrillPropose(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class DrillNonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's public nonce for one round. If the node declines, there is no nonce and `code` gives the reason."""
+    """A node's public nonce for one round of test signing. A node that declines sends only the reason, in `code`."""
 
     round: Count
     code: Code
@@ -43,7 +42,7 @@ class DrillNonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class DrillOrder(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator's request to sign one test round. `signers` has each signer's DrillNonces, in charter order."""
+    """The coordinator's request for partial test signatures. `signers` holds the DrillNonces, in charter order."""
 
     round: Count
     signers: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=MAX_NODES)]
@@ -57,7 +56,7 @@ class DrillPsigs(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class DrillRound(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The participants of one round and their aggregate signature, which the receiver verifies."""
+    """One completed round of test signing: who signed, and the aggregate signature for the receiver to verify."""
 
     round: Count
     participants: Annotated[tuple[Count, ...], Meta(min_length=1, max_length=MAX_NODES)]
@@ -65,9 +64,7 @@ class DrillRound(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class DrillFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The result of a drill (test signature): the signed rounds, and the latest message that the coordinator
-    reports from each node that replied.
-    """
+    """The coordinator's report on a drill (test signature). `answers` has each replying node's latest message."""
 
     rounds: Annotated[tuple[DrillRound, ...], Meta(max_length=MAX_ROUNDS)]
     answers: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_NODES)]

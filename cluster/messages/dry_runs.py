@@ -17,10 +17,9 @@ class DryRunRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class DryRunReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's decision in a dry run. `again` is True if the budgets would allow the same payment a second
-    time.
+    """How a node would decide on a payment. `again` is True if its budgets would allow paying it twice.
 
-    Nothing else about budgets is revealed, and a client could learn this much by requesting the payment twice.
+    The reply reveals nothing else about budgets. A client could learn as much by making two real requests.
     """
 
     client: Bytes32

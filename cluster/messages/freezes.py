@@ -21,8 +21,9 @@ class FreezeRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class FreezeReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's reply to a freeze request. `code` is `frozen` or the reason for refusal, and `left_ms` is how
-    much longer the freeze by `issuer` lasts at this node.
+    """A node's reply to a freeze request. `code` is `frozen` on success, and otherwise the reason for refusal.
+
+    `left_ms` is the time until this freeze, requested by `issuer`, expires at the node.
     """
 
     freeze_id: Bytes32
@@ -32,7 +33,7 @@ class FreezeReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 
 
 class FreezeRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A freeze or its receipt, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
+    """A coordinator's envelope for forwarding a freeze request or reply unchanged. `kind` says which is inside."""
 
     kind: Count
     letter: SignedMessage

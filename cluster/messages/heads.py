@@ -1,4 +1,4 @@
-"""Messages with which nodes monitor each other: heartbeats, and queries about the heads of their record logs."""
+"""Messages with which nodes monitor each other: heartbeats, and checks that no node's data is an old copy."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ class WalletBeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 class Heartbeat(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A node's periodic signed status, relayed to every other node.
 
-    `lineage` increases whenever the owner accepts a rollback of the record log. `deeds` is the number of
-    records in that log, excluding those that store peers' log heads. `tip_height` and `tip_hash` give the
-    node's view of the blockchain, and are zero without a chain backend. `echoes` has, for each node in roster
-    order, a short hash of the latest heartbeat received from that node (or empty bytes).
+    `lineage` rises each time the owner accepts that the node's records were restored from an old copy. `deeds`
+    counts the node's records, except records that only track peers. `tip_height` and `tip_hash` identify the
+    newest Bitcoin block (zero without a chain backend). `echoes` acknowledges the other nodes' latest
+    heartbeats: one short hash per node in roster order, empty if none arrived.
     """
 
     lineage: Count
@@ -57,15 +57,13 @@ class Beats(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class HeadAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A starting node's request that peers return its earlier signed log heights and hashes, to detect a rollback."""
+    """A node's start-up query: how many records have peers seen it report? Having fewer now means it lost data."""
 
     attempt: Count
 
 
 class HeadReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A reply to a HeadAsk: the asker's own signed heartbeats and verdicts, which prove how far its record log
-    had grown.
-    """
+    """A peer's reply to HeadAsk. It returns messages that the asker once signed, which state its record count."""
 
     asker: Bytes32
     asker_boot_id: Bytes16
@@ -73,7 +71,7 @@ class HeadReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 class HeadRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A log head request or reply, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
+    """A coordinator's envelope for forwarding a HeadAsk or HeadReply unchanged. `kind` says which is inside."""
 
     kind: Count
     letter: SignedMessage

@@ -33,15 +33,15 @@ class HeldWalletId(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class HeldList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The wallets and open requests that a node offers to resend, for a coordinator that may have lost them."""
+    """A node's inventory of wallets and open signing requests, from which a coordinator can fetch any that it lost."""
 
     wallets: Annotated[tuple[HeldWalletId, ...], Meta(max_length=MAX_HELD_WALLETS)]
     requests: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_HELD_REQUESTS)]
 
 
 class HeldAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A coordinator's request that a node resend these wallets and signing requests. With no ids, it asks for a
-    new HeldList.
+    """A coordinator's request that a node resend the listed wallets and requests, or its inventory if none is
+    listed.
     """
 
     wallets: Annotated[tuple[Bytes32, ...], Meta(max_length=8)]
@@ -49,9 +49,10 @@ class HeldAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class HeldWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A wallet that a node resends to a coordinator: charter, recovery data and all members' acknowledgements.
+    """A wallet's public data, resent by a node to a coordinator that lacks it.
 
-    Until all members have acknowledged, `acks` is empty and `request` holds the client's signed proposal.
+    `acks` are the receipts that members verified their backups. Until all exist, `acks` is empty and `request`
+    holds the client's signed wallet proposal instead.
     """
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]
@@ -61,7 +62,7 @@ class HeldWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class HeldRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A client's signed, still open request, which a node resends to a coordinator that lacks it."""
+    """An open signing request, resent by a node to a coordinator that lacks it. It keeps the client's signature."""
 
     request: SignedMessage
 
@@ -73,13 +74,13 @@ class HeldReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 class HeldParts(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's partial signatures and all nonces of a partly signed session, resent to a coordinator that lost it."""
+    """An unfinished signing session, resent to a coordinator: all nonces, and the sending node's partial signatures."""
 
     signers: Annotated[tuple[SignerPart, ...], Meta(max_length=MAX_NODES)]
 
 
 class HeldFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The final signatures of a request, with which any holder of the request can build and verify the transaction."""
+    """The final signatures of a completed request, resent so that a coordinator can rebuild the transaction."""
 
     signatures: Annotated[tuple[TaskSignatures, ...], Meta(max_length=MAX_INPUTS)]
     signers: Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]

@@ -22,7 +22,7 @@ class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The first message on a connection: the sender's versions, roster digest, record log head, time and wallets."""
+    """The first message on a connection. It reports the sender's versions, roster hash, records, time and wallets."""
 
     protocol: Count
     schemes: Annotated[tuple[Note, ...], Meta(max_length=8)]

@@ -29,10 +29,10 @@ class Payment(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Intent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A device's signed statement that it wants exactly these payments, for at most this fee, from `outpoint`.
+    """A client device's signed statement of the exact payments and the maximum fee that it wants.
 
-    It is valid only inside a Request, whose id commits to it, and only until the expiry in its own header. It
-    has no addressee, so that header field is 32 zero bytes.
+    `outpoint` is a coin that the transaction must spend. An intent is valid only inside a Request, and only
+    until the expiry in the intent's header. The header's addressee is 32 zero bytes.
     """
 
     made_at_ms: Millis

@@ -34,23 +34,23 @@ class KeygenStart(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class KeygenMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One serialised ChillDKG message: a participant's first or second, the coordinator's first, or blame data."""
+    """A message of the key generation protocol (ChillDKG), as opaque bytes. The header's kind names the step."""
 
     message: Annotated[bytes, Meta(max_length=64 * 1024)]
 
 
 class KeygenCertificate(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """ChillDKG's second coordinator message, plus the recovery data for a node that has lost its session state."""
+    """The coordinator's final key generation (ChillDKG) message. `recovery_data` lets a node that lost state finish."""
 
     message: Annotated[bytes, Meta(max_length=64 * 1024)]
     recovery_data: Annotated[bytes, Meta(max_length=64 * 1024)]
 
 
 class KeygenFault(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A failed ChillDKG step: the reason, and the member indexes of any suspects.
+    """A report that key generation failed. `code` is the reason, and `culprits` are the suspected members'
+    indexes.
 
-    A suspicion is only the sender's claim. A code ending in `-or-coordinator` means that the coordinator may be
-    at fault instead.
+    The accusation is unproven. If `code` ends in `-or-coordinator`, the coordinator may be at fault instead.
     """
 
     code: Code
@@ -58,13 +58,13 @@ class KeygenFault(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class RecoveryAck(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's signature on a new wallet and its first addresses, confirming that its owner has verified a backup."""
+    """A node's receipt that its owner verified the wallet backup. It signs the new wallet and its first addresses."""
 
     ack: Ack
 
 
 class KeygenFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The recovery data and every member's acknowledgement. Addresses may be shown only after this message."""
+    """The end of wallet creation, with all members' receipts for verified backups. Only now may addresses be shown."""
 
     recovery_data: Annotated[bytes, Meta(max_length=64 * 1024)]
     acks: Annotated[tuple[Ack, ...], Meta(min_length=1, max_length=MAX_NODES)]

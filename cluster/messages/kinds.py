@@ -253,10 +253,10 @@ Body = (
 
 
 class KindRule(Struct, frozen=True):
-    """The rules for one kind: body type, size limit in bytes and the roles that may send it.
+    """The rules for one kind of message: its body type, size limit in bytes (`cap`) and permitted sender roles.
 
-    `durable` and `repeat` are documentation: what is stored before the message is sent, and the response to a
-    duplicate.
+    Two fields only feed the docs. `durable` says what is stored before sending. `repeat` says how a duplicate
+    is handled.
     """
 
     body: type[Body]

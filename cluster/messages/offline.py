@@ -1,4 +1,4 @@
-"""Messages for air-gapped signers: the bundle carried to the signer, its answer, and online nodes' contributions."""
+"""Messages for exchanging bundles (files of requests and related data) with an air-gapped signer."""
 
 from __future__ import annotations
 
@@ -34,15 +34,16 @@ Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
 
 
 class Reserve(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A coordinator's request that an online node contribute to a bundle for the air-gapped signer `node`. The
-    header names the signing request, if there is one.
+    """A coordinator's request for an online node's data to put in a file for the air-gapped signer `node`.
+
+    If the file concerns a signing request, the header has its id.
     """
 
     node: Bytes32
 
 
 class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An online node's report on an air-gapped signer's policy change: how long ago it learned of it, and its reply."""
+    """An online node's view of an air-gapped signer's policy change: known for `known_ms`, answered by `consent`."""
 
     change_id: Bytes32
     known_ms: Millis
@@ -50,11 +51,11 @@ class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An online node's part of a bundle for an air-gapped signer, signed whole so the coordinator can omit
-    nothing.
+    """The data that one online node adds to a bundle (file for an air-gapped signer).
 
-    `entry` is the online node's approval, with nonces that it keeps until the request expires. `statement` is
-    the air-gapped signer's latest signed log height and hash that this node has seen, for rollback detection.
+    One signature covers it all, so the coordinator can omit nothing. `entry` is the node's approval and nonces,
+    kept until the request expires. `statement` is the last record count that this node saw the air-gapped
+    signer sign, which reveals whether that signer has since lost records.
     """
 
     node: Bytes32
@@ -66,8 +67,8 @@ class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """Public nonces that an air-gapped signer generated in advance for the wallet in the header.
 
-    `place` is the (generation, height) of the signer's record log when it made the pool. The pool with the
-    highest `place` is the newest.
+    `place` orders a signer's pools, and the highest is the newest. It is the generation number and length of
+    the signer's record log when the pool was made.
     """
 
     place: tuple[Count, Millis]
@@ -75,8 +76,10 @@ class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A quorum offered to an air-gapped signer. `online` lists its online participants. If several signers are
-    air-gapped, `drawn` gives for each of them the index of the first pre-generated nonce to use.
+    """One set of co-signers with which an air-gapped signer is asked to sign. `online` lists the online ones.
+
+    If several signers are air-gapped, `drawn` pairs each with the index of its first pre-generated nonce to
+    use.
     """
 
     online: Participants
@@ -84,10 +87,10 @@ class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The data carried to an air-gapped signer: the coordinator's messages and each online node's contribution.
+    """The file carried to an air-gapped signer, with messages from the coordinator and the online nodes.
 
-    `pools` are the pre-generated nonces of the other air-gapped signers in `quorums`, and `pool` is the digest
-    of the recipient's own. If `drill` is set, the recipient must make a test signature with each share.
+    `pools` holds the pre-generated nonces of air-gapped co-signers. `pool` is the hash of the recipient's own
+    pre-generated nonces. Setting `drill` asks the recipient for a test signature with each share.
     """
 
     made_at_ms: Annotated[int, Meta(ge=0, le=_LATEST_MS)]
@@ -100,7 +103,7 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An air-gapped signer's signed Nonces and PartialSignatures messages for one signing session with `signers`."""
+    """An air-gapped signer's nonces and partial signatures for one possible set of `signers`."""
 
     signers: Participants
     nonces: SignedMessage
@@ -116,7 +119,7 @@ class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An air-gapped signer's output for one round trip. `verdict` and `signed` refer to the request in the header."""
+    """The file carried back from an air-gapped signer, with its verdict and signatures for the header's request."""
 
     letters: Messages
     verdict: SignedMessage | None = None
@@ -125,10 +128,11 @@ class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A device's request to a coordinator: accept an air-gapped signer's `answer`, or build a bundle for one.
+    """A request that a coordinator export a bundle (file for an air-gapped signer), or import the signer's
+    `answer`.
 
-    The bundle is for `nodes[0]`, and the other `nodes` are its co-signers. If `nodes` is empty, the coordinator
-    picks the air-gapped signer. `request` is a hex prefix of a request id.
+    `nodes` lists the air-gapped signer, then its co-signers. If it is empty, the coordinator chooses. `request`
+    selects a signing request by a hex prefix of its id.
     """
 
     nodes: Identities = ()
@@ -138,7 +142,7 @@ class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True
 
 
 class Outcome(StrEnum):
-    """The result of a BundleAsk."""
+    """The result of asking a coordinator to export a file for an air-gapped signer, or to import the answer."""
 
     READY = "ready"
     TAKEN = "taken"
@@ -155,8 +159,10 @@ class Outcome(StrEnum):
 
 
 class BundleReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator's reply to a BundleAsk. `nodes` are the nodes that the outcome is about, such as those
-    still awaited, and `open` lists the ids of open requests.
+    """A coordinator's reply to an export or import for an air-gapped signer.
+
+    `nodes` explains `outcome`, e.g. by listing the nodes yet to reply. `open` has the ids of open signing
+    requests.
     """
 
     outcome: Outcome

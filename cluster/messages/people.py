@@ -16,9 +16,10 @@ MAX_ACKS = 128
 
 
 class ApproverReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An approver's approval or rejection of the request in the header. Only the latest reply per spend counts.
+    """An approver's approval or rejection of a signing request. A later reply about the transaction overrides
+    it.
 
-    `said_at_ms` is the approver's wall-clock time, and increases with each of their replies about a spend.
+    `said_at_ms` orders the replies. It is the approver's wall-clock time, and must rise with each reply.
     """
 
     spend_id: Bytes32
@@ -33,7 +34,7 @@ class PersonRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class PersonReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's confirmation of the latest reply that it has stored from this approver about this spend."""
+    """A node's acknowledgement to an approver, repeating the approver's latest stored decision on a transaction."""
 
     spend_id: Bytes32
     person: Bytes32
@@ -50,9 +51,9 @@ class OpenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class OpenList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator's list of wallet ids and of open or recently ended requests, without their details.
+    """The coordinator's index of wallets and of open or recently ended signing requests.
 
-    An approver receives both lists, and a client only the wallets.
+    Only approvers receive the requests. Clients receive just the wallet ids.
     """
 
     wallets: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_LISTED_WALLETS)]
@@ -60,10 +61,10 @@ class OpenList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class WalletShown(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A wallet's public data, as sent by the coordinator: charter, recovery data and backup acknowledgements.
+    """A wallet's public data, sent by the coordinator to a client or approver.
 
-    An approver receives every member's acknowledgement. The first unused receive and change indexes are the
-    coordinator's unverified claim.
+    `acks` are receipts that members verified their backups, and an approver gets all of them. The next unused
+    address indexes are only the coordinator's claim.
     """
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]

@@ -25,11 +25,12 @@ ProfileText = Annotated[str, Meta(max_length=MAX_TEXT_BYTES)]
 
 
 class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's announcement of a looser profile, with the old and new texts for the receiver to compare.
+    """A node's announcement that it wants to loosen its policy. Receivers compare the old and new texts
+    themselves.
 
-    The change id commits to the node, the wallet, both digests, the version, `since_ms` and the nonce.
-    `counts_from_ms` is when the waiting period (cooldown) began, on the clock that the node uses for its
-    policy. `in_doubt` means that this clock is untrusted, so the cooldown is paused.
+    The change's id hashes the node, wallet, both digests, `version`, `since_ms` and `nonce`. The mandatory
+    waiting period began at `counts_from_ms` on the node's clock. It is paused while that clock is untrusted
+    (`in_doubt`).
     """
 
     version: Count

@@ -36,8 +36,8 @@ MAX_FINAL_BYTES = MAX_PSBT_BYTES + 250 * 1024
 class Request(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's request to sign the inputs of a PSBT. `note` is unverified text from the client.
 
-    `intent` is a device's signed Intent, for policies that require one. `leaf` names the recovery leaf to spend
-    by, or is "" for the main spending path.
+    Some policies require `intent`, a device's signed statement of payees and amounts. `leaf` names the recovery
+    script to spend with, or is "" for the main spending path.
     """
 
     psbt: Annotated[bytes, Meta(max_length=MAX_PSBT_BYTES)]
@@ -68,12 +68,13 @@ Digests = Annotated[tuple[Bytes32, ...], Meta(max_length=4)]
 
 
 class Verdict(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's decision on one request. `codes` are short reason tags, and the full reasons never leave the
-    node.
+    """A node's decision on a signing request. An approval lasts until `expires_at_ms`, at most 15 minutes
+    ahead.
 
-    `lineage`, `chain_height` and `chain_head` are the generation, length and hash of the node's record log.
-    `need_nodes`, `roles`, `never_only` and `policies` restrict who the node will sign with
-    (`policy.Conditions`). An approval is valid until `expires_at_ms`, at most 15 minutes ahead.
+    `codes` are short reason tags, as the full reasons stay on the node. `need_nodes`, `roles`, `never_only` and
+    `policies` limit the acceptable co-signers (`policy.Conditions`). So that peers can detect lost records,
+    `lineage`, `chain_height` and `chain_head` give the generation number, length and hash of the node's record
+    log.
     """
 
     decision: Decision
@@ -97,10 +98,10 @@ class NonceRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
 
 
 class Nonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's public nonces, one per input that needs one, valid for one session and until `expires_at_ms`.
+    """A node's public nonces for one signing session, one per input that needs one. They expire at
+    `expires_at_ms`.
 
-    An air-gapped signer sets the header's session id to the session that it has already signed with these
-    nonces.
+    An air-gapped signer sends nonces and signatures together, so its header already names the session.
     """
 
     pubnonces: Annotated[tuple[Bytes66, ...], Meta(max_length=MAX_INPUTS)]
@@ -108,17 +109,16 @@ class Nonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class OrderEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """One signer's entry in the coordinator's order to sign: its signed approval and its signed nonces."""
+    """One chosen signer's signed approval and nonces, which the coordinator shows to the other signers."""
 
     verdict: SignedMessage
     nonces: SignedMessage
 
 
 class Order(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator's request to sign one session, with these signers and their nonces.
+    """The coordinator's request for partial signatures. `entries` has each chosen node's approval and nonces.
 
-    `outsiders` are the external signers, the participants that are not nodes. Their nonces are in the request's
-    PSBT.
+    `outsiders` lists the chosen signers that are not nodes. Their nonces are in the request's PSBT.
     """
 
     entries: Annotated[tuple[OrderEntry, ...], Meta(min_length=1, max_length=MAX_NODES)]
@@ -136,10 +136,9 @@ class PartialSignatures(Struct, array_like=True, frozen=True, forbid_unknown_fie
 
 
 class Gone(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's reply that it cannot sign, because its nonces were used, expired or were lost in a restart.
+    """A node's reply that it will not sign, usually because its nonces were used, expired or lost in a restart.
 
-    If it instead refuses to sign with a particular signer, `about` names that signer. Otherwise `about` is
-    zeros.
+    If the reason is an unacceptable co-signer, `about` identifies that co-signer. Otherwise `about` is zeros.
     """
 
     code: Code
@@ -179,14 +178,15 @@ class SignerPart(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 
 
 class PartlySigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A session that all its nodes have signed, and that now needs the external signers' signatures."""
+    """The coordinator's notice that the nodes have signed and that only external (non-node) signers are missing."""
 
     parts: Annotated[tuple[SignerPart, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
 class Cosigned(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The external signers' response to a partly signed request: their partial signatures in `parts` or, if the
-    last signer already aggregated everything, each input's complete `signatures`.
+    """The signatures that external (non-node) signers add to a request after the nodes have signed.
+
+    `parts` holds partial signatures. If the last signer aggregated them, `signatures` holds the result instead.
     """
 
     parts: Annotated[tuple[SignerPart, ...], Meta(max_length=16)] = ()

@@ -1,6 +1,6 @@
-"""A node's signed statements about the head of its record log, taken from its heartbeats and verdicts.
+"""Extracts from a node's signed heartbeats and verdicts how many records the node had at the time.
 
-A statement proves that the log once reached that height, so a rollback can be detected and cannot be denied.
+If the node later has fewer, the signed message proves that its data was restored from an old copy.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ KINDS_OF_STATEMENTS = (Kind.HEARTBEAT, Kind.VERDICT)
 
 
 class Statement(Struct, frozen=True):
-    """A node's signed claim that its record log had `height` records and the hash `head`.
+    """A node's signed claim that its log had `height` records, the last of which had the hash `head`.
 
-    `lineage` rises each time the owner accepts a rollback of the log. `deeds` counts the records other than
-    those that store peers' log hashes, and is None if the message does not include that count.
+    `lineage` rises each time the owner accepts a restore from an old copy. `deeds` is the record count without
+    the records that only track peers, or None if the message lacks it.
     """
 
     node: bytes
@@ -32,12 +32,12 @@ class Statement(Struct, frozen=True):
 
     @property
     def place(self) -> tuple[int, int]:
-        """The (log generation, height) pair, which orders one node's statements from oldest to newest."""
+        """The sort key of one node's statements, oldest first: (log generation number, record count)."""
         return self.lineage, self.height
 
 
 def statement_of(message: Message) -> Statement | None:
-    """Return the sender's log head from a verified heartbeat or verdict, or None for any other message."""
+    """Return the record count and log hash stated in a verified heartbeat or verdict. Other messages give None."""
     body, header = message.body, message.header
     if not isinstance(body, Heartbeat | Verdict):
         return None
@@ -63,7 +63,7 @@ def read_beat(signed: SignedMessage, node: bytes, cluster_id: bytes) -> Heartbea
 
 
 def read_statement(signed: SignedMessage, cluster_id: bytes) -> Statement:
-    """Verify a heartbeat or verdict and return its log head. Raises BadMessage if invalid or for another cluster."""
+    """Verify a heartbeat or verdict and return the record count and log hash that it states. Raises BadMessage."""
     message = open_inner(signed, *KINDS_OF_STATEMENTS)
     if message.header.cluster_id != cluster_id:
         raise BadMessage("letter-cluster", "the message belongs to another cluster")

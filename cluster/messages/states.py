@@ -10,7 +10,7 @@ from enum import StrEnum
 
 
 class StatusState(StrEnum):
-    """A request's state as a client or approver sees it. UNSENT and ASKED_BEFORE mean that no `Status` has arrived."""
+    """A request's state for a client or approver. UNSENT and ASKED_BEFORE apply until the coordinator replies."""
 
     UNSENT = "unsent"
     ASKED_BEFORE = "asked-before"
@@ -41,7 +41,7 @@ class Stage(StrEnum):
 
 
 class ChangeState(StrEnum):
-    """The state of a policy change: an owner's or approver's reply to it, or how it ended at its node."""
+    """The state of a policy change: pending, answered by an owner or approver, or ended in one of several ways."""
 
     PENDING = "pending"
     CONSENTED = "consented"

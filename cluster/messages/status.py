@@ -24,11 +24,10 @@ class StatusQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class NodeStatus(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The coordinator's view of one node: its reachability and its latest signed verdict, if any.
+    """The coordinator's report on one node: whether it is reachable, and its latest signed verdict, if any.
 
-    `heard` depends on who asks. An approver gets the node's receipt for their reply, and a client that asks for
-    wallets gets the node's HeldList. `beat` is the node's latest heartbeat, in reply to a query about the
-    cluster.
+    For an approver, `heard` is the node's receipt for that approver's reply. For a client listing wallets, it
+    is the node's inventory (HeldList). `beat`, the latest heartbeat, is set in replies about the whole cluster.
     """
 
     node: Bytes32

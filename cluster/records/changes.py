@@ -11,9 +11,10 @@ Payees = tuple[tuple[Bytes32, bytes], ...]
 
 
 class ChangeProposed(Body, frozen=True):
-    """The owner proposed a looser profile: the fields that the change id commits to, and the new texts.
+    """The owner proposed loosening the policy. The record holds the new text and the inputs to the change's id.
 
-    `sure` is True if peers, and not only the owner, had confirmed the clock that gave `since_ms`.
+    `since_ms` is the time of the proposal. `sure` is True if peers, not just the owner, had confirmed the
+    clock.
     """
 
     version: Count
@@ -27,13 +28,13 @@ class ChangeProposed(Body, frozen=True):
 
 
 class ChangeListsProposed(ChangeProposed, frozen=True):
-    """A `ChangeProposed` for a profile that refers to payee files, with their content."""
+    """The owner proposed a looser policy that loads payee lists from files. `payees` holds those lists."""
 
     payees: Payees = ()
 
 
 class ChangeDelayed(Body, frozen=True):
-    """The clock was advanced during a policy change's cooldown, so the cooldown's start moved to `since_ms`."""
+    """A policy change's waiting period now starts at `since_ms`, so that a forward clock jump does not shorten it."""
 
     change_id: Bytes32
     since_ms: Millis
@@ -41,7 +42,7 @@ class ChangeDelayed(Body, frozen=True):
 
 
 class ConsentRecord(Body, frozen=True):
-    """A node or approver consented to, or cancelled, one of this node's changes. The signed message is the proof."""
+    """A node or approver consented to (`yes`) or cancelled a change of this node's policy. `letter` is the proof."""
 
     change_id: Bytes32
     who: Bytes32
@@ -64,7 +65,7 @@ class ChangeAnnounced(Body, frozen=True):
 
 
 class ChangeAnswered(Body, frozen=True):
-    """This node's owner consented to, or cancelled, a peer's change."""
+    """This node's owner consented to (`yes`) or cancelled a change of a peer's policy."""
 
     change_id: Bytes32
     yes: bool

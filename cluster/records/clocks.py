@@ -19,10 +19,11 @@ class ClockRecord(Body, frozen=True):
 
 
 class HourRecord(Body, frozen=True):
-    """The offset between the wall clock and the clock that budgets use, as confirmed by peers or the owner.
+    """Peers or the owner confirmed the time. The record holds the offset between wall time and the budgets'
+    clock.
 
-    It is written at the first confirmation and when the two clocks differ. See `policy.budget.clock.Hour` for
-    the fields.
+    It is written at the first confirmation, and again when the clocks differ. `policy.budget.clock.Hour`
+    explains the fields.
     """
 
     ahead_ms: Millis
@@ -31,10 +32,11 @@ class HourRecord(Body, frozen=True):
 
 
 class SpendsMoved(Body, frozen=True):
-    """A clock correction: budgets date the spends signed from `since_ms` to `until_ms` later by `by_ms`.
+    """A correction to the time of some spends, so that a node's downtime does not expire them from budgets
+    early.
 
-    They were signed after a restart, before the clock was confirmed, so the downtime before them must not age
-    them out of the budgets. `by_ms` is None while the length of that downtime is unknown.
+    It covers spends signed after a restart and before the clock was confirmed (`since_ms` to `until_ms`).
+    Budgets treat them as `by_ms` later. `by_ms` is None while the length of the downtime is unknown.
     """
 
     since_ms: Millis
@@ -43,12 +45,10 @@ class SpendsMoved(Body, frozen=True):
 
 
 class RecoveredRecord(Body, frozen=True):
-    """The node was restored from its seed phrase and recovery data, so its budgets start exhausted at this
-    time.
+    """The node was restored from its seed phrase. Its past spending is unknown, so budgets start out exhausted.
 
-    It is written again, with `confirmed`, when the clock is first confirmed. Otherwise a restore with the clock
-    set back would make every budget window expire at once. In a coordinator's log, before the first boot
-    record, it means that the database was lost and recreated.
+    The record is repeated with `confirmed` once the clock is confirmed. Otherwise restoring with the clock set
+    back would refill all budgets at once. At the start of a coordinator's log, it marks a recreated database.
     """
 
     confirmed: bool

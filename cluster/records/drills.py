@@ -7,7 +7,7 @@ from cluster.records.log import Body
 
 
 class DrillSigned(Body, frozen=True):
-    """A partial test signature, stored before it is sent, with its session, used nonce and time of signing."""
+    """This node made a partial test signature. It is stored with the nonce that it used before it is sent."""
 
     drill_id: Bytes32
     round: Count

@@ -7,7 +7,7 @@ from cluster.records.log import Body
 
 
 class FreezeIssued(Body, frozen=True):
-    """This node's owner froze the wallet at every node for `wanted_ms`, from `policy_ms` on the policy clock."""
+    """This node's owner asked all nodes to freeze the wallet for `wanted_ms`. `policy_ms` is when (budgets' clock)."""
 
     freeze_id: Bytes32
     wanted_ms: Millis
@@ -15,10 +15,10 @@ class FreezeIssued(Body, frozen=True):
 
 
 class FreezeReceived(Body, frozen=True):
-    """Another node or an approver froze the wallet at this node, from `heard_ms` to `until_ms` (policy clock).
+    """This node froze the wallet because another node or an approver asked it to. `word` is the signed request.
 
-    `word` is the signed request. `sure` is True if peers had confirmed this node's clock when the request
-    arrived.
+    The freeze lasts from `heard_ms` to `until_ms` on the budgets' clock. `sure` is True if peers had confirmed
+    that clock.
     """
 
     word: SignedMessage
@@ -30,7 +30,7 @@ class FreezeReceived(Body, frozen=True):
 
 
 class FreezeDelayed(Body, frozen=True):
-    """A wallet freeze's new times after a clock change, from an older release. Read as `FreezeMoved` with `sure`."""
+    """The legacy form of `FreezeMoved`, which reschedules a freeze after a clock jump. Treated as `sure=True`."""
 
     freeze_id: Bytes32
     issuer: Bytes32
@@ -39,9 +39,9 @@ class FreezeDelayed(Body, frozen=True):
 
 
 class FreezeMoved(Body, frozen=True):
-    """The clock was advanced during a freeze, so the freeze's start and end were moved to keep its length.
+    """A wallet freeze was rescheduled, so that a forward clock jump does not shorten it.
 
-    `sure` is True if peers, and not only the owner, had confirmed the clock that gave these times.
+    `sure` is True if peers, not just the owner, had confirmed the clock.
     """
 
     freeze_id: Bytes32

@@ -1,4 +1,4 @@
-"""Records for rollback detection: peers' log heads, untrusted peers, and this node's own quarantine."""
+"""Records for detecting that this node or a peer was rolled back (restored from an old copy of its data)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from cluster.records.log import Body
 
 
 class PeerHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The most advanced known log head of a peer, with the signed message that states it."""
+    """The highest record count that a peer is known to have reached, with the peer's signed message as proof."""
 
     node: Bytes32
     lineage: Count
@@ -21,7 +21,7 @@ class PeerHead(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class PeerHeads(Body, frozen=True):
-    """The log heads of peers, stored so that a rollback is still detected after either side restarts."""
+    """The peers' latest record counts, saved so that a peer that loses records is noticed even across restarts."""
 
     heads: Annotated[tuple[PeerHead, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
@@ -37,16 +37,16 @@ class PeerDoubted(Body, frozen=True):
 
 
 class PeerTrusted(Body, frozen=True):
-    """An untrusted peer is trusted again: this node's owner ordered it, or the peer's owner accepted its rollback."""
+    """This node signs again with a peer that it distrusted, after the owner of either node cleared the alarm."""
 
     node: Bytes32
 
 
 class QuarantineRecord(Body, frozen=True):
-    """A rollback was detected: this node's log ends at `height`, but had already reached `seen_height`.
+    """This node found that its data is an old copy: it has `height` records, but once had `seen_height`.
 
-    `by` is the peer that proved it, or zeros for the anchor file. `letter` is the proof that a peer supplied: a
-    message in which this node signed that height.
+    `by` is the peer that proved this, and `letter` is the proof, a message that this node once signed. `by` is
+    zeros if the proof was the local anchor file (a separately stored record count).
     """
 
     lineage: Count
@@ -58,6 +58,6 @@ class QuarantineRecord(Body, frozen=True):
 
 
 class LineageRecord(Body, frozen=True):
-    """A new generation of the record log, numbered `lineage`, begins after an accepted rollback or a restore."""
+    """The record log resumed after a restore. `lineage` is its new generation number, which tells peers so."""
 
     lineage: Count

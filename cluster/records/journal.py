@@ -67,11 +67,11 @@ class RosterRecord(Body, frozen=True):
 
 
 class PolicyRecord(Body, frozen=True):
-    """A policy profile became active: its text as written by the owner, and the text of the profile it extends.
+    """A policy became active. `text` is the owner's profile, and `base` is the parent profile that it extends.
 
-    Versions count from 1 for each wallet id. `previous` is the previous profile's digest (zeros if none).
-    `policy_ms` is the activation time on the policy clock. `listed` pairs each script in the profile's payee
-    lists with the time at which it was added.
+    `version` counts from 1 for each wallet. `previous` is the replaced profile's digest, or zeros. `policy_ms`
+    is the activation time on the budgets' clock. `listed` gives the time at which each listed payee script was
+    added.
     """
 
     version: Count
@@ -84,10 +84,10 @@ class PolicyRecord(Body, frozen=True):
 
 
 class PolicyListsRecord(PolicyRecord, frozen=True):
-    """A `PolicyRecord` for a profile that refers to payee files, with each file's digest and packed content.
+    """A policy that loads payee lists from files became active. `payees` holds each list's digest and content.
 
-    The lists can be long, so `listed` is empty and the time at which each script was added is stored compactly:
-    `places` holds one two-byte index into `dates` per script, in order.
+    Because lists can be long, `listed` is left empty. Instead, `dates` holds the times at which payees were
+    added, and `places` holds a two-byte index into `dates` for each payee, in order.
     """
 
     payees: Payees
@@ -96,7 +96,7 @@ class PolicyListsRecord(PolicyRecord, frozen=True):
 
 
 class CharterRecord(Body, frozen=True):
-    """A client proposed a wallet. The signed request proves which client."""
+    """A client proposed a new wallet with this charter. `request` is the client's signed message."""
 
     request: SignedMessage
     charter: bytes
@@ -119,7 +119,7 @@ class KeygenStarted(Body, frozen=True):
 
 
 class KeygenSecond(Body, frozen=True):
-    """A second ChillDKG message. A node stores its own before sending it, and the coordinator stores those received."""
+    """A participant's second key generation message. Nodes store it before sending, and coordinators on receipt."""
 
     charter_digest: Bytes32
     session_id: Bytes32
@@ -136,7 +136,7 @@ class KeygenFailed(Body, frozen=True):
 
 
 class WalletRecord(Body, frozen=True):
-    """A wallet's key was generated: its charter and recovery data (sealed at a node, plain at a coordinator)."""
+    """Key generation succeeded. The record holds the charter and the recovery data, which a node stores encrypted."""
 
     charter: bytes
     recovery_data: bytes
@@ -149,13 +149,13 @@ class WalletCreationTime(Body, frozen=True):
 
 
 class CopyConfirmed(Body, frozen=True):
-    """The owner proved that a backup of the recovery data exists, and the node signed this acknowledgement."""
+    """The owner verified a backup of the wallet. `ack` is this node's signed receipt for that."""
 
     ack: Ack
 
 
 class WalletComplete(Body, frozen=True):
-    """Every member has acknowledged the wallet, so its addresses may be shown."""
+    """Every member has signed a receipt for a verified backup, so the wallet's addresses may be shown."""
 
     acks: tuple[Ack, ...]
 
@@ -167,7 +167,7 @@ class AddressRecord(Body, frozen=True):
 
 
 class RequestRecord(Body, frozen=True):
-    """A client's signed request to sign a PSBT. A node stores its policy result in the same commit."""
+    """A client asked for a PSBT to be signed. A node stores its verdict atomically with this record."""
 
     request: SignedMessage
 
@@ -183,10 +183,9 @@ class JudgedRecord(Body, frozen=True):
 
 
 class AnswerRecord(Body, frozen=True):
-    """The owner's reply to a request. A rejection covers any request for the spend, an approval only the same
-    PSBT.
+    """The owner approved or rejected a request. An approval covers one PSBT, a rejection the whole transaction.
 
-    `policy_ms` is the time on the policy clock. `matched` is True if the owner entered the number shown on the
+    `policy_ms` is the time on the budgets' clock. `matched` is True if the owner typed the number shown on the
     requesting device.
     """
 
@@ -198,25 +197,25 @@ class AnswerRecord(Body, frozen=True):
 
 
 class UnlockedAnswerRecord(AnswerRecord, frozen=True):
-    """An owner's approval from an unlocked terminal. It counts only where the policy does not need the passphrase."""
+    """The owner approved using an `assent unlock` token. This does not count if the policy requires the passphrase."""
 
 
 class ApproverReplyRecord(Body, frozen=True):
-    """An approver's signed reply about a spend. At a node, `policy_ms` is its time on the policy clock."""
+    """An approver's signed approval or rejection (`word`). A node notes its arrival time in `policy_ms`."""
 
     word: SignedMessage
     policy_ms: Millis
 
 
 class WaitRecord(Body, frozen=True):
-    """The start, on the policy clock, of a delay that the policy imposed on a PSBT of this spend."""
+    """The policy delayed signing a transaction. The delay started at `since_ms` on the budgets' clock."""
 
     spend_id: Bytes32
     since_ms: Millis
 
 
 class NoticeRecord(Body, frozen=True):
-    """A notification about a request that the policy sent to the owner."""
+    """The policy notified the owner about a signing request. `text` is the notification."""
 
     request_id: Bytes32
     text: Text
@@ -246,10 +245,10 @@ class GrantRevoked(Body, frozen=True):
 
 
 class SignedRecord(Body, frozen=True):
-    """A node's partial signatures, stored before they are sent, with the session, nonces and time of signing.
+    """This node signed a request. The partial signatures and their nonces are stored here before they are sent.
 
-    The record also holds what budgets and the wallet need (amounts, outpoints and the next unused address
-    indexes), so that start-up does not have to parse the PSBT again.
+    Amounts, outpoints and next unused address indexes are included, so that start-up can rebuild the budgets
+    and the wallet without parsing the PSBT.
     """
 
     request_id: Bytes32
@@ -273,7 +272,9 @@ class SignedRecord(Body, frozen=True):
 
 
 class FinalRecord(Body, frozen=True):
-    """The verified transaction that completed a request, and the first address indexes beyond those that it uses."""
+    """A request's verified, fully signed transaction. The `next_` fields are the address indexes after those it
+    uses.
+    """
 
     request_id: Bytes32
     signatures: tuple[TaskSignatures, ...]
@@ -284,7 +285,7 @@ class FinalRecord(Body, frozen=True):
 
 
 class CosigningRecord(Body, frozen=True):
-    """The nonces and partial signatures of a session that all nodes have signed and an external signer has not."""
+    """The nodes have signed a request, which now awaits an external signer. `parts` has the signatures and nonces."""
 
     request_id: Bytes32
     parts: tuple[SignerPart, ...]

@@ -21,7 +21,7 @@ class MemoryLog:
         self._snapshot = -1
 
     def standing(self) -> Iterator[Placed]:
-        """Yield the records that start-up replays, each with the log head after it."""
+        """Yield the records needed to rebuild state at start-up, each with the log's length and hash after it."""
         self._index_new_records()
         heights: list[int] = []
         if self._snapshot >= 0:
@@ -32,13 +32,13 @@ class MemoryLog:
             yield self._records[height], self._heads[height + 1]
 
     def find(self, mark: bytes) -> Iterator[Record]:
-        """Return the records before the latest snapshot that have the index key `mark`, newest first."""
+        """Return the archived (pre-snapshot) records that are indexed under the key `mark`, newest first."""
         self._index_new_records()
         heights = (height for height in reversed(self._marked.get(mark, [])) if height < self._snapshot)
         return (self._records[height] for height in heights)
 
     def requests(self, start: bytes) -> Iterator[bytes]:
-        """Return the index keys of the requests before the latest snapshot whose ids begin with `start`."""
+        """Search the archived (pre-snapshot) requests by the id prefix `start`, and return their keys for `find`."""
         self._index_new_records()
         marked = sorted((mark, heights[0]) for mark, heights in self._marked.items())
         return (mark for mark, first in marked if mark.startswith(b"r" + start) and first < self._snapshot)

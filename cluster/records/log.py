@@ -60,7 +60,7 @@ class Body(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class Anchored(Struct, frozen=True):
-    """The content of the anchor file (rollback detection): the last known log head, or in `fault` why it has none."""
+    """The log's length and hash from the anchor file (detects restored backups). If missing, `fault` says why."""
 
     head: Head | None = None
     lineage: int = 0

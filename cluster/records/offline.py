@@ -7,26 +7,26 @@ from cluster.records.log import Body
 
 
 class OfflineRunRecord(Body, frozen=True):
-    """An air-gapped signer processed a bundle dated `at_ms`. `request_id` is the bundle's request, or zeros."""
+    """An air-gapped signer processed an input file dated `at_ms`. `request_id` is the request in it, or zeros."""
 
     request_id: Bytes32
 
 
 class KeygenDealt(Body, frozen=True):
-    """The encrypted randomness of an air-gapped signer's first ChillDKG message, kept until its next round trip."""
+    """An air-gapped signer began key generation. Its randomness is stored encrypted so that it can resume later."""
 
     charter_digest: Bytes32
     sealed: bytes
 
 
 class PoolMoved(Body, frozen=True):
-    """A marker of an air-gapped signer's position in its pre-generated nonces, to detect an outdated nonce file."""
+    """An air-gapped signer updated its file of pre-generated nonces. `mark` lets it detect an old copy of that file."""
 
     mark: Bytes32
 
 
 class OfflineAnswerReceived(Body, frozen=True):
-    """A coordinator heard from this air-gapped signer, making it a default recipient of later data to sign offline."""
+    """The coordinator imported a reply from the air-gapped signer `node`, so later exports may default to it."""
 
     node: Bytes32
 
@@ -38,7 +38,7 @@ class PoolRecord(Body, frozen=True):
 
 
 class PoolDrawn(Body, frozen=True):
-    """A coordinator has used an air-gapped signer's pre-generated nonces up to the index `drawn`."""
+    """The coordinator has assigned the air-gapped signer's pre-generated nonces up to index `drawn` to requests."""
 
     node: Bytes32
     drawn: Count

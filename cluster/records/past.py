@@ -1,6 +1,6 @@
-"""Index keys, called marks, for looking up records that are no longer in memory.
+"""Index keys ("marks") for finding old records that are on disk but no longer in memory.
 
-A mark is one type byte and 16 more bytes: the prefix of a request or spend id, or a hash for anything else.
+A key is a type byte plus 16 bytes. These are the start of a request id or spend id, or otherwise a hash.
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ class RecordLog(Protocol):
     """Read access to a machine's records: the replay at start-up, and lookups of older records."""
 
     def standing(self) -> Iterator[Placed]:
-        """Yield, in order, the records that the latest snapshot retains, the snapshot, and all later records."""
+        """Yield the records needed to rebuild state: those the last snapshot lists, the snapshot, then the rest."""
 
     def find(self, mark: bytes) -> Iterator[Record]:
-        """Yield the records before the latest snapshot that have the index key `mark`, newest first."""
+        """Yield the archived (pre-snapshot) records that are indexed under the key `mark`, newest first."""
 
     def requests(self, start: bytes) -> Iterator[bytes]:
-        """Yield the index keys of the requests before the latest snapshot whose ids begin with `start`."""
+        """Search the archived (pre-snapshot) requests by the id prefix `start`, and yield their keys for `find`."""
 
     def signed(self, wallet_id: bytes) -> Iterator[Record]:
         """Yield all `signed` records of a wallet, newest first. This is slow for a long history."""
@@ -54,7 +54,7 @@ def request_mark(request_id: bytes) -> bytes:
 
 
 def spend_mark(spend_id: bytes) -> bytes:
-    """Return the index key of the judgements of a spend, across all requests for it."""
+    """Return the key for looking up every policy decision on one transaction, whichever request contained it."""
     return b"s" + spend_id[:_BYTES]
 
 
@@ -69,7 +69,7 @@ def payee_mark(wallet_id: bytes, script_pubkey: bytes) -> bytes:
 
 
 def invoice_mark(payment_hash: bytes) -> bytes:
-    """Return the index key of the swaps for a payment hash, across all wallets since one preimage claims them all."""
+    """Return the key for looking up a Lightning invoice's swaps. It spans wallets, as one preimage claims them all."""
     return _mark(b"i", b"", payment_hash)
 
 

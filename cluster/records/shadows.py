@@ -38,8 +38,10 @@ class ShadowEnded(Body, frozen=True):
 
 
 class ShadowDifference(Body, frozen=True):
-    """A draft (shadow) policy's `decision` on a request differed from the active policy's, which is `said`. If
-    the draft could not be evaluated, `note` says why.
+    """A draft policy under test would have decided a request differently from the active policy.
+
+    `decision` is the draft's result, and `said` the actual one. If evaluating the draft failed, `note` says
+    why.
     """
 
     request_id: Bytes32

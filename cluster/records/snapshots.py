@@ -17,12 +17,11 @@ EVERY = 4_000
 
 
 class SnapshotRecord(Body, frozen=True):
-    """A snapshot: the list of earlier records that start-up must replay, and totals for those that it skips.
+    """A checkpoint that speeds up start-up by listing which earlier records must still be replayed.
 
-    `standing` holds the heights of the records to replay (see `packed`), and `digest` covers their hashes.
-    `deeds` is the record count reported to peers (`cluster.peers.heads`). `ended` counts the archived requests
-    by state. `booked` gives, per wallet, the time from which every `signed` record is still replayed for the
-    budgets.
+    `standing` holds their record numbers (see `packed`), and `digest` hashes them. `deeds` is the record count
+    reported to peers. `ended` counts the skipped requests by state. `booked` gives each wallet's cut-off time:
+    `signed` records from then on are replayed to rebuild the budgets.
     """
 
     standing: bytes
@@ -33,7 +32,7 @@ class SnapshotRecord(Body, frozen=True):
 
 
 def packed(heights: Iterable[int]) -> bytes:
-    """Encode increasing heights as their differences, each a little-endian base-128 varint."""
+    """Compress increasing record numbers by storing each difference as a little-endian base-128 varint."""
     encoded, previous = bytearray(), -1
     for height in heights:
         step, previous = height - previous, height

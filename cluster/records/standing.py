@@ -29,9 +29,9 @@ def snapshot_of(
     ended: Mapping[str, int] = NONE_ENDED,
     booked: Mapping[bytes, int] = NOTHING_BOOKED,
 ) -> SnapshotRecord:
-    """Build a snapshot record, which lists the records in `placed` that start-up must still replay (`needs`).
+    """Build a snapshot, which lists the records to replay at start-up. `needs` selects them from `placed`.
 
-    Raises ValueError if `placed` does not end at the log's `head`, since later records would then be lost.
+    Raises ValueError unless `placed` runs to the end of the log (`head`), since later records would be lost.
     """
     hashes: dict[int, bytes] = {}
     last = Head()
@@ -51,11 +51,11 @@ def snapshot_of(
 
 
 def retained_heights(placed: Iterable[tuple[int, Record]], needs: Needs) -> list[int]:
-    """Return the heights of the records that start-up must still replay, given (height, record) pairs in order.
+    """Return the numbers of the records to replay at start-up, given all (number, record) pairs in order.
 
-    Which outputs of a request belong to the wallet depends on the addresses used when it arrived. So the
-    records that last raised the address indexes are retained too, both before each retained request and
-    overall.
+    Besides the records that `needs` selects, keep the latest that advanced a wallet's address indexes, overall
+    and before each kept request. Replay needs those indexes to recognise the wallet's own outputs in the
+    request.
     """
     retained: set[int] = set()
     used: dict[bytes, _Used] = {}
@@ -78,7 +78,7 @@ def retained_heights(placed: Iterable[tuple[int, Record]], needs: Needs) -> list
 
 
 class _Used:
-    """The heights of the records that last raised each of a wallet's address indexes."""
+    """Tracks which records last advanced a wallet's next receive, change and issued address indexes."""
 
     def __init__(self) -> None:
         self._next = [0, 0, 0]

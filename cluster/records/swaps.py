@@ -15,9 +15,9 @@ class SwapRecord(Body, frozen=True):
 
 
 class SwapLocked(Body, frozen=True):
-    """This node signed a spend of `outpoints` that funds a Lightning swap, refundable from block `timeout`.
+    """This node signed a transaction that funds a Lightning swap from the coins `outpoints`.
 
-    `ended` has the payment hashes of the wallet's swaps that are no longer open.
+    A refund is possible from block `timeout`. `ended` lists the wallet's finished swaps by payment hash.
     """
 
     payment_hash: Bytes32

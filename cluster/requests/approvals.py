@@ -41,10 +41,10 @@ CLOCK_SKEW_MS = 2 * 60_000
 
 
 class Approval(Struct, frozen=True):
-    """One node's verified approval and nonces, taken from a coordinator's order to sign.
+    """One node's verified approval and nonces, taken from a coordinator's request for partial signatures.
 
-    `signed` is the id of the session that an air-gapped signer has already signed with these nonces, and zeros
-    for any other node.
+    An air-gapped signer has already used its nonces, and `signed` is the id of that signing session. For online
+    nodes, `signed` is zeros.
     """
 
     participant: int
@@ -70,7 +70,7 @@ def conditions_of(verdict: Verdict) -> Conditions:
 def consent_fault(
     consents: tuple[SignedMessage, ...], charter: Charter, charter_digest: bytes, wall_ms: int
 ) -> str | None:
-    """Return why `consents` is not one valid agreement to the charter from every member, or None if it is."""
+    """Check that every member consented to creating the wallet. Return the first problem, or None if there is none."""
     if len(consents) != charter.n:
         return f"{len(consents)} consents for {charter.n} members"
     faults = (
@@ -109,11 +109,10 @@ def read_verdict(
     *,
     skew_ms: int = 2 * CLOCK_SKEW_MS,
 ) -> Message:
-    """Verify and return a member's verdict on this request, or raise BadMessage. It may have expired.
+    """Verify and return a wallet member's verdict on a request, even if it has expired. Raises BadMessage.
 
-    Args:
-        skew_ms: how far the local clock may be behind the sender's. The default allows for the relay's clock
-        between them.
+    `skew_ms` is how far the local clock may lag the sender's. The default is twice the usual tolerance, because
+    the verdict passes through a coordinator with its own clock.
     """
     message = _check_subject(open_inner(signed, Kind.VERDICT), charter, request_id)
     assert isinstance(message.body, Verdict)
@@ -125,7 +124,7 @@ def read_verdict(
 def read_approval(
     entry: OrderEntry, charter: Charter, request_id: bytes, spend_id: bytes, count: int, wall_ms: int
 ) -> Approval:
-    """Verify that a signer's entry in an order to sign has its approval and `count` nonces, or raise BadMessage."""
+    """Verify and return one signer's approval and `count` nonces, as relayed by the coordinator. Raises BadMessage."""
     opened_verdict = read_verdict(entry.verdict, charter, request_id, wall_ms)
     verdict = opened_verdict.body
     assert isinstance(verdict, Verdict)
@@ -201,14 +200,14 @@ def _check_subject(message: Message, charter: Charter, request_id: bytes) -> Mes
 
 
 def open_relayed(relay: Body, kinds: Set[Kind], what: str) -> Message:
-    """Verify and return the message inside a relay. Raises BadMessage unless it is of one of `kinds`."""
+    """Unwrap and verify a message that a coordinator forwarded. Raises BadMessage if its kind is not in `kinds`."""
     if isinstance(relay, ClockRelay | FreezeRelay | HeadRelay | PolicyRelay) and relay.kind in kinds:
         return open_inner(relay.letter, Kind(relay.kind))
     raise BadMessage("letter-kind", f"the relayed message is not {what}")
 
 
 def check_peer(inner: Message, me: bytes, roster: Roster, code: str) -> None:
-    """Raise BadMessage if the sender is not another node (with `code`) or the message is for another cluster."""
+    """Raise BadMessage unless another node of this cluster sent `inner`. `code` is the error code for a bad sender."""
     sender = inner.header.sender
     if sender == me or roster.node(sender) is None:
         raise BadMessage(code, "the message is not from another node in the roster")

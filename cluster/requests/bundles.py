@@ -1,4 +1,4 @@
-"""Verification of the bundle that is carried to an air-gapped signer, and of the answer that is carried back."""
+"""Verification of bundles (files for an air-gapped signer) and of the answer files that the signer returns."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ _MAX_PSIGS = 3_400
 
 
 def max_quorums(inputs: int) -> int:
-    """Return how many alternative quorums an air-gapped signer can sign for at once, given the number of inputs."""
+    """Return how many alternative sets of co-signers fit in an air-gapped signer's answer, for this many inputs."""
     return min(MAX_QUORUMS, _MAX_PSIGS // inputs)
 
 
 def read_bundle(
     signed: SignedMessage, roster: Roster, node: bytes | None
 ) -> tuple[Header, Bundle, list[Message]]:
-    """Verify a bundle for the air-gapped `node` (None: any) and return it with its messages. Raises BadMessage."""
+    """Verify and unpack a file for the air-gapped signer `node`, or for any signer if None. Raises BadMessage."""
     message = open_inner(signed, Kind.BUNDLE)
     header, body = message.header, message.body
     assert isinstance(body, Bundle)
@@ -53,7 +53,7 @@ def read_bundle(
 
 
 def read_answer(signed: SignedMessage, roster: Roster) -> tuple[Header, BundleAnswer, list[Message]]:
-    """Verify an air-gapped signer's answer and return it with its messages. Raises BadMessage if it is invalid."""
+    """Verify and unpack the file that an air-gapped signer returned. Raises BadMessage if it is invalid."""
     message = open_inner(signed, Kind.BUNDLE_ANSWER)
     header, body = message.header, message.body
     assert isinstance(body, BundleAnswer)
@@ -81,9 +81,9 @@ def _open_contents(
 def read_reserved(
     signed: SignedMessage, roster: Roster, node: bytes, request_id: bytes
 ) -> tuple[bytes, Reserved]:
-    """Verify an online node's contribution to a bundle for the air-gapped `node`. Return its sender and body.
+    """Verify the data that an online node added to a file for the air-gapped signer `node`.
 
-    Raises BadMessage if it is invalid or for another request.
+    Return the online node's identity key and the data. Raises BadMessage if invalid or for another request.
     """
     message = open_inner(signed, Kind.RESERVED)
     body = message.body
@@ -105,6 +105,6 @@ def pool_digest(pubnonces: Iterable[bytes]) -> bytes:
 
 
 def seat_of(roster: Roster, identity: bytes, policy_digest: bytes) -> Seat:
-    """Return a node's role and policy digest, against which quorum conditions are checked."""
+    """Return a node's role and policy hash, the two facts by which other nodes accept or refuse it as a co-signer."""
     node = roster.node(identity)
     return Seat("" if node is None else node.role, policy_digest)

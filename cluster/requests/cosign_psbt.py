@@ -50,10 +50,9 @@ def with_parts(subject: Subject, parts: Sequence[SignerPart]) -> bytes:
 
 
 def parts_from(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> tuple[SignerPart, ...]:
-    """Return what the external signers added to a partly signed PSBT. Raises PsbtRefused.
+    """Return the partial signatures that external (non-node) signers added to `psbt`. Raises PsbtRefused.
 
-    Args:
-        parts: every participant's part at the time that the PSBT was exported.
+    `parts` holds each participant's nonces and partial signatures from when the PSBT was exported.
     """
     wallet, quorum = subject.wallet, frozenset(part.participant for part in parts)
     keys = participant_keys(wallet.charter)
@@ -68,10 +67,9 @@ def parts_from(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> tu
 
 
 def answer_in(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> Cosigned:
-    """Return the last signer's additions to a PSBT, as partial or complete signatures. Raises PsbtRefused.
+    """Return the signatures that an external signer added to `psbt`, aggregated or not. Raises PsbtRefused.
 
-    Args:
-        parts: every participant's part at the time that the PSBT was exported.
+    `parts` holds each participant's nonces and partial signatures from when the PSBT was exported.
     """
     complete = read_signatures(psbt, subject.tasks(frozenset(part.participant for part in parts)))
     return Cosigned(parts_from(subject, parts, psbt)) if complete is None else Cosigned((), complete)
@@ -80,7 +78,7 @@ def answer_in(subject: Subject, parts: Sequence[SignerPart], psbt: bytes) -> Cos
 def script_parts(
     route: Route, wallet: Wallet, spend: Spend, tasks: Sequence[SigningTask], psbt: bytes
 ) -> tuple[SignerPart, ...]:
-    """Return the external signers' valid signatures in a PSBT, for a script leaf of single keys."""
+    """Extract external signers' valid signatures from a PSBT that spends by a script in which each key signs alone."""
     keys = participant_keys(wallet.charter)
     by_input = read_script_signatures(psbt, spend, tasks)
     parts = []
@@ -98,10 +96,11 @@ def script_parts(
 def joined_in(
     wallet: Wallet, spend: Spend, route: Route, psbt: bytes
 ) -> tuple[tuple[SigningTask, ...], tuple[tuple[bytes, ...], ...]] | None:
-    """Return (signing tasks, final signatures) from an externally signed PSBT, or None if no quorum has signed.
+    """Return what each input signs and its final signatures, using only `psbt`. Return None if too few have
+    signed.
 
-    No stored request is needed, because the PSBT from the external signer also contains the nodes' partial
-    signatures. Raises PsbtRefused, or Blame for an invalid partial signature.
+    The original request is not needed, because the PSBT also holds the nodes' partial signatures. Raises
+    PsbtRefused, or Blame for an invalid partial signature.
     """
     unsigned, keys = strip(psbt), participant_keys(wallet.charter)
     for quorum in route.quorums or ():

@@ -66,14 +66,14 @@ def read_request(inner: Message, cluster_id: bytes, wall_ms: int) -> DrillReques
 
 
 def quorums_of(route: Route) -> tuple[frozenset[int], ...] | None:
-    """Return the spend path's quorums that have no external signer, or None if any t or more nodes may sign."""
+    """Return the quorums made up of nodes only. None means that any set of nodes meeting the threshold can sign."""
     if route.quorums is None:
         return None
     return tuple(quorum for quorum in route.quorums if quorum <= route.nodes)
 
 
 def next_signers(route: Route, ready: frozenset[int], proven: frozenset[int]) -> frozenset[int]:
-    """Choose the next test signature's signers from `ready`, favouring those not yet `proven`. Empty if none is new."""
+    """Pick signers from `ready` for a test signature, covering the most nodes not in `proven`. Empty if none helps."""
     quorums = quorums_of(route)
     if quorums is None:
         return ready if len(ready) >= route.least and ready - proven else frozenset()
@@ -82,7 +82,7 @@ def next_signers(route: Route, ready: frozenset[int], proven: frozenset[int]) ->
 
 
 def proves(wallet: Wallet, drill: bytes, done: DrillRound) -> bool:
-    """Return True if a test round's participants form a quorum and its signature is valid for their tweaked key."""
+    """Return True if one round of test signing was made by a quorum and its signature is valid."""
     route, chosen = wallet.routes[""], frozenset(done.participants)
     if len(chosen) != len(done.participants) or not chosen <= route.nodes or not route.admits(chosen):
         return False
@@ -113,11 +113,11 @@ def signers_of(entries: Sequence[Entry]) -> tuple[Signer, ...]:
 
 
 def alone(wallet: Wallet, participant: int, nonce: bytes) -> tuple[bytes, SigningTask, tuple[Signer, ...]]:
-    """Return the drill id, challenge and placeholder co-signers with which an air-gapped signer test-signs
-    alone.
+    """Return what an air-gapped signer needs to make a test signature alone: an id, a message and dummy
+    co-signers.
 
-    A partial signature verifies against its signer's public share whatever the other nonces are, so no other
-    signer is needed. The id commits to the copy of the wallet and to the requesting device's nonce.
+    Dummies suffice because a partial signature can be verified whatever the other nonces are. The id hashes the
+    wallet's data and the requesting device's `nonce`.
     """
     route = wallet.routes[""]
     if route.quorums is None:
@@ -130,7 +130,7 @@ def alone(wallet: Wallet, participant: int, nonce: bytes) -> tuple[bytes, Signin
 
 
 def proves_alone(wallet: Wallet, participant: int, nonce: bytes, drilled: Drilled) -> bool:
-    """Return True if `drilled` proves that an air-gapped signer's share signs and its copy of the wallet matches."""
+    """Return True if an air-gapped signer's test signature is valid, which proves its share and wallet data intact."""
     _, task, others = alone(wallet, participant, nonce)
     signers = (*others, Signer(participant, (drilled.pubnonce,)))
     try:

@@ -32,9 +32,10 @@ class SignedIntent:
 
 
 def read_intent(signed: SignedMessage, cluster_id: bytes) -> SignedIntent:
-    """Verify an intent's form and signature. Raises BadMessage if it is invalid or for another cluster.
+    """Verify a payment intent (a device's signed payees and amounts). Raises BadMessage if invalid for this
+    cluster.
 
-    The caller must check that the device is enrolled and that the wallet is the request's.
+    The caller must still check that the device is in the roster and that the intent names the request's wallet.
     """
     message = open_inner(signed, Kind.INTENT)
     header = message.header
@@ -73,7 +74,7 @@ def sign_intent(
 
 
 def intended(intent: SignedIntent, roster: Roster) -> Intended:
-    """Convert a payment intent to the policy engine's type. The device name is empty if it is not in the roster."""
+    """Convert a device's signed payment statement into policy input. A device not in the roster gets the name ""."""
     client = roster.client(intent.device)
     body = intent.body
     return Intended(

@@ -1,8 +1,7 @@
-"""The nonces and signatures that external signers have put into a request's PSBT.
+"""Reads the nonces and signatures that external (non-node) signers put into a request's PSBT.
 
-An external MuSig2 co-signer commits first, so its public nonces are in the PSBT that the client signed. An
-external signer with a single key in a leaf may sign at any time. External signers send no verdicts, and are
-never shown the same nonces of a node twice.
+A MuSig2 co-signer must add its public nonces before the client sends the request. A signer with its own key in
+a script may sign at any time. External signers send no verdicts. A node never shows them the same nonces twice.
 """
 
 from __future__ import annotations
@@ -29,11 +28,10 @@ NONCES_USED = "cosigner-nonces-used"
 
 @dataclass(frozen=True, slots=True)
 class Offers:
-    """The contributions of external signers to a request.
+    """The nonces and signatures that external (non-node) signers have already put into a request's PSBT.
 
-    Attributes:
-        signers: for each quorum whose external signers have all committed, those signers and their nonces.
-        signatures: for each external signer of a single-key leaf, one signature (64 bytes) per task.
+    `signers` maps a quorum to its external signers and their nonces, once all have provided them. `signatures`
+    maps a signer with its own key in a script to its 64-byte signature for each input.
     """
 
     signers: Mapping[frozenset[int], tuple[Signer, ...]] = field(default_factory=dict)
@@ -69,11 +67,10 @@ class Offers:
 def read_offers(
     psbt: bytes, spend: Spend, wallet: Wallet, route: Route, tasks: tuple[SigningTask, ...]
 ) -> Offers:
-    """Read the external signers' contributions from a PSBT. Raises PsbtRefused for incomplete or malformed
-    fields.
+    """Read external (non-node) signers' nonces and signatures from a PSBT.
 
-    Args:
-        tasks: the signing tasks, if they do not depend on who signs.
+    `tasks` says what each input signs, and is used only if that is the same for every quorum. Raises
+    PsbtRefused for incomplete or malformed fields.
     """
     outsiders = route.outsiders
     if not outsiders:

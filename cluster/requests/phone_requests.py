@@ -1,9 +1,7 @@
-"""Requests from a phone to the wallet service, which runs on the device that ran `assent start` and tracks the
-UTXOs.
+"""Requests from a phone to the wallet service, which tracks UTXOs on the device that ran `assent start`.
 
-Both ends sign with their identity keys, so the gateway between them can forge neither a payment nor a reply.
-Each reply is bound to its request. Paying takes a single-use token that the service issued for one draft, so no
-request depends on a clock.
+Phone and service both sign their messages, so the gateway between them cannot forge any. Each reply is bound to
+its request. A payment needs a single-use token issued with its draft, so replay protection needs no clock.
 """
 
 from __future__ import annotations
@@ -75,7 +73,7 @@ class Movement(_Payload, frozen=True):
 
 
 class Holdings(_Payload, frozen=True, tag="holdings"):
-    """The balance and history, newest first. `trouble` says why the chain backend could not be reached."""
+    """The balance and payment history (newest first) sent to a phone. `trouble` describes any chain backend error."""
 
     ready_sats: Sats
     waiting_sats: Sats

@@ -1,7 +1,6 @@
 """Rules for policy changes: their ids, who may consent or cancel, and which consents are missing.
 
-The proposing node and every party that is asked run this same code, and each computes the id, diff and rule
-from the texts itself.
+No party trusts the proposer's summary. Each runs this code on the old and new policy texts.
 """
 
 from __future__ import annotations
@@ -21,9 +20,7 @@ from policy.profile.wording import duration
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The fields that are hashed into a policy change's id. `base_digest` is the digest of the active profile,
-    and `digest` is that of the proposed profile.
-    """
+    """The facts that identify a policy change. `base_digest` hashes the old policy, and `digest` the new one."""
 
     wallet_id: bytes
     node: bytes
@@ -73,7 +70,7 @@ class Consent:
 
 
 def rule_of(profile: Profile) -> ChangeRule:
-    """Return the consents and cooldown needed to loosen a profile: the stricter of its own and its base profile's."""
+    """Return the consents and waiting time needed to loosen a profile, including any that its parent profile needs."""
     rule = profile.change
     if profile.base is None:
         return rule
@@ -129,10 +126,10 @@ def missing_consents(rule: ChangeRule, roster: Roster, agreed: Collection[bytes]
 
 
 def consent_in(message: Message, roster: Roster, node: bytes) -> Consent:
-    """Return the consent in a verified message about a change at `node`.
+    """Extract a consent to (or cancellation of) a policy change at `node` from a verified message.
 
-    Raises BadMessage unless it is from a node or approver of this cluster. How it arrived does not matter,
-    since its signature covers the change id.
+    Raises BadMessage unless a node or approver of this cluster signed it. Anyone may relay the message, because
+    the signature covers the change's id.
     """
     body, header = message.body, message.header
     if not isinstance(body, PolicyConsent) or header.cluster_id != roster.cluster_id:
@@ -146,7 +143,7 @@ def consent_in(message: Message, roster: Roster, node: bytes) -> Consent:
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """A policy change as evaluated locally: the diff of its profiles, and the consents and cooldown that it needs."""
+    """The local analysis of a policy change: what differs, and which consents and waiting time it requires."""
 
     diff: Diff
     rule: ChangeRule

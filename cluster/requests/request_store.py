@@ -44,11 +44,11 @@ def max_sessions(charter: Charter) -> int:
 
 
 def used_up(charter: Charter, *, signed: int, ordered: int, coordinators: int) -> bool:
-    """Return True if a node has reached its limit of signing attempts (sessions) for a request and coordinator.
+    """Return True if a node must refuse a coordinator any more signing attempts for one request.
 
-    `signed` counts all sessions that the node has signed for the request, and `ordered` those for this
-    coordinator since the node started. Older sessions cannot be attributed to a coordinator, so even when
-    `signed` is over the limit, each coordinator still gets the n-t+1 sessions that robust signing needs.
+    `ordered` counts this coordinator's attempts since the node started. `signed` counts all attempts ever, by
+    any coordinator. Even if `signed` is over its limit, each coordinator gets the n-t+1 attempts that it needs
+    to succeed despite faulty signers, because earlier attempts may have been another coordinator's.
     """
     most = max_sessions(charter)
     spare = signed < most * max(1, coordinators)
@@ -57,10 +57,11 @@ def used_up(charter: Charter, *, signed: int, ordered: int, coordinators: int) -
 
 @dataclass(frozen=True, slots=True)
 class Quota:
-    """The limits on one client's requests, by count and by bytes. A client that reaches one gets Busy.
+    """Limits on the number and total size of one client's requests. A client at a limit is told to retry later.
 
-    They apply to open requests, to partly signed ones of the last 30 days (`halfway`), and to those that failed
-    in the last hour. The first two are kept in full in memory, and every request stays on disk for ever.
+    Separate limits cover open requests, partly signed ones of the last 30 days (`halfway`), and failures of the
+    last hour. They bound memory, which holds open and partly signed requests, and disk, which holds all for
+    ever.
     """
 
     open: int = 1_000
@@ -126,9 +127,11 @@ class _Failure:
 
 
 class RequestStore(Generic[W, T]):
-    """The requests of one machine by id: in full (`whole`) or, once ended, as short summaries (`ended`).
+    """A machine's signing requests by id. `whole` holds full requests, and `ended` holds summaries of finished
+    ones.
 
-    A summary stays in memory for `kept_ms` after its request expires. From the next log snapshot it is only on disk.
+    A summary stays in memory for `kept_ms` after the request expires. The next log snapshot then leaves it on
+    disk only.
     """
 
     def __init__(self, traced: Callable[[W], T], chain: RecordLog) -> None:
@@ -162,7 +165,7 @@ class RequestStore(Generic[W, T]):
         heapq.heappush(self._expiries, (until_ms, request_id))
 
     def reopen(self, request_id: bytes) -> None:
-        """Keep a failed request in full because it is open again, instead of reducing it to a summary later."""
+        """Cancel the scheduled removal of a failed request's details, because the request is open again."""
         self._expiries = [expiry for expiry in self._expiries if expiry[1] != request_id]
         heapq.heapify(self._expiries)
 
@@ -182,7 +185,7 @@ class RequestStore(Generic[W, T]):
             yield heapq.heappop(self._expiries)[1]
 
     def sweep(self, wall_ms: int) -> None:
-        """Reduce to summaries the failed requests that have been kept in full long enough and were not reopened."""
+        """Free memory by replacing failed requests with short summaries once their retention time has passed."""
         for request_id in self.due(wall_ms):
             item = self.whole.get(request_id)
             if item is not None and item.state not in {StatusState.OPEN, *HALFWAY}:
@@ -234,7 +237,7 @@ class RequestStore(Generic[W, T]):
                 yield trace
 
     def _load_trace(self, mark: bytes) -> T | None:
-        """Rebuild the summary of an archived request from the records with the index key `mark`."""
+        """Rebuild the summary of a request that is no longer in memory, from the records indexed under `mark`."""
         records = tuple(self.chain.find(mark))
         if not records:
             return None
@@ -254,11 +257,11 @@ class RequestStore(Generic[W, T]):
         raise NotImplementedError
 
     def keeps(self, request_id: bytes) -> bool:
-        """Return True if a request stays in memory after the next log snapshot, which drops the ids in `chosen`."""
+        """Return True if a request is in memory and is not due to be dropped at the next log snapshot."""
         return request_id in self.whole or (request_id in self.ended and request_id not in self.chosen)
 
     def put_away(self, snapshot: SnapshotRecord) -> None:
-        """Drop from memory the ended requests in `chosen` once a log snapshot is stored. They stay in the log."""
+        """Free the memory of the finished requests that `snapshot` archived (`chosen`). They remain on disk."""
         for request_id in self.chosen:
             del self.ended[request_id]
         self.chosen, self.away = frozenset(), Counter(dict(snapshot.ended))

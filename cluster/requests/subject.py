@@ -44,7 +44,7 @@ NUMBER_DIGITS = 6
 
 
 def request_number(request_id: bytes) -> str:
-    """Return the six digits that the requesting device shows. Entering them proves that the owner saw that device."""
+    """Return a request's six-digit number. The owner copies it from the requesting device to prove having seen it."""
     value = int.from_bytes(tagged_hash("assent/request/number", request_id)[:8], "big")
     return f"{value % 10**NUMBER_DIGITS:0{NUMBER_DIGITS}d}"
 
@@ -103,7 +103,7 @@ class Subject:
         return self._tasks[name]
 
     def admits(self, nodes: frozenset[int], outsiders: frozenset[int]) -> bool:
-        """Return True if these participants can sign together now. External signers must have committed to nonces."""
+        """Return True if `nodes` and the external signers `outsiders` form a quorum that is ready to sign."""
         quorums = self.quorums
         if quorums is None:
             return not outsiders and self.route.admits(nodes)
@@ -131,10 +131,11 @@ class Subject:
         return self.wallet.session_id(self.request_id, signers, tasks)
 
     def _tasks_of(self, signed: Signed) -> tuple[SigningTask, ...]:
-        """Return the signing tasks for the signers listed in `signed`. Raises BadRequest unless they are a
+        """Return what each input signs, given the signers in `signed`. Raises BadRequest unless they are a
         quorum.
 
-        With one script leaf per quorum, a false list selects the wrong leaf, so the signatures will not verify.
+        A false signer list gains nothing: if each quorum has its own script, the signatures then fail to
+        verify.
         """
         signers = frozenset(signed.signers)
         if not self.route.admits(signers):
@@ -148,7 +149,7 @@ class Subject:
             return finish(self.psbt, self.spend, tasks, signed.signatures)
 
     def asked_with(self, client_nonce: bytes) -> Subject:
-        """Return this request with another client nonce, and thus another id, without parsing it again."""
+        """Return a copy of this request whose id is recomputed from `client_nonce`. The PSBT is not reparsed."""
         return replace(self, request_id=_request_id(self, client_nonce))
 
     def finalise(self, signed: Signed) -> bytes:
@@ -190,11 +191,10 @@ def _as_bad_request() -> Iterator[None]:
 
 
 def joined(subject: Subject, parts: Iterable[SignerPart], added: Iterable[SignerPart]) -> Signed:
-    """Combine nodes' and external signers' partial signatures into final ones. Raises BadRequest or Blame.
+    """Aggregate the nodes' and external signers' partial signatures. Raises BadRequest, or Blame for a bad one.
 
-    Args:
-        parts: every participant's part so far, as stored by the coordinator.
-        added: the external signers' new parts. A participant in both must have no psigs in `parts`.
+    `parts` holds the nonces and partial signatures collected so far. `added` holds the external signers' new
+    signatures, and must not repeat a signer that has signed in `parts`.
     """
     nodes = subject.route.nodes
     given = {part.participant: part.psigs for part in parts if part.psigs}
@@ -215,10 +215,9 @@ def joined(subject: Subject, parts: Iterable[SignerPart], added: Iterable[Signer
 
 
 def ended(subject: Subject, parts: Sequence[SignerPart], cosigned: Cosigned) -> Signed:
-    """Return the final signatures, from external signers' partial or complete ones. Raises BadRequest or Blame.
+    """Complete signing with the external signers' reply, `cosigned`, and return the final signatures.
 
-    Args:
-        parts: every participant's part so far, as stored by the coordinator.
+    `parts` holds the nonces and partial signatures collected so far. Raises BadRequest or Blame.
     """
     if not cosigned.signatures:
         return joined(subject, parts, cosigned.parts)
@@ -269,9 +268,9 @@ def describe(wallet: Wallet, body: Request, client: bytes) -> Subject:
 
 
 def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
-    """Parse a request's PSBT with only one of the two PSBT libraries, which suffices for sending. Raises BadRequest.
+    """Parse a request quickly, for a client that is about to send it. Raises BadRequest if it is invalid.
 
-    The second library cross-checks the PSBT when `Subject.tasks` is first called.
+    This skips the cross-check by a second PSBT library, which runs when `Subject.tasks` is first called.
     """
     if len(body.psbt) > MAX_PSBT_BYTES:
         raise BadRequest("psbt-too-large", f"the PSBT exceeds the limit of {MAX_PSBT_BYTES} bytes")
@@ -365,7 +364,7 @@ def spend_id_of(
 
 
 def _max_inputs(route: Route) -> int:
-    """Return the most inputs that fit in every signing message. A leaf needs a signature per key for each input."""
+    """Return the most inputs a request may have, so that its nonces and signatures fit the message size limits."""
     if route.outsiders:
         return _INPUTS_WITH_OUTSIDERS
     keys = 1 if route.leaf is None else len(route.leaf.keys)

@@ -1,8 +1,7 @@
-"""Reads and writes a "public part": the signed file with the name and public keys that a member adds to the
-roster.
+"""Reads and writes a member's public key file (its "public part"), from which the roster is built.
 
-The signature is by the member's own identity key, so it only detects corruption in transit. To learn that the
-member is genuine, owners compare the roster's fingerprint.
+The file is self-signed, which detects corruption but not impersonation. To rule out impersonation, owners
+compare the finished roster's fingerprint.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""The roster, and the twelve-word fingerprints by which people compare rosters and charters.
+"""The roster, and the twelve-word fingerprints that people compare to confirm a roster or charter.
 
-Rosters and charters are canonical, positional MessagePack. An attacker who shows different versions to
-different people needs only a hash collision, not a preimage. The fingerprint is therefore 128 bits of a
-deliberately slow hash.
+A fingerprint is 128 bits of a deliberately slow hash of the canonical MessagePack encoding. It must be that
+strong because any collision would let an attacker show different rosters to different people.
 """
 
 from __future__ import annotations
@@ -59,7 +58,7 @@ class Reachable(Entry, frozen=True):
 
 
 class NodeEntry(Reachable, frozen=True):
-    """A node, with its role and its ChillDKG host keys and MuSig2 signing keys (33 bytes each) by wallet index."""
+    """A node in the roster. For each wallet it has one key for key generation (host key) and one MuSig2 signing key."""
 
     host_pubkeys: Annotated[tuple[Bytes33, ...], Meta(min_length=1, max_length=16)]
     signing_pubkeys: Annotated[tuple[Bytes33, ...], Meta(min_length=1, max_length=16)]
