@@ -1,4 +1,4 @@
-"""The requirements that a node's approval places on the quorum that signs with it, and the check of a quorum."""
+"""Lets a node approve a spend on conditions about who else signs it, and checks a quorum against them."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Conditions(Struct, frozen=True):
     policies: tuple[tuple[str, frozenset[bytes]], ...] = ()
 
     def with_these(self, other: Conditions) -> Conditions:
-        """Return conditions that require both these and `other`."""
+        """Merge two sets of requirements on the signers into one that demands both."""
         return Conditions(
             max(self.need_nodes, other.need_nodes),
             tuple(dict.fromkeys((*self.roles, *other.roles))),
@@ -50,7 +50,7 @@ class Conditions(Struct, frozen=True):
 
     @property
     def too_many(self) -> bool:
-        """True if these conditions exceed what a verdict can carry."""
+        """True if there are more required roles or role sets than the size limits of a verdict message allow."""
         return (
             len(self.roles) > MAX_TOLD_ROLES or max(len(self.never_only), len(self.policies)) > MAX_TOLD_SETS
         )

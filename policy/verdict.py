@@ -26,9 +26,7 @@ def strictest(outcomes: Iterable[Outcome]) -> Outcome:
 
 
 class Reason(Struct, frozen=True):
-    """One reason for an outcome. `tag` is a registered tag; `line` is the profile's line, or 0 for a built-in
-    default.
-    """
+    """One rule's finding in a verdict. `tag` is the rule's code, and `line` its line in the policy (0 if built in)."""
 
     tag: str
     line: int
@@ -63,5 +61,7 @@ class Judgement(Struct, frozen=True):
 
     @property
     def codes(self) -> tuple[str, ...]:
-        """The distinct codes of the rules that caused this outcome. Unlike reason texts, they may be disclosed."""
+        """The codes of the rules behind this outcome. Other parties may see these codes, but never the reasons'
+        texts.
+        """
         return tuple(dict.fromkeys(r.tag for r in self.reasons if r.outcome is self.outcome))

@@ -65,5 +65,5 @@ def profile_of_text(
 
 
 def profile_of_texts(text: str, base: str, payees: PayeeLists = NO_PAYEES) -> Profile:
-    """Parse a profile that came from storage or a peer. `base` is the text of the profile it extends, or ""."""
+    """Parse the text of a stored or received policy profile. `base` is its parent profile's text, or ""."""
     return profile_of_text(text, base=base, payees=payees)

@@ -29,10 +29,10 @@ _MAX_REPORTED = 5
 
 
 def with_payee_lists(text: str, folder: Path, network: Network) -> tuple[str, PayeeLists]:
-    """Return the profile `text` with a digest added to each `file:` reference, and the payee lists read.
+    """Read the payee files that a profile references, and pin each reference to its file's digest.
 
-    The files are read from `folder`. A file may be missing if its reference already has a digest, because a
-    node on which this profile is active has stored the list.
+    Return the updated profile text and the lists read from `folder`. A reference that is already pinned needs
+    no file, because a node that uses the profile has stored that list.
 
     Raises ConfigError if a list is unreadable or does not match its digest.
     """

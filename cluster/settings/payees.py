@@ -11,7 +11,7 @@ __all__ = ["has_payee", "payee_lists", "with_payee"]
 
 
 def payee_lists(text: str) -> tuple[str, ...]:
-    """Return the names of a profile's payee lists, except a list used as the emergency sweep's destination."""
+    """Return the names of a profile's payee lists. Omit the list that receives emergency sweeps (`rescue.to`)."""
     tree = parse_settings(text, "profile")
     lists, rescue = _lookup(tree, "lists"), _lookup(tree, "rescue", "to")
     names = [entry.key for entry in lists.entries] if isinstance(lists, Mapping) else []

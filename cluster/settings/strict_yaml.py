@@ -116,7 +116,7 @@ def parse_settings(text: str, file: str) -> Node:
 
 
 def tree_of(text: str, file: str, parser_of: Callable[[str], Parser]) -> Node:
-    """Build a tree with the given parser. Raise SettingsError at the first event outside the supported subset."""
+    """Parse YAML `text` into a tree, using `parser_of`. Raise SettingsError on any unsupported YAML feature."""
     _check_characters(text, file)
     try:
         parser = parser_of(text)
@@ -197,7 +197,7 @@ class _OpenCollection:
         return Sequence(self.line, self.path, tuple(self.children))
 
     def add(self, node: Node) -> None:
-        """Append a finished child, under the pending key if this is a mapping."""
+        """Add a parsed value to this list, or to this mapping under the key that was read last."""
         if self.key is None:
             self.children.append(node)
         else:
@@ -235,7 +235,7 @@ class _Builder:
         return SettingsError(self._file, line, path, text)
 
     def _next_path(self) -> str:
-        """Return the key path of the next node."""
+        """Return the location of the next value to be parsed, such as `tiers[0].when`, for error messages."""
         if not self._open:
             return ""
         top = self._open[-1]
@@ -363,7 +363,7 @@ class _Builder:
             raise self._fail(event, path, f"has the invalid key {shown(key, 40)}; a key must be a word")
 
     def _comma_hint(self) -> str:
-        """Return a hint for input like `{sent: 500,000sat}`, where the comma starts a new key. Otherwise return ""."""
+        """Return advice on writing amounts if YAML split one like `500,000sat` at its comma, or else ""."""
         key_is_digits = bool(self._open) and (self._open[-1].key or "")[:1].isdigit()
         return (
             "a comma in braces ends a value, so write `500_000sat` or `0.5btc`; else "

@@ -50,7 +50,7 @@ def read_user_file(path: Path, *, max_bytes: int) -> bytes:
 
 
 def unwrapped(data: bytes) -> bytes:
-    """Return text as UTF-8 without the wrappers that other programs add. Return non-text bytes unchanged."""
+    """Strip byte order marks, enclosing quotes, code fences and `> ` prefixes from text. Leave binary data as is."""
     encoding = next((name for beginning, name in _UTF_16 if beginning.match(data)), "utf-8")
     try:
         text = data.decode(encoding).replace("\ufeff", "")

@@ -65,14 +65,14 @@ class Book:
 
     @property
     def entries(self) -> tuple[Booked, ...]:
-        """The entries for all signed spends, each with the outpoint that groups it with its replacements."""
+        """All signed spends, oldest first. Each is paired with a coin that identifies it and its RBF replacements."""
         return tuple(self._ledger.booked(position) for position in range(self.size))
 
     def with_booking(self, booking: Booking) -> Book:
-        """Return the ledger with the signed spend `booking` added, or unchanged if it already has that spend id.
+        """Return a ledger that also contains the signed spend `booking`. Adding a spend twice changes nothing.
 
-        A spend that shares coins with earlier spends joins the replacement group of the newest of those. If its
-        time precedes the last entry's time, it is stored with the last entry's time, so that entries stay in order.
+        If the spend reuses coins, it counts as a replacement of the newest spend of those coins. To keep the
+        ledger in time order, a timestamp earlier than the last entry's is raised to match that entry.
         """
         if self.holds(booking.spend_id):
             return self
@@ -81,14 +81,16 @@ class Book:
         return replace(self, _ledger=ledger, size=ledger.length)
 
     def supposing(self, booking: Booking) -> Book:
-        """Return the ledger as it would be after one hypothetical spend, whose coins no other spend uses.
+        """Return a ledger whose totals also count `booking`, a spend that is not signed yet and replaces no
+        other.
 
-        The spend is kept out of the shared storage, so that other books need not copy that storage.
+        The spend is not stored. Storing it would force other versions of the ledger to copy their shared
+        storage.
         """
         return replace(self, supposed=booking)
 
     def _with_supposed(self, usage: Usage, booking: Booking, start_ms: int, scope: Scope) -> Usage:
-        """Return the totals `usage` plus the hypothetical spend `self.supposed`, if it is in the window and `scope`."""
+        """Add the hypothetical spend set by `supposing` to `usage`, if it is in `scope` and not before `start_ms`."""
         supposed = self.supposed
         if supposed is None or supposed.at_ms < start_ms or not scope.holds(supposed):
             return usage
@@ -100,17 +102,16 @@ class Book:
         )
 
     def _own_ledger(self) -> Ledger:
-        """Return storage that ends at this book's last entry, copying the shared storage if it has grown since."""
+        """Return storage that is safe to append to. Copy it first if another Book has appended to it already."""
         if self._ledger.length != self.size:
             object.__setattr__(self, "_ledger", Ledger.of(self.entries))
         return self._ledger
 
     def with_confirmed(self, spend_id: bytes, outpoints: Iterable[OutPoint]) -> Book:
-        """Return the ledger without the spends that can never confirm because a confirmed spend used `outpoints`.
+        """Return the ledger without the spends that lost their coins (`outpoints`) to a confirmed transaction.
 
-        This is the only way to remove an entry. `spend_id` identifies the confirmed spend, whose entry stays;
-        pass 32 zero bytes if this ledger never had it. The caller must be sure that no reorg will undo the
-        spend, so wait until it is deeply confirmed.
+        This is the only way to remove an entry, so call it only when a reorg is no longer possible. `spend_id`
+        is the confirmed transaction, whose entry stays. Pass 32 zero bytes if it is not in the ledger.
         """
         conflicts = {entry.spend_id for entry in self.conflicting(outpoints)} - {spend_id}
         if not conflicts:
@@ -119,22 +120,24 @@ class Book:
         return replace(self, _ledger=kept, size=kept.length)
 
     def exhausted(self, since_ms: int, hour_ms: int | None = None) -> Book:
-        """Return this ledger, marked as having lost its spending history in a node recovery at `since_ms`.
+        """Return a ledger that records that the node was recovered at `since_ms` and lost its spending history.
 
-        Every budget window that includes that time counts as used up. `hour_ms` is the wall time of the
-        recovery, if the node's clock has been corrected since.
+        A limit whose time window includes the recovery then counts as used up. If the node's clock has been
+        corrected since the recovery, pass the recovery's wall time as `hour_ms`.
         """
         since_ms = max(since_ms, self.exhausted_since_ms or 0)
         return replace(self, exhausted_since_ms=since_ms, rebuilt_at_ms=hour_ms)
 
     def forgot(self, made_ms: int) -> bool:
-        """Return True if a recovery may have lost spends for a pre-approval, intent or invoice dated `made_ms`."""
+        """Return True if the node lost its history after `made_ms`, so it cannot know what it has paid since then."""
         return self.is_exhausted(made_ms) or (
             self.rebuilt_at_ms is not None and made_ms <= self.rebuilt_at_ms
         )
 
     def is_exhausted(self, start_ms: int) -> bool:
-        """Return True if a budget window from `start_ms` counts as full, since a recovery lost part of its spends."""
+        """Return True if the node lost its history after `start_ms`. A limit counted from then is treated as
+        used up.
+        """
         return self.exhausted_since_ms is not None and start_ms <= self.exhausted_since_ms
 
     # Lookups.
@@ -149,7 +152,7 @@ class Book:
         return None if position is None else self._ledger.booking(position)
 
     def last_but(self, spend_id: bytes) -> Booking | None:
-        """Return the ledger entry before that of `spend_id` (the newest entry if `spend_id` is absent), or None."""
+        """Return the spend signed just before `spend_id`, or None. For an unknown id, return the newest spend."""
         position = self._ledger.position_of(spend_id, self.size)
         if position is None and self.supposed is not None:
             return self.supposed
@@ -173,7 +176,7 @@ class Book:
         return (*sorted(before.values(), key=lambda old: old.at_ms), *held)
 
     def _left_out(self, older: Iterable[Booking]) -> Iterator[Booking]:
-        """Yield the ledger entries in `older` that this in-memory ledger does not already contain."""
+        """Filter the archived spends in `older`, yielding only spends that are not also loaded in memory."""
         return (booking for booking in older if not self.holds(booking.spend_id))
 
     def paid_before(self, script_pubkey: bytes, spend_id: bytes) -> bool:
@@ -187,7 +190,7 @@ class Book:
         return any(old.spend_id != spend_id for old in self._left_out(self.older.paying(script_pubkey)))
 
     def intent_spent_by(self, intent: bytes) -> bytes | None:
-        """Return the id of the first spend signed under the payment intent with id `intent`, or None."""
+        """Return the id of the first spend that used a payment intent (a client's signed payment order), or None."""
         position = self._ledger.intents.get(intent)
         if position is not None and position < self.size:
             return self._ledger.spend_ids[position]
@@ -206,7 +209,7 @@ class Book:
         return series.usage(self._first(series, start_ms), self._end(series))
 
     def usage_with(self, booking: Booking, start_ms: int, scope: Scope = WALLET) -> Usage:
-        """Return the totals for `scope` since `start_ms` with `booking` added, unless it is already in the ledger."""
+        """Return what the spending totals since `start_ms` would be if `booking` were signed. It never counts twice."""
         at_ms = max(booking.at_ms, self._ledger.time_before(self.size))
         if self.holds(booking.spend_id) or at_ms < start_ms or not scope.holds(booking):
             return self.usage(start_ms, scope)
@@ -224,10 +227,10 @@ class Book:
     def must_leave_until(
         self, fits: Callable[[Usage], bool], booking: Booking, start_ms: int, scope: Scope = WALLET
     ) -> int | None:
-        """Return the signing time of the newest spend that must leave the budget window before `booking` fits.
+        """Find how long the new spend `booking` must wait for enough old spends to age out of a limit's window.
 
-        The window starts at `start_ms`. `fits` returns True if totals, `booking` included, are within the limit,
-        and must stay True when they decrease. Return None if the new spend fits already, or can never fit.
+        Return the signing time of the last spend that must age out, or None if waiting is needless or futile.
+        `fits` tests totals against the limit. If it accepts some totals, it must accept all smaller ones.
         """
         ledger = self._own_ledger()
         series = ledger.series(scope) or ledger.empty(scope)

@@ -1,4 +1,4 @@
-"""The ledger entry for a signed spend (`Booking`), the subsets of spends that are totalled, and their totals."""
+"""The data types of the spending ledger: a signed spend (`Booking`), a filter (`Scope`) and totals (`Usage`)."""
 
 from __future__ import annotations
 
@@ -54,14 +54,14 @@ class Booking(Struct, frozen=True, dict=True):
 
 
 class Booked(Struct, frozen=True):
-    """A signed spend's ledger entry, plus one of its coins (`under`): the key it shares with its RBF replacements."""
+    """A signed spend and its grouping coin, `under`. RBF replacements share that coin, so they count only once."""
 
     booking: Booking
     under: OutPoint
 
 
 class Party(StrEnum):
-    """What a spending total is counted for: the whole wallet, or one recipient, requesting client or grant."""
+    """The kind of filter for a spending total: none (whole wallet), recipient, requesting client or pre-approval."""
 
     WALLET = "wallet"
     RECIPIENT = "recipient"
@@ -102,7 +102,7 @@ class Scope(Struct, frozen=True):
         return self.key
 
     def cost_sats(self, booking: Booking) -> int:
-        """Return the amount that `booking` adds to this scope's total."""
+        """Return how many sats of the signed spend `booking` count towards a limit on this subset of spends."""
         match self.party:
             case Party.RECIPIENT:
                 return booking.paid_sats.get(self._script, 0)
@@ -112,7 +112,7 @@ class Scope(Struct, frozen=True):
                 return booking.leaving_sats
 
     def holds(self, booking: Booking) -> bool:
-        """Return True if `booking` belongs to this scope."""
+        """Return True if the signed spend `booking` passes this filter on recipient, client or pre-approval."""
         match self.party:
             case Party.RECIPIENT:
                 return self._script in booking.paid_sats

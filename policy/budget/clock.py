@@ -42,17 +42,17 @@ class ClockReading(Struct, frozen=True):
 
     @property
     def rolls(self) -> bool:
-        """True if the time is unverified and could fake a new day, so calendar limits must act as rolling windows."""
+        """True if daily or monthly limits must not reset at midnight, because the clock may have been manipulated."""
         return self.in_doubt or self.sworn
 
 
 class Hour(Struct, frozen=True):
-    """The offset (`ahead_ms`) by which the policy's never-decreasing clock is ahead of the confirmed wall time.
+    """The correction for a policy clock that ran ahead of real time. That clock can never be set back.
 
-    `bound_ms` is the trusted offset: when a wall time is confirmed, the policy clock may advance to that time
-    plus `bound_ms`. It is None until the first confirmation, after which only peers (`by_peers`) can change it.
-    If the owner's confirmation could too, an attacker could set the system clock back, get that time confirmed,
-    and then correct the clock, which would advance every budget window by the difference.
+    `ahead_ms` is the current lead. `bound_ms` is the trusted lead, or None before the time is first confirmed.
+    A confirmation may advance the policy clock to the confirmed time plus `bound_ms`. Once set, only peers
+    (`by_peers`) can change `bound_ms`. Otherwise an attacker could set the system clock back, get the owner to
+    confirm it, and then correct it, which would free up spending limits early.
     """
 
     ahead_ms: int = 0
@@ -65,11 +65,13 @@ NO_HOUR = Hour()
 
 
 class PolicyClock(Struct, frozen=True):
-    """The state of the clock that times policy rules, which resists changes to the system's wall clock.
+    """A tamper-resistant clock for policy rules, so that changing the system time cannot reset a spending
+    limit.
 
-    `anchor_ms` is a known time, taken at `anchor_monotonic_ms`. `confirmed` is True once peers or the owner
-    have confirmed that time, and `vouched` if peers did. After a start the clock is unconfirmed and may not run
-    ahead at all, since each restart would otherwise gain `SLACK_MS`. `hour` is the offset from wall time.
+    `anchor_ms` is the last known time, and `anchor_monotonic_ms` the monotonic reading at that moment.
+    `confirmed` is True once peers or the owner agreed with that time, and `vouched` if peers did. `hour` is
+    this clock's lead over wall time. An unconfirmed clock gets no forward tolerance, or each restart would gain
+    `SLACK_MS`.
     """
 
     now_ms: int
@@ -91,12 +93,11 @@ class PolicyClock(Struct, frozen=True):
         return cls(last_ms, last_ms, monotonic_ms, confirmed=False, in_doubt=True, vouched=False, hour=hour)
 
     def read(self, *, wall_ms: int, monotonic_ms: int) -> PolicyClock:
-        """Return the clock updated with a reading of the wall and monotonic clocks.
+        """Return this clock advanced to the present, ignoring the wall clock if it has jumped.
 
-        The expected time is the last known time plus the monotonic time since. The wall clock is used only if
-        it is within `SLACK_MS` of that, so a jump or a restart advances no budget window. A monotonic clock
-        that went back counts as stopped. A wall clock that falls behind also counts as a jump, since it would
-        keep approvals from ever expiring.
+        A jump is a difference of more than `SLACK_MS` from the time that the monotonic clock predicts. A
+        forward jump would free up spending limits early, and a backward one would keep approvals from expiring.
+        A restart gains no time, and a monotonic clock that went back counts as stopped.
         """
         elapsed = max(0, monotonic_ms - self.anchor_monotonic_ms)
         known_ms, claimed_ms = self.anchor_ms + elapsed, wall_ms + self.hour.ahead_ms
@@ -135,11 +136,11 @@ class PolicyClock(Struct, frozen=True):
 
 
 def peers_agree(wall_ms: int, peer_clocks_ms: Iterable[int], *, n: int, t: int) -> bool:
-    """Return True if at least min(t, n-1) peers' clocks are within `SLACK_MS` of `wall_ms`.
+    """Return True if enough peers, min(t, n-1), confirm this node's time `wall_ms` to within `SLACK_MS`.
 
-    At most t-1 nodes are malicious, so t agreeing peers include an honest one. If n == t, that holds only with
-    fewer than t-1 malicious nodes. Pass one clock per peer, each from a signed message bound to this boot, and
-    never this node's own.
+    Any t peers include an honest one, since at most t-1 nodes are malicious. A wallet with n == t has only t-1
+    peers, so one of those must be honest. Pass one clock per peer, never this node's own. Take each from a
+    signed message that is bound to this node's current boot.
     """
     need = min(t, n - 1)
     return need > 0 and sum(abs(clock - wall_ms) <= SLACK_MS for clock in peer_clocks_ms) >= need

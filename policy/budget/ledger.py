@@ -83,7 +83,7 @@ class Ledger:
 
     @classmethod
     def of(cls, entries: Iterable[Booked]) -> Ledger:
-        """Build a ledger from `entries`, keeping the outpoint that groups each with its replacements."""
+        """Rebuild a ledger from existing entries, preserving which spends count as RBF replacements of each other."""
         ledger = cls()
         for entry in entries:
             ledger.add(entry.booking, entry.under)
@@ -97,7 +97,9 @@ class Ledger:
     # Adding.
 
     def add(self, booking: Booking, under: OutPoint | None = None) -> None:
-        """Append a spend, grouped by the outpoint `under` or, by default, with the newest spend it conflicts with."""
+        """Append a signed spend. `under` is the coin that links it to its RBF replacements; by default it is
+        inferred.
+        """
         coins = tuple(dict.fromkeys(_coin(outpoint) for outpoint in booking.outpoints))
         coin, newest = (
             self._filing_coin(coins) if under is None else (_coin(under), self._newest_under(_coin(under)))
@@ -113,12 +115,14 @@ class Ledger:
         self._count(booking, position)
 
     def founder_of(self, booking: Booking) -> int | None:
-        """Return the position of the first spend in the conflict group that `booking` would join, or None."""
+        """Return the ledger index of the original spend that `booking` would replace, or None if it replaces none."""
         newest = self._filing_coin([_coin(outpoint) for outpoint in booking.outpoints])[1]
         return None if newest is None else self._founders[newest]
 
     def _filing_coin(self, coins: Sequence[bytes]) -> tuple[bytes, int | None]:
-        """Return the coin that groups a new spend with those it replaces, and their newest ledger position or None."""
+        """Choose which of a new spend's coins to file it under. Also return the index of the spend it replaces,
+        if any.
+        """
         standing = [(at, coin) for coin in coins if (at := self._newest_under(coin)) is not None]
         if not standing:
             return min(coins), None
@@ -173,7 +177,7 @@ class Ledger:
     # Scopes.
 
     def _count(self, booking: Booking, position: int) -> None:
-        """Add a spend to the running totals of the wallet and of its client, recipients and grant."""
+        """Add a signed spend to every running total: per wallet, requesting client, recipient and pre-approval."""
         leaving, fee, initiator, paid = (
             booking.leaving_sats,
             booking.fee_sats,
@@ -201,7 +205,7 @@ class Ledger:
     def _appended(
         self, entry: _Few | Series | None, party: Party, key: bytes, position: int, cost: int, fee: int
     ) -> _Few | Series:
-        """Return the index `entry` with a spend added. An entry grows from an int to an array and then a `Series`."""
+        """Add a spend to the index of one recipient or pre-approval, switching to a larger container when needed."""
         if entry is None:
             return position
         if isinstance(entry, int):
@@ -222,7 +226,7 @@ class Ledger:
         return series
 
     def _last_paid(self, script: bytes, initiator: str | None) -> int | None:
-        """Return the position of the last booking that pays `script`, from `initiator` if given."""
+        """Return the ledger index of the last payment to `script`, or None. `initiator` restricts it to one client."""
         entry = self._paying.get(script)
         if entry is None:
             return None
@@ -241,11 +245,13 @@ class Ledger:
         return None if position is None or position >= end else position
 
     def time_before(self, end: int) -> int:
-        """Return the time of the last booking before position `end`, or EVER_MS if there is none."""
+        """Return the timestamp of ledger entry `end - 1`. If `end` is 0, return a time earlier than any spend."""
         return self.times[end - 1] if end else EVER_MS
 
     def first_from(self, start_ms: int, end: int) -> int:
-        """Return the position of the first spend at or after `start_ms` among the first `end`, or else `end`."""
+        """Return the index of the first spend signed at or after `start_ms`. Search below `end`; return `end`
+        if none.
+        """
         return bisect_left(self.times, start_ms, 0, end)
 
     def is_by_others(self, position: int) -> bool:
@@ -253,7 +259,7 @@ class Ledger:
         return position in self._by_others
 
     def users(self, outpoint: OutPoint) -> Sequence[int]:
-        """Return the positions of the bookings that use a coin, in order."""
+        """Return the ledger indexes of all signed spends that have `outpoint` as an input, oldest first."""
         users = self._coin_users.get(_coin(outpoint), ())
         return (users,) if isinstance(users, int) else users
 
@@ -271,14 +277,14 @@ class Ledger:
         return entry if entry is None or isinstance(entry, Series) else self._series_of(scope, entry)
 
     def empty(self, scope: Scope) -> Series:
-        """Return empty running totals for `scope`. Only wallet and initiator scopes count distinct recipients."""
+        """Return a new, empty list of running spending totals for the subset of spends that `scope` selects."""
         return Series(self._founders, payees=scope.party in {Party.WALLET, Party.INITIATOR})
 
     def paid_before(self, scope: Scope, booking: Booking) -> list[int | None]:
-        """Return, for each script that `booking` pays, the ledger position of its last payment in `scope`, or None.
+        """Find the previous payment to each recipient of `booking`, so that distinct recipients can be counted.
 
-        The positions serve to count distinct recipients. Totals per recipient or per grant (pre-approval) need
-        no such count, so those scopes get an empty list, which saves building the list once per recipient.
+        Return one ledger index per recipient, or None for a recipient that is new in `scope`. Totals per
+        recipient or per pre-approval need no such count, so for speed those scopes get an empty list.
         """
         if scope.party not in {Party.WALLET, Party.INITIATOR}:
             return []
@@ -305,5 +311,5 @@ class Ledger:
         )
 
     def booked(self, position: int) -> Booked:
-        """Return the entry at `position`, with the outpoint that groups it with its replacements."""
+        """Return the spend at index `position`, paired with the coin that it shares with its RBF replacements."""
         return Booked(self.booking(position), _outpoint(self._coins[self._unders[position]]))

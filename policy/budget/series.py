@@ -21,7 +21,7 @@ _SPAN = 8
 
 
 def push(column: MutableSequence[int], value: int) -> MutableSequence[int]:
-    """Append `value` and return the column. If the value overflows 64 bits, return a new list instead."""
+    """Append `value` to an int64 array and return the array. On overflow, return a Python list with the same items."""
     try:
         column.append(value)
     except OverflowError:
@@ -70,11 +70,11 @@ class Earlier:
 
 
 class _Groups:
-    """The spends in a `Series` that replace one another, as one linked list for each group of conflicting
-    spends.
+    """The RBF replacement history of spends. A group is an original spend and all its replacements.
 
-    Each row is one spend: its index in the series (`places`), its cost and fee, the group's maxima of both so
-    far, and the group's previous row (its own row if there is none). `latest` has the last row of each group.
+    Each group is a linked list of rows, one per spend. A row has the spend's index (`places`), cost and fee,
+    the group's maxima so far, and a link (`before`) to the previous row or itself. `latest` has each group's
+    last row.
     """
 
     __slots__ = ("before", "costs", "fees", "latest", "most", "most_fee", "places")
@@ -89,7 +89,7 @@ class _Groups:
         self.latest: dict[int, int] = {}
 
     def add(self, founder: int, place: int, cost: int, fee: int) -> tuple[int, int]:
-        """Add a spend to the replacement group `founder`. Return how much the group's maximum cost and fee rose."""
+        """Record a replacement of the spend `founder`. Return how far its cost and fee exceed all earlier versions'."""
         row = len(self.places)
         before = self.latest.get(founder, row)
         most, most_fee = (0, 0) if before == row else (self.most[before], self.most_fee[before])
@@ -103,7 +103,7 @@ class _Groups:
         return max(0, cost - most), max(0, fee - most_fee)
 
     def rows(self, founder: int, first: int) -> Iterator[int]:
-        """Yield the rows of the conflict group `founder` from series index `first` on, newest first."""
+        """Yield the row numbers of spend `founder` and its RBF replacements, newest first, back to index `first`."""
         row: int | None = self.latest[founder]
         while row is not None and self.places[row] >= first:
             yield row
@@ -113,10 +113,11 @@ class _Groups:
         return None if self.before[row] == row else self.before[row]
 
     def correction(self, founder: int, first: int, end: int) -> tuple[int, int]:
-        """Return the cost and fee to add to the total of `first:end`, for replacements of a spend before that range.
+        """Return the cost and fee that a total over `first:end` misses because spend `founder` predates that
+        range.
 
-        The prefix sums count a replacement only by how much it exceeds the earlier spends of its group (`founder`).
-        The correction is the group's maximum within the range, minus what the prefix sums counted there.
+        Running totals count an RBF replacement only by its increase over earlier versions. If those versions
+        are outside the range, the largest replacement inside the range must count in full.
         """
         rows = [row for row in self.rows(founder, first) if self.places[row] < end]
         before, last = self.before[rows[-1]], rows[0]
@@ -125,7 +126,7 @@ class _Groups:
         return most - added, most_fee - added_fee
 
     def largest(self, founder: int, first: int) -> tuple[int, int] | None:
-        """Return the largest cost and fee in the replacement group `founder` from index `first` on, or None."""
+        """Return the highest cost and fee of spend `founder` and its replacements, or None if all precede `first`."""
         rows = list(self.rows(founder, first))
         return (max(self.costs[row] for row in rows), max(self.fees[row] for row in rows)) if rows else None
 
@@ -141,7 +142,7 @@ class _Payees:
         self.paid_before = Earlier()
 
     def add(self, place: int, before: Iterable[int | None]) -> None:
-        """Append a spend. `before` has the series index of the last payment to each of its scripts, or None."""
+        """Record the recipients of spend number `place`. `before` says which spend last paid each one (None if new)."""
         new = 0
         for earlier in before:
             if earlier is None:
@@ -161,11 +162,11 @@ class _Payees:
 
 
 class Series:
-    """The spends of one wallet, recipient, client or grant, in ledger order, with prefix sums for range totals.
+    """Running totals over a list of signed spends, so that any time window can be summed without a scan.
 
-    Spends that replace one another form a group. `founders` maps each ledger position to the first spend of its
-    group. `again` has the series indexes of spends whose group already occurs in this series, and `before` the
-    index of that previous occurrence.
+    One series covers a wallet, recipient, client or pre-approval. `founders` maps each spend in the ledger to
+    the original that it replaces, or to itself. `again` lists this series' replacements, and `before` what each
+    replaced.
     """
 
     __slots__ = ("again", "before", "costs", "fees", "founders", "fresh", "groups", "payees", "positions")
@@ -204,7 +205,7 @@ class Series:
         self.fresh.append(self.fresh[-1] + fresh)
 
     def _groups_with(self, founder: int) -> _Groups:
-        """Return the groups of spends that replace one another, adding ledger entry `founder` if in this series."""
+        """Return the table of RBF replacements, after entering the original spend `founder` if this series has it."""
         if self.groups is None:
             self.groups = _Groups()
         if founder not in self.groups.latest:
@@ -214,14 +215,14 @@ class Series:
         return self.groups
 
     def _alone(self, founder: int) -> tuple[int, int, int] | None:
-        """Return the series index, cost and fee of the never-replaced ledger entry `founder`, or None if absent."""
+        """Look up the spend at ledger index `founder`. Return (index in this series, cost, fee), or None if absent."""
         at = self.place(founder)
         if at == len(self.positions) or self.positions[at] != founder:
             return None
         return at, self.costs[at + 1] - self.costs[at], self.fees[at + 1] - self.fees[at]
 
     def place(self, position: int) -> int:
-        """Convert a ledger position to a series index: the number of this series' spends before that position."""
+        """Return how many of this series' spends come before index `position` of the wallet's whole ledger."""
         return bisect_left(self.positions, position)
 
     def usage(self, first: int, end: int) -> Usage:
@@ -241,9 +242,11 @@ class Series:
     def usage_with(
         self, first: int, founder: int | None, cost: int, fee: int, paid_before: Iterable[int | None] = ()
     ) -> Usage:
-        """Return the totals from series index `first` on, plus one more spend.
+        """Return what the spends from index `first` on would total if a new spend with `cost` and `fee` were
+        added.
 
-        `founder` identifies the group of spends that the new one conflicts with, or is None if there is none.
+        If the new spend is an RBF replacement, `founder` is the ledger index of the original. Otherwise it is
+        None.
         """
         now = self.usage(first, len(self.positions))
         beside = None if founder is None else self._largest(founder, first)
@@ -259,7 +262,7 @@ class Series:
         )
 
     def _largest(self, founder: int, first: int) -> tuple[int, int] | None:
-        """Return the largest cost and fee of spend `founder` and its replacements from index `first` on, or None."""
+        """Return the highest cost and fee of spend `founder` and its replacements, or None if all precede `first`."""
         if self.groups is not None and founder in self.groups.latest:
             return self.groups.largest(founder, first)
         alone = self._alone(founder)

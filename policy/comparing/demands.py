@@ -7,10 +7,10 @@ from policy.quorum import NO_DEMANDS, Conditions
 
 
 def at_least_the_action(new: Action, old: Action) -> bool:
-    """Return True if the tier action `new` is provably at least as strict as `old`: it approves no further spend.
+    """Return True if every spend that the action `new` would approve is provably approved by `old` too.
 
-    Both are assumed to see the same grants (the owner's pre-approvals). If an action only asks the owner, a grant
-    counts as the owner's approval. If an action requires a grant, any approvals that it asks for are needed too.
+    The proof assumes the same grants (the owner's pre-approvals) for both. A grant can replace asking the
+    owner, except in an action that explicitly requires both a grant and an approval.
     """
     if new.refuse or new.freeze:
         return True
@@ -36,7 +36,7 @@ def _of_owner(new: Ask, old: Ask) -> bool:
 
 
 def _of_people(new: Ask, old: Ask) -> bool:
-    """Return True if `new` provably needs every approval that `old` needs, and lets the same approvers reject."""
+    """Return True if `new` needs all the approvers that `old` needs, and nobody loses the right to reject a spend."""
     if not old.people.groups and not old.distinct:
         return True
     roles = {role for role, _ in old.people.groups}

@@ -91,7 +91,7 @@ def _direction(old: Layers, new: Layers, effort: Effort) -> Direction:
 
 
 def _proved(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Return True if `new` can be proved at least as strict as `old` within the remaining `effort`."""
+    """Return True if policy `new` is provably at least as strict as `old`. Return False if the step limit runs out."""
     try:
         effort.spend(1)
         return at_least_as_strict(new, old, effort)
@@ -100,7 +100,7 @@ def _proved(new: Layers, old: Layers, effort: Effort) -> bool:
 
 
 def _from_proofs(*, stricter: bool, milder: bool) -> Direction:
-    """Classify a policy change, given whether the new policy is proved no looser (`stricter`) or no tighter."""
+    """Rate a policy change from two proofs: that it loosens nothing (`stricter`) and tightens nothing (`milder`)."""
     if stricter:
         return Direction.SAME if milder else Direction.TIGHTER
     return Direction.LOOSER if milder else Direction.BOTH

@@ -26,7 +26,7 @@ from taproot import payee_text
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """One edit: its key path, its new line (or 0), its description, and the old profile with only this edit applied."""
+    """One difference between two policies. `layers` is the old policy with only this change made, for rating it."""
 
     path: str
     line: int
@@ -36,7 +36,7 @@ class Edit:
 
 @dataclass(frozen=True, slots=True)
 class _Pair:
-    """The rules of two profile files to compare. `was` and `now` are the old and new profiles with their bases."""
+    """Two versions of one policy file: the bare rules (`old`, `new`) and the full profiles (`was`, `now`)."""
 
     old: Layer
     new: Layer
@@ -80,7 +80,7 @@ def _chain(profile: Profile) -> list[Profile]:
 
 
 def _paired(old: Layers, new: Layers) -> list[tuple[int, int]]:
-    """Pair old and new profile files as (old index, new index): first by equal name, then the rest in order."""
+    """Match the files of two policies (profile and parents) by name, or else by order. Return index pairs."""
     names = {layer.name: index for index, layer in enumerate(new)}
     pairs = [(index, names[layer.name]) for index, layer in enumerate(old) if layer.name in names]
     left = (index for index in range(len(old)) if index not in {at for at, _ in pairs})
@@ -89,7 +89,9 @@ def _paired(old: Layers, new: Layers) -> list[tuple[int, int]]:
 
 
 def _listed(old: Profile, new: Profile, before: Layers, after: Layers) -> Iterator[Edit]:
-    """Yield one edit if any payee entered or left the profile's lists, since the `listed_for` condition sees that."""
+    """Report added or removed payees as one change. It matters even for unused lists, as `listed_for` reads
+    them all.
+    """
     if old.listed_scripts == new.listed_scripts:
         return
     listed = after[0].ground.listed
@@ -139,7 +141,7 @@ def _layer_edits(pair: _Pair) -> Iterator[Part]:
 
 
 def _plain(pair: _Pair) -> Iterator[Part]:
-    """Yield the edits to top-level keys that have a single value."""
+    """Yield the changes to a profile's simple top-level keys, such as `name`, `network` and `zone`."""
     old, new, was, now = pair.old, pair.new, pair.was, pair.now
     if old.name != new.name:
         yield "name", 0, f"`name`: {old.name} -> {new.name}", replace(old, name=new.name)
@@ -310,7 +312,7 @@ def _tiers(pair: _Pair) -> Iterator[Part]:
 
 
 def _insertion_index(earlier: tuple[Tier, ...], old: tuple[Tier, ...]) -> int:
-    """Return the index in `old` just after the last tier that is also in `earlier`, or 0 if there is none."""
+    """Return where to insert an added tier into `old`, so that it follows the tiers that precede it (`earlier`)."""
     names = {tier.name for tier in earlier}
     return max((index + 1 for index, tier in enumerate(old) if tier.name in names), default=0)
 

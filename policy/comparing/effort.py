@@ -1,4 +1,4 @@
-"""A work limit for proofs. Every node compares the profiles that it receives, and their author may be hostile."""
+"""Limits the work spent on proving one policy stricter than another, so a hostile policy cannot stall a node."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from dataclasses import dataclass
 
 
 class TooHard(Exception):
-    """A proof exceeded its step limit, so nothing is proved."""
+    """Comparing two policies took too many steps, so neither is proved to be stricter."""
 
 
 @dataclass(slots=True)
 class Effort:
-    """The remaining steps of a proof. One step is roughly one comparison of two clauses."""
+    """The number of steps left for comparing two policies. One step is roughly one comparison of two conditions."""
 
     left: int
 

@@ -31,14 +31,14 @@ class Ground:
 
 
 def ground_of(profile: Profile, listed: frozenset[bytes]) -> Ground:
-    """Return the profile-wide values that conditions depend on. `listed` includes the payees of base profiles."""
+    """Collect the settings that affect a profile's conditions: time zone, malicious node count and `listed` payees."""
     evil = 1 if profile.evil_nodes is None else profile.evil_nodes + (profile.evil_nodes > 0)
     return Ground(None if profile.zone is None else profile.zone.name, evil, listed)
 
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """A rule's condition, with the profile-wide values (time zone, lists, `evil_nodes`) that affect its meaning."""
+    """One policy condition, paired with the settings of its profile (such as the time zone) needed to interpret it."""
 
     clause: Clause
     ground: Ground
@@ -46,7 +46,7 @@ class Held:
 
 @dataclass(frozen=True, slots=True)
 class Fit:
-    """A tier that a spend is assumed to match, with the profile-wide values that affect the tier's meaning."""
+    """One policy tier, paired with the settings of its profile (such as the time zone) needed to interpret it."""
 
     tier: Tier
     ground: Ground
@@ -58,7 +58,7 @@ class Fit:
 
     @property
     def unless(self) -> list[Held]:
-        """The tier's `unless` conditions, which are not all true for a spend that matches the tier."""
+        """The tier's exceptions (`unless`). A spend that meets all of them does not match the tier."""
         return [Held(clause, self.ground) for clause in self.tier.unless]
 
 
@@ -80,7 +80,7 @@ GROUNDED: dict[str, Callable[[Ground, Ground], bool]] = {
 
 
 def implies(a: Held, b: Held) -> bool:
-    """Return True if `b` provably holds whenever `a` holds."""
+    """Return True if every spend that meets the policy condition `a` provably meets the condition `b`."""
     key = a.clause.key
     if key != b.clause.key or not CONDITIONS[key].narrower(a.clause.value, b.clause.value):
         return False
@@ -89,9 +89,9 @@ def implies(a: Held, b: Held) -> bool:
 
 
 def implies_undecided(a: Held, b: Held) -> bool:
-    """Return True if the condition `b` is provably not false (true or undecidable) whenever `a` is not false.
+    """Return True if every spend that fails the policy condition `b` provably fails `a` too.
 
-    Two `velocity` conditions qualify only if equal, since one time window can be undecidable while another is not.
+    Undecidable is not failing. As that can differ between time windows, spending limits qualify only if equal.
     """
     return implies(a, b) and (a.clause.key != "velocity" or a.clause.value == b.clause.value)
 
@@ -100,7 +100,7 @@ def implies_undecided(a: Held, b: Held) -> bool:
 
 
 def refutes(a: Held, b: Held) -> bool:
-    """Return True if `b` is provably false whenever `a` holds."""
+    """Return True if every spend that meets the policy condition `a` provably fails the condition `b`."""
     if a.clause.key == b.clause.key:
         return _excludes(a, b)
     (first, how), (second, other) = _bound(a.clause.key), _bound(b.clause.key)
@@ -113,7 +113,7 @@ def refutes(a: Held, b: Held) -> bool:
 
 
 def _bound(key: str) -> tuple[str, str]:
-    """Return the measure that a condition bounds and the side ("up_to" or "above"), or ("", "") if it is no bound."""
+    """Split a condition key such as `fee_up_to` into ("fee", "up_to"). Return ("", "") if it sets no threshold."""
     if key in {"before", "since"}:
         return "day", "up_to" if key == "before" else "above"
     for how in ("up_to", "above"):
@@ -146,7 +146,7 @@ def _excludes(a: Held, b: Held) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """A proof's assumptions about a spend: the tiers that it certainly matches (`sure`) and may match (`maybe`)."""
+    """A hypothetical spend used to compare policies, described by the tiers it matches (`sure`) or may (`maybe`)."""
 
     effort: Effort
     sure: tuple[Fit, ...]
@@ -154,16 +154,16 @@ class Known:
 
     @property
     def holding(self) -> list[Held]:
-        """The conditions that are true for the assumed spend, because it certainly matches their tiers."""
+        """The policy conditions that the hypothetical spend is known to meet."""
         return [held for fit in self.sure for held in fit.clauses]
 
     @property
     def not_failing(self) -> list[Held]:
-        """The conditions that are true or undecidable for the assumed spend, because it may match their tiers."""
+        """The policy conditions that the hypothetical spend either meets or leaves undecidable."""
         return [held for fit in self.maybe for held in fit.clauses]
 
     def look(self, *groups: tuple[Clause, ...]) -> None:
-        """Charge the cost of comparing `groups` with all known clauses. Raise TooHard if it exceeds the limit."""
+        """Deduct the work of examining the conditions in `groups` from the step limit. Raise TooHard if it runs out."""
         known = 1
         for fit in (*self.sure, *self.maybe):
             known += len(fit.tier.clauses) + len(fit.tier.unless)
@@ -198,7 +198,7 @@ def _none_fails(goals: Iterable[Held], known: Known) -> bool:
 
 
 def fits(goal: Fit, known: Known) -> bool:
-    """Return True if the tier `goal` provably matches, given `known`."""
+    """Return True if the hypothetical spend described by `known` provably matches the policy tier `goal`."""
     known.look(goal.tier.clauses, goal.tier.unless)
     holding = known.holding
     if not _all_hold(goal.clauses, holding):
@@ -215,7 +215,7 @@ def fits(goal: Fit, known: Known) -> bool:
 
 
 def may_fit(goal: Fit, known: Known) -> bool:
-    """Return True if the tier `goal` provably either matches or is undecidable, given `known`."""
+    """Return True if the hypothetical spend `known` provably matches the tier `goal` or leaves it undecidable."""
     known.look(goal.tier.clauses, goal.tier.unless)
     if not _none_fails(goal.clauses, known):
         return False
@@ -237,9 +237,9 @@ def clash(known: Known) -> bool:
 
 
 def denied(rules: Iterable[tuple[Deny, Ground]], known: Known) -> bool:
-    """Return True if some deny rule provably refuses every spend that satisfies the assumptions in `known`.
+    """Return True if one of the deny `rules` provably refuses the hypothetical spend described by `known`.
 
-    If `known.maybe` is empty, the rule really matches; otherwise it may refuse only because it is undecidable.
+    If `known` includes uncertain tiers (`maybe`), the rule may refuse merely because it cannot be decided.
     """
     for rule, ground in rules:
         known.look(rule.clauses)
@@ -249,7 +249,7 @@ def denied(rules: Iterable[tuple[Deny, Ground]], known: Known) -> bool:
 
 
 def covers(new: Deny, new_ground: Ground, old: Deny, old_ground: Ground, effort: Effort) -> bool:
-    """Return True if deny rule `new` refuses all that `old` refuses, and is decidably true wherever `old` is."""
+    """Return True if deny rule `new` can replace `old`: it refuses the same spends or more, with no less certainty."""
     looks = sum([_weight(clause) for clause in (*new.clauses, *new.unless)])
     effort.spend(1 + looks * (len(old.clauses) + len(old.unless)))
     theirs = [Held(clause, old_ground) for clause in old.clauses]

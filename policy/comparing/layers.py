@@ -16,9 +16,9 @@ from taproot import Network
 
 @dataclass(frozen=True, slots=True)
 class Layer:
-    """The rules of one profile file, without the base that it extends and without line numbers, for comparison.
+    """One policy file's own rules in comparable form: no line numbers, and nothing inherited from a parent.
 
-    `tiers` is None if the file has none and uses only its base's. `settings` is in the order of SETTINGS.
+    `tiers` is None if the file relies on its parent's tiers. `settings` has one value per entry of SETTINGS.
     """
 
     name: str

@@ -38,7 +38,7 @@ def _evil(new: Layers, old: Layers) -> bool:
 
 
 def _settings(new: Layers, old: Layers) -> bool:
-    """Return True if, for each setting, the strictest new value is at least as strict as the strictest old one."""
+    """Return True if the new policy relaxes no numeric setting, such as the maximum fee."""
     for index, setting in enumerate(SETTINGS):
         lower = setting.stricter is Stricter.LOWER
         old_values = [value for layer in old if (value := layer.settings[index]) is not None]
@@ -53,7 +53,7 @@ def _settings(new: Layers, old: Layers) -> bool:
 
 
 def _velocity(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Return True if each old velocity limit is implied by a new one that assumes no fewer malicious nodes."""
+    """Return True if the new policy keeps or tightens every spending limit and the malicious node count behind it."""
     windows = [sum(len(layer.velocity) for layer in layers) for layers in (new, old)]
     effort.spend(4 * windows[0] * windows[1])
     return all(
@@ -81,19 +81,19 @@ def _single(rule: Velocity) -> Iterator[Velocity]:
 
 
 def _leaves(new: Layers, old: Layers) -> bool:
-    """Return True if `new` allows no recovery leaf that `old` forbids. A profile and its bases must all allow one."""
+    """Return True if the new policy lets this node sign for no additional Taproot recovery script (leaf)."""
     mine, theirs = _allowed(new), _allowed(old)
     return theirs is None or (mine is not None and mine <= theirs)
 
 
 def _allowed(layers: Layers) -> frozenset[str] | None:
-    """Return the recovery leaves that all layers allow, or None if no layer restricts them."""
+    """Return the Taproot recovery scripts that a profile and its parents all allow, or None if unrestricted."""
     named = [layer.leaves for layer in layers if layer.leaves is not None]
     return frozenset.intersection(*named) if named else None
 
 
 def _swaps(new: Layers, old: Layers) -> bool:
-    """Return True if swaps are not newly enabled and no swap limit is higher. The lowest limit of any layer applies."""
+    """Return True if the new policy neither enables Lightning swaps nor raises any effective limit on them."""
     if any(layer.refuses_swaps for layer in new):
         return True
     mine = [layer.swaps.bounds for layer in new if layer.swaps is not None]
@@ -126,7 +126,7 @@ def _intents(new: Layers, old: Layers) -> bool:
 
 
 def _intent(new: IntentRule | None, old: IntentRule) -> bool:
-    """Return True if `new` accepts payment intents only from devices that `old` accepts (empty means any device)."""
+    """Return True if the new rule lets no additional device sign payment intents (advance payment orders)."""
     return new is not None and (not old.devices or (bool(new.devices) and new.devices <= old.devices))
 
 
@@ -134,7 +134,7 @@ def _intent(new: IntentRule | None, old: IntentRule) -> bool:
 
 
 def _alarms(new: Layers, old: Layers) -> bool:
-    """Return True if `new` does not shorten wallet freezes by other parties or allow more daily test signatures."""
+    """Return True if the new policy neither shortens emergency freezes nor allows more test signatures per day."""
     longest = [max((layer.freeze_ms or 0 for layer in layers), default=0) for layers in (new, old)]
     fewest = [
         min((layer.drills for layer in layers if layer.drills is not None), default=0)
@@ -184,7 +184,7 @@ def _denies(layers: Layers) -> list[tuple[Deny, Ground]]:
 
 
 def _deny(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Return True if new deny rules cover each old one, including its freeze and its notification."""
+    """Return True if the new policy still refuses, freezes and notifies wherever an old deny rule did."""
     mine = _denies(new)
     for rule, ground in _denies(old):
         effort.spend(1 + len(mine))
@@ -204,7 +204,7 @@ def _deny(new: Layers, old: Layers, effort: Effort) -> bool:
 
 
 def _at_least(new: Fit, old: Fit, holding: list[Held]) -> bool:
-    """Return True if the new tier provably requires as much as the old one, given the clauses in `holding`."""
+    """Return True if tier `new` is provably as strict as `old` for spends that meet the conditions in `holding`."""
     action, other = new.tier.then, old.tier.then
     # A node's share of a grant depends on the number of nodes assumed malicious.
     grants = other.grant or other.ask is not None
@@ -220,10 +220,12 @@ def _at_least(new: Fit, old: Fit, holding: list[Held]) -> bool:
 
 
 def _tiers(new: Layers, old: Layers, effort: Effort) -> bool:
-    """Return True if, for each file of the old profile, some file of the new one has tiers at least as strict.
+    """Return True if the new policy's tiers are at least as strict as the tiers in every file of the old
+    policy.
 
-    If the old files differ in `evil_nodes` (nodes assumed malicious), a spend may need two pre-approvals at once,
-    and is then refused. Only files with equal `evil_nodes` are compared in that case, so that the refusal remains.
+    Old files that differ in `evil_nodes` (nodes assumed malicious) can refuse a spend by needing two
+    pre-approvals at once. To preserve that refusal, each is then compared only with new files that have its
+    `evil_nodes`.
     """
     denies, two = _denies(new), len({layer.ground.evil for layer in old}) > 1
     return all(
@@ -238,9 +240,10 @@ def _tiers(new: Layers, old: Layers, effort: Effort) -> bool:
 
 
 def _verdict_overflow(new: Layers, old: Layers) -> bool:
-    """Return True if the change cannot lift a refusal caused by more quorum requirements than a verdict can carry.
+    """Return True if the new policy keeps refusing spends whose signer requirements are too large for a
+    verdict.
 
-    That is so if the old profile's quorum requirements always fit in a verdict, or if the tiers are unchanged.
+    This holds if the old policy could never exceed that size, or if the tiers are unchanged.
     """
     quorums = [tier.quorum for layer in old for tier in layer.tiers or () if tier.quorum is not None]
     never = {roles for conditions in quorums for roles in conditions.never_only}
@@ -288,11 +291,10 @@ class _Pair:
         )
 
     def _kept(self, index: int) -> bool:
-        """Return True if every spend that the new tier `index` decides is treated at least as strictly as
-        before.
+        """Return True if the new tier at `index` treats no spend more leniently than the old policy did.
 
-        The old tiers are checked in order, up to one that certainly matches. Earlier ones that may match also
-        count.
+        The tier is compared with each old tier in order, stopping at the first that certainly matches its
+        spends.
         """
         mine = self.new[index]
         if _refuses(mine):
@@ -312,7 +314,9 @@ class _Pair:
         return self._never_first(self.new, index, known) or denied(self.denies, known)
 
     def _answered(self, new: int, old: int) -> bool:
-        """Return True if spends decided by the new profile's tier `new` still face what the old tier `old` required."""
+        """Return True if no spend escapes the requirements of old tier number `old` by matching new tier number
+        `new`.
+        """
         mine, theirs = self.new[new], self.old[old]
         if _at_least(mine, theirs, mine.clauses):
             return True
@@ -333,15 +337,15 @@ class _Pair:
         )
 
     def _shadowed_by(self, index: int, theirs: Fit) -> bool:
-        """Return True if the old tier `theirs` appears unchanged in the new list, before position `index`."""
+        """Return True if the new policy has an exact copy of the old tier `theirs` ahead of its tier number `index`."""
         at = self.places.get(theirs.tier.name, index)
         return at < index and self.new[at] == theirs
 
     def _noticed(self, index: int) -> bool:
-        """Return True if spends that made the old tier `index` notify the owner or freeze the wallet still do so.
+        """Return True if the new policy keeps the owner notification and wallet freeze of the old tier at
+        `index`.
 
-        One exception is allowed: if the old tier approved a spend with a notification and the new profile
-        refuses that spend, the notification may be dropped.
+        A notification about an approved spend may be dropped if the new policy refuses that spend.
         """
         theirs = self.old[index]
         notify, freeze = theirs.tier.notify, theirs.tier.then.freeze
@@ -366,13 +370,15 @@ class _Pair:
         ]
 
     def _never_first_both(self, new: int, old: int) -> bool:
-        """Return True if no spend is decided both by the new tier at index `new` and by the old tier at `old`."""
+        """Return True if no spend can have both tier `new` of the new policy and tier `old` of the old as first
+        match.
+        """
         both = Known(self.effort, (self.new[new], self.old[old]))
         return clash(both) or self._never_first(self.new, new, both) or self._never_first(self.old, old, both)
 
     @staticmethod
     def _never_first(tiers: tuple[Fit, ...], index: int, known: Known) -> bool:
-        """Return True if a tier before `index` provably matches."""
+        """Return True if the hypothetical spend `known` never reaches tier `index`, because an earlier tier matches."""
         return any(fits(tier, known) for tier in tiers[:index])
 
 

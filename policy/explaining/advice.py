@@ -47,7 +47,7 @@ def _set(setting: Setting[int], other: str = "") -> Advise:
 
 
 def _less(setting: Setting[int], what: str, amount: Callable[[Facts], int]) -> Advise:
-    """Build advice that states the limit and how far the spend exceeds it."""
+    """Return a function that advises how much to reduce a spend's amount or fee to stay within `setting`."""
 
     def advise(look: Look) -> str:
         limit = look.profile.value(setting) or 0
@@ -154,7 +154,7 @@ _AMOUNTS: dict[str, Callable[[Facts], int]] = {
 
 
 def _nearer(clause: Clause, facts: Facts) -> str:
-    """Return a text such as ": 500sat less than now" if `clause` is an amount limit that the spend exceeds, or ""."""
+    """Return how far the spend exceeds the amount limit `clause`, as ": 500sat less than now"; "" for other kinds."""
     measure = _AMOUNTS.get(clause.key)
     if measure is None or not isinstance(clause.value, int):
         return ""

@@ -29,7 +29,7 @@ _DUMMY_OUTPOINT = OutPoint(bytes(32), 0xFFFFFFFF)
 
 @dataclass(frozen=True, slots=True)
 class Measure:
-    """One quantity that a window can limit, with its key, accessors for its limit and usage, and a formatter."""
+    """A quantity that a spending limit can cap (amount, count, fees or recipients), and how to read and show it."""
 
     key: str
     limit: Callable[[Velocity], int | None]
@@ -109,9 +109,7 @@ class Budget:
 
 
 def bar(left: int, part: int, width: int = BAR_WIDTH) -> str:
-    """Draw `left` out of `part` as an ASCII bar. It is full only if nothing is used, and empty only if nothing
-    is left.
-    """
+    """Draw the remaining budget `left` out of `part` as an ASCII bar. Rounding never makes it look full or empty."""
     cells = 0 if left <= 0 or part <= 0 else max(1, min(width, left * width // part))
     return f"[{'#' * cells}{'.' * (width - cells)}]"
 
@@ -119,10 +117,10 @@ def bar(left: int, part: int, width: int = BAR_WIDTH) -> str:
 def budgets(
     profile: Profile, wallet: WalletFacts, clock: ClockReading, book: Book, askers: tuple[str, ...] = ()
 ) -> tuple[Budget, ...]:
-    """Return the current state of every velocity limit, including those in tiers and base profiles.
+    """Return this node's usage of every spending limit in the profile, its tiers and its parent profiles.
 
-    A per-initiator limit appears once for each of `askers`, and a per-recipient limit once for each listed
-    payee who has been paid.
+    A per-client limit gives one result for each client named in `askers`. A per-recipient limit gives one
+    result for each listed payee who has been paid.
     """
     states: list[Budget] = []
     layer: Profile | None = profile
@@ -214,7 +212,7 @@ def _time_until_free(
     exhausted: bool,
     start_ms: int,
 ) -> tuple[int | None, int | None]:
-    """Return the times in ms until some, and all, of the usage leaves the window; None if never or unknown."""
+    """Return the ms until a spending limit starts to free up, and until it is fully free; None if never or unknown."""
     window, now_ms = rule.window, clock.now_ms
     if window == Lifetime() or clock.in_doubt or (clock.rolls and not isinstance(window, Rolling)):
         return None, None

@@ -1,4 +1,4 @@
-"""Finds the profile file (the profile itself or a base), tier and condition behind one reason of a verdict."""
+"""Traces a reason in a verdict back to the policy file, tier and condition that caused it."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from policy.verdict import Reason
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """One reason of a verdict, with the facts and the profile file (itself or a base) that produced the reason."""
+    """The context for advising on one reason in a verdict: the reason, its policy file and the spend's facts."""
 
     reason: Reason
     profile: Profile
     facts: Facts
 
     def setting(self, setting: Setting[int]) -> str:
-        """Return advice to raise or lower `setting` so that it allows more, with its profile line or its default."""
+        """Return advice to relax `setting`, such as "raise limits.fee.max (line 12)"."""
         verb = "raise" if setting.stricter is Stricter.LOWER else "lower"
         line = self.profile.line(setting)
         default = self.profile.value(setting)
@@ -62,7 +62,7 @@ class Look:
 
 
 def layer_of(reason: Reason, profile: Profile) -> Profile | None:
-    """Return the profile, `profile` itself or a base, that `reason` came from, or None if that is ambiguous."""
+    """Return which policy file produced `reason`: `profile` or one of its parents. Return None if unsure."""
     candidates = []
     layer: Profile | None = profile
     while layer is not None:
@@ -75,7 +75,7 @@ def layer_of(reason: Reason, profile: Profile) -> Profile | None:
 
 
 def _lines(layer: Profile) -> set[int]:
-    """Return the line numbers of a profile's settings and rules, other than tiers, that a reason can refer to."""
+    """Return the line numbers of a policy file's limits and deny rules, used to tell which file a reason cites."""
     lines = {rule.line for rule in layer.velocity or ()} | {rule.line for rule in layer.deny}
     lines |= {written.line for written in layer.written.values()}
     return lines | {

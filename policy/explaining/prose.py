@@ -37,7 +37,7 @@ class Sentence:
 
 
 def explain_profile(profile: Profile) -> tuple[Sentence, ...]:
-    """Explain a profile and then its bases, in reading order."""
+    """Describe a policy in plain sentences: first the profile's own rules, then those of its parent profiles."""
     layers = [profile]
     while layers[-1].base is not None:
         layers.append(layers[-1].base)
@@ -180,7 +180,7 @@ def tier_words(tier: Tier, zone: Zone | None) -> str:
 
 
 def _what(clauses: tuple[Clause, ...]) -> tuple[str, tuple[Clause, ...]]:
-    """Turn a tier's amount and payee conditions into a phrase ("pays up to 5sat"). Also return the other conditions."""
+    """Split a tier's conditions into a phrase for amount and payee ("pays up to 5sat") and the remaining ones."""
     by_key = {clause.key: clause for clause in clauses}
     to, most = by_key.get("pays_only"), by_key.get("sent_up_to")
     least, round_trip = by_key.get("sent_above"), by_key.get("round_trip")

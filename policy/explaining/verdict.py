@@ -22,9 +22,10 @@ _HEADS = {
 
 @dataclass(frozen=True, slots=True)
 class Explained:
-    """One reason of a verdict with its advice, which is "" if nothing needs to change.
+    """One reason for a verdict, with advice on what would change it ("" if the reason is an approval).
 
-    If the policy extends a base, `profile` names the file that `line` refers to, where that is known.
+    `line` is the rule's line number. If the policy has several files, `profile` names the rule's file, if
+    known.
     """
 
     outcome: Outcome

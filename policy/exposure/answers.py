@@ -35,7 +35,7 @@ _FAR_MS = 400 * 86_400_000
 
 @dataclass(frozen=True, slots=True, order=True)
 class Need:
-    """What a node needs before it signs: any of its owner's approval, other approvals, a pre-approval and a delay."""
+    """What must happen before a node signs. The flags: owner approves, others approve, pre-approval, delay."""
 
     owner: bool = False
     people: bool = False
@@ -60,7 +60,7 @@ ALONE = Need()
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """A node's response to a synthetic spend: the fewest approvals and delays it needs (None: it always refuses)."""
+    """What a node's policy requires to sign a sample spend. `need` is None if the node refuses in any case."""
 
     need: Need | None
     conditions: Conditions = NO_DEMANDS
@@ -70,10 +70,11 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One node in the analysis of who can sign what: its role, and the profile that judges synthetic spends.
+    """One node, as modelled when analysing which nodes can sign which payments.
 
-    Those spends pay no fee, so `profile` is the active profile without its minimum fees; `digest` is the
-    original's. If `is_unaided`, the analysis tries only spends that nobody has approved or pre-approved.
+    The sample spends pay no fee, so `profile` is the node's policy without its fee minimums. `digest`
+    identifies the unmodified policy. If `is_unaided` is set, the analysis assumes that no person approves
+    anything.
     """
 
     role: str
@@ -88,7 +89,7 @@ class Member:
 
     @property
     def needs(self) -> tuple[Need, ...]:
-        """The combinations of approvals, grant and delay that are worth trying, easiest first."""
+        """Every combination of approvals and delay that this node's policy might require, least demanding first."""
         tiers = [tier for layer in layers(self.profile) for tier in layer.tiers]
         asks = [tier.then.ask for tier in tiers if tier.then.ask is not None]
         owner = any(ask.owner for ask in asks)
@@ -130,7 +131,7 @@ def _own_script() -> bytes:
 def facts_for(
     member: Member, place: Place, sats: int, now: Circumstance, wallet: WalletFacts, book: Book | None = None
 ) -> Facts:
-    """Build a node's facts for a synthetic spend that nobody has approved yet."""
+    """Build the policy engine's input for a sample payment of `sats` to `place`, with no approvals given yet."""
     spend = made_spend(place, sats, now, member.profile)
     payments = tuple((out.payee, out.amount_sats) for out in spend.outputs_to_others)
     intent = Intent(b"\x01" * 32, now.device, now.coin, payments, 2**50, now.now_ms + _FAR_MS, now.now_ms)
@@ -148,7 +149,7 @@ def facts_for(
 
 
 def _book(place: Place, now: Circumstance) -> Book:
-    """Return an empty spending history or, if `now.paid_before`, one with an old zero payment to `place`."""
+    """Build the history for a sample spend: empty, unless the scenario `now` says that `place` was paid before."""
     if not now.paid_before:
         return Book()
     return Book.of(
@@ -180,7 +181,7 @@ def _hopeless(profile: Profile, judgement: Judgement) -> bool:
 
 
 def _helped(member: Member, plain: Facts, place: Place, need: Need) -> Iterator[Facts]:
-    """Yield the facts `plain` with the approvals that `need` lists, once per profile delay if `need.wait` is set."""
+    """Yield copies of the facts `plain` in which the approvals and delay listed in `need` have been satisfied."""
     assert plain.clock is not None
     now_ms = plain.clock.now_ms
     changes = plain
@@ -195,7 +196,7 @@ def _helped(member: Member, plain: Facts, place: Place, need: Need) -> Iterator[
 
 
 def waited(profile: Profile, facts: Facts) -> Iterator[Facts]:
-    """Yield the facts as they would be after each distinct delay in the profile."""
+    """Yield one copy of `facts` for each delay in the profile, as if the spend had already waited that long."""
     tiers = [tier for layer in layers(profile) for tier in layer.tiers]
     now_ms = 0 if facts.clock is None else facts.clock.now_ms
     for delay in sorted({tier.then.wait.delay_ms for tier in tiers if tier.then.wait is not None}):

@@ -26,7 +26,7 @@ _EACH = frozenset({"each_up_to", "each_above"})
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """Each node's response to payments of more than `above` and up to `up_to` sats to one class of destinations."""
+    """What each node requires to sign one kind of payment: to `place`, for over `above` and up to `up_to` sats."""
 
     place: Place
     now: Circumstance
@@ -36,7 +36,7 @@ class Cell:
 
 
 def thresholds(profile: Profile, wallet: WalletFacts, outputs: int = 1) -> Iterator[int]:
-    """Yield each amount above which the profile may answer differently, for a payment split over `outputs` outputs."""
+    """Yield the amounts at which the policy's verdict may change, for a payment split into `outputs` equal outputs."""
     for layer in layers(profile):
         for setting, times in ((AMOUNT_SENT, 1), (AMOUNT_TOTAL, 1), (AMOUNT_OUTPUT, outputs)):
             limit = layer.value(setting)
@@ -63,7 +63,7 @@ def thresholds(profile: Profile, wallet: WalletFacts, outputs: int = 1) -> Itera
 def cells(
     members: Sequence[Member], wallet: WalletFacts, places: Iterable[Place], nows: Sequence[Circumstance]
 ) -> Iterator[Cell]:
-    """Yield each node's requirements for every destination class, situation and range of amounts."""
+    """Tabulate what each node requires to sign, for every kind of destination, scenario and range of amounts."""
     for now in nows:
         own = {member.role: set(thresholds(member.profile, wallet, now.outputs)) for member in members}
         cuts = set[int]().union(*own.values())
@@ -92,7 +92,7 @@ def _least_output(profile: Profile) -> int:
 def satisfied(
     conditions: Conditions, quorum: Quorum, digests: Mapping[str, bytes], liars: Quorum = frozenset()
 ) -> bool:
-    """Return True if `quorum` meets `conditions`. Nodes in `liars` claim whichever policy is required."""
+    """Return True if the signers in `quorum` meet `conditions`. Stolen nodes (`liars`) can fake their policy digest."""
     asked = Conditions(
         conditions.need_nodes,
         conditions.roles,
@@ -104,7 +104,7 @@ def satisfied(
 
 
 def signs(cell: Cell, quorum: Quorum, digests: Mapping[str, bytes], needs: frozenset[Need]) -> bool:
-    """Return True if `quorum` can sign the payments in `cell`, given only the approvals or delays listed in `needs`."""
+    """Return True if every node in `quorum` signs the payments in `cell` when only the approvals in `needs` exist."""
     return all(
         cell.answers[role].need in needs and satisfied(cell.answers[role].conditions, quorum, digests)
         for role in quorum

@@ -42,7 +42,7 @@ class Circumstance:
 
 
 def circumstances_of(profiles: Iterable[Profile], now_ms: int) -> tuple[tuple[Circumstance, ...], bool]:
-    """Return the situations (requester, time, coin, outputs) that the rules tell apart, and True if truncated."""
+    """Return the spend scenarios (requester, time, coin, outputs) worth testing, and True if some were left out."""
     every = tuple(profiles)
     clauses = [clause for profile in every for clause in clauses_of(profile)]
     keys = {clause.key for clause in clauses}
@@ -85,7 +85,7 @@ def _coins(clauses: list[Clause]) -> Iterator[tuple[OutPoint, WalletPath]]:
 
 
 def _many_outputs(profiles: tuple[Profile, ...], keys: set[str]) -> list[int]:
-    """Return [the most outputs allowed] if a rule limits each output, which a thief evades by splitting; else []."""
+    """Return the output counts to test besides 1: the maximum, if splitting a payment evades a per-output limit."""
     layered = [layer for profile in profiles for layer in layers(profile)]
     limited = {"each_up_to", "each_above"} & keys or any(
         layer.value(AMOUNT_OUTPUT) is not None for layer in layered
@@ -95,7 +95,7 @@ def _many_outputs(profiles: tuple[Profile, ...], keys: set[str]) -> list[int]:
 
 
 def _moments(profiles: tuple[Profile, ...], now_ms: int) -> Iterator[int]:
-    """Yield `now_ms`, and one time of the week for each distinct outcome of the `days` and `hours` conditions."""
+    """Yield sample times that cover every way the `days` and `hours` conditions can turn out, `now_ms` first."""
     clocks = [
         (layer.zone.tz, clause.value)
         for profile in profiles
@@ -118,7 +118,7 @@ def _moments(profiles: tuple[Profile, ...], now_ms: int) -> Iterator[int]:
 
 
 def _falls(clocks: list[tuple[tzinfo, Value]], at_ms: int) -> tuple[bool, ...]:
-    """Return, for each `days` or `hours` value, whether it contains the time `at_ms`."""
+    """Evaluate each weekday or time-of-day condition in `clocks` at the time `at_ms`, in its own time zone."""
     matches = []
     for zone, value in clocks:
         local = (_EPOCH + timedelta(milliseconds=at_ms)).astimezone(zone)

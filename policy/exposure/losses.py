@@ -58,11 +58,11 @@ class Payments:
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """The most that a thief with the `stolen` nodes can spend in `window` to the destination `place` ("" for
-    any).
+    """The most that a thief who controls the `stolen` nodes can take within the time `window`.
 
-    `sats` is None for the whole balance. `exact` is True if simulating `plan` reached `sats`; otherwise `sats`
-    is an upper bound. `waits` is True if part of the loss needs a delay that nobody cancels.
+    `place` is the kind of destination, or "" for any. `sats` is None for the whole balance, and is only an
+    upper bound unless `exact`. `waits` is True if part of the theft must sit out a delay without being
+    cancelled.
     """
 
     stolen: tuple[str, ...]
@@ -97,11 +97,11 @@ def length_ms(window: Window) -> int:
 
 
 def times_within(limit: Window, horizon: Window) -> int | None:
-    """Return how many times a limit can be used in full within `horizon`, or None if that is unbounded.
+    """Return how often a spending limit with the window `limit` can be filled within `horizon`; None if
+    endlessly.
 
-    A rolling window of length w can be used ceil(H / w) times within H, with a burst at the start of each. A
-    calendar window resets at its boundary. H may start just before one, and so touches at most 2 + floor((H -
-    2) / shortest) periods.
+    For a horizon of length H, a rolling window of length w fills ceil(H / w) times. A calendar window can reset
+    just after H begins, so it fills at most 2 + floor((H - 2) / its shortest period) times.
     """
     if isinstance(limit, Lifetime):
         return 1
@@ -119,10 +119,11 @@ def times_within(limit: Window, horizon: Window) -> int | None:
 
 
 def faces(profile: Profile) -> tuple[tuple[Profile, ...], bool]:
-    """Return copies of `profile` that model each budget as unused or used up, and True if there were too many to list.
+    """Return variants of `profile` that show how its rules change as spending limits fill up.
 
-    A tier or deny rule with a condition on past spending stops matching once that budget is used up, and a
-    later tier then decides. The copies cover each such rule both matching and not matching.
+    A rule that depends on past spending stops matching once its limit is used up, and a later tier then
+    decides. The variants cover both states of each such rule. The second result is True if some variants were
+    left out.
     """
     rules: tuple[Tier | Deny, ...] = (*profile.tiers, *profile.deny)
     switched = [rule.name for rule in rules if _looks_back(rule)]
@@ -221,7 +222,9 @@ class Thefts:
         self._cells = tuple(cells(every, wallet, payable, nows))
 
     def worst(self, stolen: Quorum, window: Window, place: str = "") -> Loss:
-        """Return the worst loss with these nodes stolen, to the destination class `place` or ("") to any."""
+        """Return the most that a thief with the `stolen` nodes can take in `window`. `place` restricts the
+        destination.
+        """
         budgets: dict[str, Budget] = {}
         seen: dict[Way, tuple[Cell, Quorum, bool]] = {}
         for cell in self._cells:
@@ -254,9 +257,10 @@ class Thefts:
     def _ways(
         self, cell: Cell, stolen: Quorum, window: Window, budgets: dict[str, Budget]
     ) -> Iterator[tuple[Way, Quorum, bool]]:
-        """Yield each minimal set of honest nodes that, with the `stolen` nodes, signs the payments in `cell`.
+        """Yield the smallest sets of honest co-signers that let a thief get the kind of payment in `cell`
+        signed.
 
-        The spending limits of those honest nodes are added to `budgets`.
+        As a side effect, add those co-signers' spending limits to `budgets`.
         """
         honest = [role for role in self._faces if role not in stolen]
         for chosen in self._chosen(cell, honest):
@@ -281,9 +285,11 @@ class Thefts:
                 yield Way(frozenset(uses), cell.above + 1, cell.up_to), group, waits
 
     def _chosen(self, cell: Cell, honest: list[str]) -> Iterator[dict[str, str]]:
-        """Yield each combination of budget states in which the `honest` nodes approve the payments in `cell` unasked.
+        """Yield every way that `honest` nodes could approve the kind of payment in `cell` without asking a
+        person.
 
-        Each maps a role to one of its profile variants (see `faces`). A node that never approves unasked is left out.
+        Each result maps the willing nodes to the variant of their policy (see `faces`) under which they
+        approve.
         """
         options = {
             role: [
@@ -299,7 +305,7 @@ class Thefts:
 
 
 def _joined(seen: Mapping[Way, tuple[Cell, Quorum, bool]]) -> dict[Way, tuple[Cell, Quorum, bool]]:
-    """Merge a thief's options for getting payments signed if they use the same budgets and their amount ranges meet."""
+    """Simplify a thief's signing options by merging adjacent amount ranges that draw on the same spending limits."""
     groups: dict[frozenset[str], list[Way]] = {}
     for way in seen:
         groups.setdefault(way.budgets, []).append(way)

@@ -20,7 +20,7 @@ MAX_BRANCHES = 40
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """One option for getting payments signed: the budgets that it uses, and the range of one payment's amount."""
+    """A thief's option for getting payments of `low` to `high` sats signed, which drains the limits in `budgets`."""
 
     budgets: frozenset[str]
     low: int
@@ -29,7 +29,7 @@ class Way:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """One step of a spending plan: `payments` payments that total `sats`, all signed through the option `way`."""
+    """One step of a thief's plan: make `payments` payments, totalling `sats`, with the signers behind `way`."""
 
     way: Way
     payments: int
@@ -43,7 +43,7 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class Packed:
-    """The most that the budgets allow (`sats`), and a plan to spend it. Unless `exact`, `sats` is an upper bound."""
+    """A thief's maximum take within the spending limits (`sats`; an upper bound unless `exact`), with a plan."""
 
     sats: int
     exact: bool
@@ -97,11 +97,10 @@ def _arcs(capacities: Sequence[int], needed: int, total: int) -> tuple[tuple[fro
 
 
 def pack(ways: Iterable[Way], sums: Mapping[str, int], counts: Mapping[str, int]) -> Packed | None:
-    """Return the most that `ways` can spend within the amount and count budgets, or None if it is unbounded.
+    """Return the most that a thief can spend using the signing options in `ways`, or None if there is no limit.
 
-    The linear relaxation, which allows fractional payments, gives an upper bound. The result is exact if a plan
-    of whole payments reaches it. Otherwise a limited branch-and-bound search runs on each way's number of
-    payments.
+    `sums` and `counts` are the limits on amounts and on numbers of payments. Allowing fractional payments gives
+    an upper bound. If whole payments fall short of that bound, a limited branch-and-bound search refines it.
     """
     usable = [way for way in ways if _usable(way, sums, counts)]
     if any(not way.budgets & (sums.keys() | counts.keys()) for way in usable):
@@ -116,7 +115,7 @@ def _usable(way: Way, sums: Mapping[str, int], counts: Mapping[str, int]) -> boo
 
 
 def _best(ways: Iterable[Way]) -> tuple[Way, ...]:
-    """Return the signing options in `ways`, except any whose amounts another covers with a subset of its budgets."""
+    """Drop redundant signing options. One is redundant if another allows the same amounts under fewer limits."""
     kept: list[Way] = []
     for way in sorted(set(ways), key=lambda way: (len(way.budgets), way.low, -way.high, sorted(way.budgets))):
         if not any(
@@ -127,7 +126,7 @@ def _best(ways: Iterable[Way]) -> tuple[Way, ...]:
 
 
 def _in_turns(ways: tuple[Way, ...], sums: Mapping[str, int], counts: Mapping[str, int]) -> Packed | None:
-    """Return the maximum spendable by `rotate`'s formula if any k of the budgets can sign alike; otherwise None."""
+    """Solve the symmetric case, where any k signers can sign the same amounts, by formula. Otherwise return None."""
     names = sorted(frozenset().union(*(way.budgets for way in ways)))
     needed = {len(way.budgets) for way in ways}
     alike = len(needed) == len({(way.low, way.high) for way in ways}) == 1
@@ -211,7 +210,9 @@ class _Problem:
     def _branch(
         self, least: tuple[int, ...], most: tuple[int | None, ...]
     ) -> tuple[int, tuple[Fraction, ...], tuple[Fraction, ...]] | None:
-        """Solve the linear relaxation with each option's payment count bounded. Return None if that is infeasible."""
+        """Maximise the theft with fractional payments, `least` to `most` per signing option. Return None if
+        infeasible.
+        """
         size, rows = len(self.ways), []
         zero = (Fraction(0),) * size
         for budgets, by_sum in ((self.sums, True), (self.counts, False)):

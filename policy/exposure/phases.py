@@ -21,11 +21,10 @@ MAX_ORDERS = 100
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """A node's spending limit over the analysed period: its total capacity, and how many `times` it can be
-    filled.
+    """One node's spending limit, scaled to the period under analysis, during which it can be filled `times`
+    times.
 
-    Budgets with the same `scope` count the same spends. If `of_tier`, the budget limits only the spends of its
-    tier.
+    `scope` names the set of spends that it counts. If `of_tier` is set, it blocks only the spends of one tier.
     """
 
     name: str
@@ -36,7 +35,7 @@ class Budget:
     of_tier: bool = False
 
     def within(self, other: Budget) -> bool:
-        """Return True if this budget counts the same spends as `other` and fills up no later."""
+        """Return True if this spending limit is at least as tight as `other`, and both count the same spends."""
         return self.scope == other.scope and all(
             theirs is None or (mine is not None and mine <= theirs)
             for mine, theirs in ((self.sum_sats, other.sum_sats), (self.count, other.count))
@@ -44,7 +43,7 @@ class Budget:
 
 
 def in_phases(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed | None:
-    """Return the most that can be spent, over all orders of using up the tier budgets, or None if unbounded."""
+    """Return a thief's maximum take, trying each order of draining the per-tier limits; None if unlimited."""
     total, exact, plan = 0, True, list[Part]()
     for group in _independent_groups(ways):
         packed = _solve_group(group, {name: budgets[name] for way in group for name in way.budgets})
@@ -56,7 +55,7 @@ def in_phases(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed | 
 
 
 def _independent_groups(ways: tuple[Way, ...]) -> list[tuple[Way, ...]]:
-    """Partition `ways` into groups that share no budget."""
+    """Split a thief's signing options into groups that share no spending limit, so each can be solved alone."""
     groups: list[tuple[set[str], list[Way]]] = []
     for way in ways:
         touching = [group for group in groups if group[0] & way.budgets]
@@ -94,7 +93,9 @@ def _solve_group(ways: tuple[Way, ...], budgets: Mapping[str, Budget]) -> Packed
 
 
 def _orders(ordered: list[Budget]) -> Iterator[tuple[Budget, ...]]:
-    """Yield each order in which a thief might use up tier budgets, smaller first if two count the same spends."""
+    """Yield the orders in which a thief might drain per-tier limits. Of two on the same spends, the smaller is
+    first.
+    """
     if len(ordered) > MAX_ORDERED:
         return
     kept = []
@@ -140,7 +141,7 @@ def _scopes(way: Way, budgets: Mapping[str, Budget]) -> set[str]:
 
 
 def _nested(way: Way, budgets: Mapping[str, Budget], ordered: list[Budget]) -> Iterator[str]:
-    """Yield the names of the budgets that `way` uses, and of the larger tier budgets that count the same spends."""
+    """Yield the spending limits to charge for the signing option `way`: its own, and larger tier limits over them."""
     for name in way.budgets:
         mine = budgets[name]
         yield name

@@ -29,10 +29,11 @@ _OWN_SCRIPT = b"\x51\x20" + bytes.fromhex("0a7e55e7") * 8
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A class of destinations that all rules treat alike: its name, a sample script, and its size (None: no
-    limit).
+    """A group of destinations that every policy rule treats alike, so that one sample `script` can represent
+    it.
 
-    `own` is True for the wallet itself. `listed` is True if a list or rule of some profile names the class.
+    `scripts` is its size (None if unlimited). `own` marks the wallet itself, and `listed` a group that a policy
+    names.
     """
 
     name: str
@@ -96,7 +97,7 @@ def clauses_of(profile: Profile, *, below: bool = True) -> Iterator[Clause]:
 
 
 def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
-    """Return the destination classes that the profiles distinguish, unlisted ones first, and the number omitted."""
+    """Group all destinations by how the policies treat them. Also return how many groups were dropped as excess."""
     every = tuple(profiles)
     sets: list[tuple[str, Destinations]] = []
     by_kind = False
@@ -132,7 +133,7 @@ def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
 def _named(
     groups: dict[tuple[object, ...], list[bytes]], sets: list[tuple[str, Destinations]]
 ) -> list[Place]:
-    """Return a destination class for each group of scripts, named after its lists. Duplicate names are numbered."""
+    """Turn each group of scripts into a `Place`, named after the payee lists that contain it and numbered if needed."""
     places, times = [], dict[str, int]()
     for scripts in groups.values():
         names = dict.fromkeys(

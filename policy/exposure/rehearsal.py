@@ -26,7 +26,7 @@ MAX_STEPS = 1_000
 
 @dataclass(frozen=True, slots=True)
 class _Payment:
-    """One payment of the plan. Its coin and spend id are derived from `number`."""
+    """One payment in a simulated theft. `number` gives it a unique coin and spend id."""
 
     number: int
     place: Place
@@ -45,14 +45,12 @@ class Rehearsal:
         self._planned: list[_Payment] = []
 
     def plan(self, place: Place, now: Circumstance, signers: Quorum, amounts: tuple[int, ...]) -> None:
-        """Append one payment for each of `amounts` to the plan."""
+        """Add payments of the given `amounts` to the simulated theft, all to `place` and co-signed by `signers`."""
         for sats in amounts[: MAX_PAYMENTS + 1]:
             self._planned.append(_Payment(len(self._planned) + 1, place, now, signers, sats))
 
     def reaches(self, sats: int, length_ms: int) -> bool:
-        """Return True if the plan totals `sats` and is fully signed within `length_ms`. Refused payments are
-        retried.
-        """
+        """Simulate the theft, retrying refused payments. Return True if it takes exactly `sats` within `length_ms`."""
         if len(self._planned) > MAX_PAYMENTS or sum(payment.sats for payment in self._planned) != sats:
             return False
         # Try each planned time for all payments, since some need a particular hour and the others do not care.
@@ -71,7 +69,7 @@ class Rehearsal:
         return False
 
     def _step_ms(self, length_ms: int) -> int:
-        """Return the retry interval: the shortest rolling window of any node, since no budget frees up sooner."""
+        """Return how long the simulated thief waits between retries: the shortest rolling limit window of any node."""
         windows = [
             rule.window
             for member in self._members.values()
@@ -97,7 +95,7 @@ class Rehearsal:
         return True
 
     def _facts(self, role: str, payment: _Payment, later_ms: int) -> tuple[Facts, ...]:
-        """Return a node's facts for a payment: without a delay, and after each delay in its profile."""
+        """Return the policy inputs to try for `payment` at node `role`: at once, and after each delay in its policy."""
         member, now = self._members[role], replace(payment.now, now_ms=payment.now.now_ms + later_ms)
         plain = facts_for(member, payment.place, payment.sats, now, self._wallet, self._books[role])
         coin = plain.spend.inputs[0]

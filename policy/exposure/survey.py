@@ -39,11 +39,10 @@ _PATIENT = frozenset({ALONE, Need(wait=True)})
 
 @dataclass(frozen=True, slots=True)
 class Band:
-    """Who can sign payments to one destination class of more than `above` and up to `up_to` sats (None: no limit).
+    """One row of the report on who can sign: payments to `place` of over `above` and up to `up_to` sats.
 
-    `answers` has the least that each node needs before it signs. The other fields list minimal quorums: `alone`
-    those that sign automatically, `waiting` those that need at most a delay, and `asked` those that sign if
-    every approver agrees.
+    `up_to` is None for no limit. `answers` has what each node requires. `alone` lists the smallest quorums that
+    sign automatically, `waiting` the smallest after a delay, and `asked` the smallest if every approver agrees.
     """
 
     place: Place
@@ -68,10 +67,10 @@ class Kept:
 
 @dataclass(frozen=True, slots=True)
 class Rescue:
-    """The external destinations to which the policies allow sweeping the whole balance in one payment.
+    """The report on where the wallet's whole balance could be swept in an emergency.
 
-    `places` can be paid if all nodes are available, and `always` can be paid even after losing any n-t nodes.
-    If `always` is empty, `gap` is a sentence that says why; otherwise it is "".
+    `places` lists the external destinations that work with all nodes available. `always` lists the destinations
+    that still work after losing any n-t nodes. If there are none, `gap` explains why.
     """
 
     places: tuple[str, ...]
@@ -81,7 +80,7 @@ class Rescue:
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """The result of surveying a wallet's profiles. `notes` lists where the analysis was truncated."""
+    """The report on a wallet's policies: who can sign what, and worst-case losses. `notes` lists skipped cases."""
 
     t: int
     roles: tuple[Role, ...]
@@ -92,7 +91,9 @@ class Survey:
     notes: tuple[str, ...]
 
     def worst(self, window: str = "24h", place: str = "") -> Loss | None:
-        """Return the largest loss for a window and destination class, or None if no such loss was computed."""
+        """Return the worst theft within `window` to the kind of destination `place` ("" for any); None if not
+        analysed.
+        """
         matching = [loss for loss in self.losses if str(loss.window) == window and loss.place == place]
         return max(
             matching, key=lambda loss: MAX_MONEY_SATS if loss.sats is None else loss.sats, default=None
@@ -230,7 +231,7 @@ def _kept(lost: tuple[Role, ...], bands: tuple[Band, ...], roles: tuple[Role, ..
 
 
 def _rescue(bands: tuple[Band, ...], kept: tuple[Kept, ...]) -> Rescue:
-    """Find the external destinations that can receive the whole balance, with all nodes and after losing some."""
+    """Report where the whole balance can be swept to, both with all nodes available and with n-t nodes lost."""
     tops = {band.place.name: band for band in bands if band.up_to is None and not band.place.own}
     reachable = tuple(name for name, band in tops.items() if band.asked)
     always = tuple(

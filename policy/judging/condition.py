@@ -29,7 +29,7 @@ LIMITS = "limits"
 
 
 class Said(Struct, frozen=True):
-    """The result of checking a condition: `holds` (None if undecidable) and a description of the relevant fact."""
+    """The result of testing a spend against a condition: `holds` (None if undecidable) and an explanatory `text`."""
 
     holds: bool | None
     text: str
@@ -57,7 +57,7 @@ class Condition:
 def typed(
     kind: type[V], check: Callable[[V, Profile, Facts], Said]
 ) -> Callable[[Value, Profile, Facts], Said]:
-    """Wrap a `check` for values of type `kind` so that it accepts any `Value`. The parser guarantees the type."""
+    """Adapt a condition's `check`, written for values of type `kind`, to the generic signature of `Condition.check`."""
 
     def run(value: Value, profile: Profile, facts: Facts) -> Said:
         assert isinstance(value, kind)
@@ -67,7 +67,7 @@ def typed(
 
 
 def ordered(kind: type[V], narrower: Callable[[V, V], bool]) -> Callable[[Value, Value], bool]:
-    """Wrap a comparison of two `kind` values so that it accepts any `Value`s, returning False for other types."""
+    """Adapt a strictness comparison of two `kind` values to `Condition.narrower`. Other types compare as False."""
 
     def run(a: Value, b: Value) -> bool:
         return isinstance(a, kind) and isinstance(b, kind) and narrower(a, b)
@@ -109,10 +109,11 @@ def measured(
     *,
     tags: tuple[str, str],
 ) -> tuple[Condition, Condition]:
-    """Build the conditions `NAME_up_to` and `NAME_above` for one measured quantity of a spend.
+    """Define a pair of policy conditions, such as `fee_up_to` and `fee_above`, that compare `measure` to a
+    threshold.
 
-    `NAME_up_to` may also be a tier's limit. `what` starts the text of a reason, and `meaning` starts the entry
-    on the reference page.
+    `what` names the quantity in verdict reasons, and `meaning` names it in the documentation. The `_up_to` form
+    is also allowed under a tier's `limits:`.
     """
     read = read_unit(unit)
     example = unit.example.split("`")[1]
@@ -162,7 +163,7 @@ def read_flag(node: Node, _context: Context) -> Value:
 
 
 def check(condition: Condition, clause: Clause, profile: Profile, facts: Facts) -> Said:
-    """Check one clause. An exception makes it undecidable; only the exception's type is reported, never its text."""
+    """Test a spend against one condition. On an exception, return undecidable and reveal only the exception's type."""
     try:
         return condition.check(clause.value, profile, facts)
     except Exception as error:

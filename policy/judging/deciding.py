@@ -16,7 +16,7 @@ from policy.verdict import Outcome, Reason
 
 
 class Decided(Struct, frozen=True):
-    """The result of applying a tier to a spend: reasons, any missing approval or delay, and the pre-approval used."""
+    """What one policy tier decided about a spend: its reasons, the approvals or delay still due, and any grant used."""
 
     reasons: tuple[Reason, ...]
     conditions: Conditions = NO_DEMANDS
@@ -83,7 +83,7 @@ def _clock_untrusted(facts: Facts) -> bool:
 
 
 def _approval_reasons(tier: Tier, ask: Ask, facts: Facts, *, answered: bool) -> list[Reason]:
-    """Return a reason for each required approval. `answered` is True if the owner pre-approved by a grant."""
+    """Report each approval that the tier requires as given or missing. `answered` means the owner pre-approved."""
     reasons = []
     if ask.owner and not answered:
         reasons.append(_owner(tier, ask, facts))
@@ -91,7 +91,7 @@ def _approval_reasons(tier: Tier, ask: Ask, facts: Facts, *, answered: bool) -> 
 
 
 def _people(tier: Tier, ask: Ask, facts: Facts) -> list[Reason]:
-    """Return the reasons that say whether enough approvers have approved, or that one has rejected the spend."""
+    """Report whether the tier's approvers have approved the spend, are still missing, or have rejected it."""
     reasons = []
     roles = {role for role, _ in ask.people.groups}
     rejection = next(
@@ -159,7 +159,7 @@ def _owner(tier: Tier, ask: Ask, facts: Facts) -> Reason:
 
 
 def _delay_reasons(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], int | None]:
-    """Return the reasons about the tier's delay, and the time at which to judge again, if any."""
+    """Report whether the tier's delay is running, over, expired or cancelled. Also return its end time if running."""
     rejection = next(
         (reply for reply in facts.people if not reply.yes and set(reply.roles) & set(wait.cancel)), None
     )

@@ -40,17 +40,17 @@ class WalletFacts(Struct, frozen=True):
 
     @property
     def approvals(self) -> int:
-        """The minimum number of nodes that sign on this spend's path."""
+        """The fewest nodes needed to sign this spend, given the spending path (ordinary or recovery) that it uses."""
         return self.t if self.way is None else self.way.approvals
 
     @property
     def most(self) -> int:
-        """The maximum number of nodes that can sign together on this spend's path."""
+        """The most nodes that can co-sign this spend, given the spending path (ordinary or recovery) that it uses."""
         return self.n if self.way is None else self.way.most
 
     @property
     def signing_roles(self) -> tuple[str, ...]:
-        """The roles of the nodes that take part in this spend's path."""
+        """The roles of the nodes that can sign this spend, given its spending path (ordinary or recovery)."""
         return self.roles if self.way is None else self.way.roles
 
 
@@ -87,7 +87,7 @@ class ChainFacts(Struct, frozen=True):
 
 
 class PersonSaid(Struct, frozen=True):
-    """An approver's signed approval or rejection of this spend, and its arrival time by the policy clock."""
+    """An approver's signed approval or rejection of a spend. `at_ms` is when this node received it."""
 
     name: str
     roles: tuple[str, ...]
@@ -155,7 +155,7 @@ class Facts(Struct, frozen=True, dict=True):
         return self.spend.sent_sats + self.spend.fee_sats
 
     def booking(self, now_ms: int, grant: bytes = b"") -> Booking:
-        """Return the ledger entry that signing this spend at `now_ms` would add to the budgets."""
+        """Return the record that would count this spend against the spending limits if it were signed at `now_ms`."""
         booking = self._booking
         return (
             booking
@@ -177,7 +177,7 @@ class Facts(Struct, frozen=True, dict=True):
 
     @cached_property
     def _booking(self) -> Booking:
-        """This spend's entry for the spending ledger, cached because every limit of every window needs it."""
+        """This spend as a record for the spending history. Cached, because every spending limit reads it."""
         spend = self.spend
         return Booking(
             self.spend_id,

@@ -25,7 +25,7 @@ _NO_GRANT = (tags.GRANT, "there is no grant for this recipient")
 
 @dataclass(frozen=True, slots=True)
 class Covered:
-    """The grant (pre-approval) that covers a spend or, if `grant` is None, the (tag, text) reasons in `why`."""
+    """The result of looking for a pre-approval that covers a spend: the `grant` found, or None and `why` not."""
 
     grant: Grant | None = None
     conditions: Conditions = NO_DEMANDS
@@ -42,7 +42,7 @@ class Share:
     whole: bool
 
     def of(self, amount: str) -> str:
-        """Return the text `amount`, prefixed with "this node's part" if that is not the whole pre-approval."""
+        """Label the formatted `amount` as "this node's part", unless this node may sign for the whole pre-approval."""
         return amount if self.whole else f"this node's part, {amount}"
 
 
@@ -65,7 +65,7 @@ class GrantLeft:
 
 
 def share_of(grant: Grant, profile: Profile, wallet: WalletFacts) -> Share:
-    """Return how much of a pre-approval this node may sign for: all if one named node must sign, else a fraction."""
+    """Return this node's allowance under a pre-approval. It is a fraction, unless one named node must always sign."""
     if grant.must_sign:
         return Share(grant.sum_sats, grant.payments, whole=True)
     parts = node_part(grant.sum_sats, profile, wallet), node_part(grant.payments, profile, wallet)
@@ -73,7 +73,7 @@ def share_of(grant: Grant, profile: Profile, wallet: WalletFacts) -> Share:
 
 
 def left_of(grant: Grant, profile: Profile, wallet: WalletFacts, book: Book) -> GrantLeft:
-    """Return what remains of a grant (pre-approval) at this node: nothing if a recovery erased its usage."""
+    """Return how much of a pre-approval this node has left. A node that has since lost its history has nothing left."""
     share = share_of(grant, profile, wallet)
     if book.forgot(grant.made_at_ms):
         return GrantLeft(share, Usage(share.sum_sats, share.payments))
@@ -106,7 +106,7 @@ def _conditions(grant: Grant) -> Conditions:
 
 
 def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str]]:
-    """Return the reasons why a grant for the right payee does not cover the spend; empty if it does."""
+    """Return why the pre-approval `grant` cannot cover this spend (expired, used up...), or [] if it can."""
     named = f"grant {grant.name}"
     if grant.must_sign and facts.wallet.roles.count(grant.must_sign) != 1:
         # Two nodes with that role would each approve the full grant.
@@ -138,7 +138,7 @@ def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str
 
 
 def _used_with(grant: Grant, book: Book, facts: Facts) -> Usage:
-    """Return the grant's usage including this spend. A spend already charged to the grant counts once."""
+    """Return how much of the pre-approval `grant` would be used after this spend. Re-signing adds nothing."""
     assert facts.clock is not None  # checked by _faults
     return book.usage_with(facts.booking(facts.clock.now_ms, grant.id), EVER_MS, Scope.grant(grant.id))
 

@@ -9,11 +9,12 @@ from taproot import OutPoint
 
 @dataclass(frozen=True, slots=True)
 class Intent:
-    """A signed intent: the payments, the maximum fee, one required coin and an expiry time.
+    """A payment intent: a client's signed advance statement of the payees, amounts and maximum fee of one
+    spend.
 
-    `id` is the intent's 32-byte hash. `device` is the signing client, or "" if it is not in the roster. The
-    spend must use `outpoint`, so two spends under one intent can never both confirm. `made_at_ms` is the
-    creation time; a node recovered after that cannot know whether the intent was used.
+    `id` is its 32-byte hash. `device` is the signing client, or "" if not in the roster. The spend must use the
+    coin `outpoint`, so only one spend per intent can confirm. A node recovered after `made_at_ms` cannot know
+    whether the intent was already used.
     """
 
     id: bytes

@@ -32,7 +32,7 @@ MAX_FINDINGS = 16
 
 
 class _Layer(Struct, frozen=True):
-    """The result of one profile without its base. `decided` has the result of each tier that applies."""
+    """How one policy file judged a spend, before merging with its parent profile. `decided` has the tiers' results."""
 
     reasons: tuple[Reason, ...]
     decided: tuple[Decided, ...] = ()
@@ -94,7 +94,7 @@ def _bases(profile: Profile) -> Iterator[Profile]:
 
 
 def _prefixed(layer: _Layer, base: Profile) -> _Layer:
-    """Prefix each reason from a base profile with the base's name, since its line number is in the base's file."""
+    """Prefix the reasons from a parent profile with that profile's name, to show which file their line numbers cite."""
 
     def named(reasons: tuple[Reason, ...]) -> tuple[Reason, ...]:
         return tuple(replace(reason, text=f"{base.name}: {reason.text}") for reason in reasons)
@@ -104,9 +104,7 @@ def _prefixed(layer: _Layer, base: Profile) -> _Layer:
 
 
 def _error_reason(tag: str, error: Exception, line: int = 0) -> Reason:
-    """Return the refusal for a rule that raised. It names the exception's type but not its text, which may be
-    hostile.
-    """
+    """Turn an exception in a rule into a refusal. Omit the exception's message, which may contain hostile text."""
     return Reason(tag, line, f"cannot be decided ({type(error).__name__})", Outcome.REFUSE)
 
 
@@ -147,7 +145,7 @@ def _rules(profile: Profile, facts: Facts) -> list[Reason]:
 
 
 class _Hit(Struct, frozen=True):
-    """A deny rule that applies. `surely` is False if it applies only because it is undecidable."""
+    """A deny rule's refusal of a spend. `surely` is False if the rule refused only because a fact was missing."""
 
     text: str
     surely: bool
@@ -161,7 +159,7 @@ def _all(results: tuple[Said, ...]) -> bool | None:
 
 
 def _hit(rule: Deny, profile: Profile, facts: Facts) -> _Hit | None:
-    """Return why a deny rule applies, or None if a `when` clause is false or all `unless` clauses are true."""
+    """Test a spend against a deny rule. Return the refusal, or None if the rule certainly does not apply."""
     results = tuple(said_of(clause, profile, facts) for clause in rule.clauses)
     holds = _all(results)
     if holds is False:
@@ -187,7 +185,7 @@ class _Tiers(Struct, frozen=True):
 
 
 def _tiers(profile: Profile, facts: Facts) -> _Tiers:
-    """Find the tiers that apply to a spend. An extending profile without tiers defers to its base."""
+    """Find the first tier that matches a spend. A profile without tiers leaves the decision to its parent, if any."""
     if not profile.tiers and profile.base is not None:
         return _Tiers(None)
     if not profile.tiers:
@@ -240,7 +238,7 @@ def _decided(tier: Tier, profile: Profile, facts: Facts) -> Decided:
 
 
 def _undecided_requirements(tier: Tier, profile: Profile, facts: Facts) -> Decided:
-    """Return an undecidable tier's requirements, so that a more permissive later tier cannot bypass them."""
+    """Apply the restrictions of a tier that might match, so that a missing fact cannot select a laxer later tier."""
     decided = _decided(tier, profile, facts)
     demands = tuple(
         replace(reason, text=f"{reason.text}; cannot decide whether that tier matches")
@@ -270,7 +268,7 @@ def _one_grant(decided: list[Decided]) -> list[Reason]:
 
 
 def _conditions(decided: list[Decided], profile: Profile, facts: Facts) -> tuple[Conditions, list[Reason]]:
-    """Return what the tiers in `decided` together require of the signers, and a refusal per impossible requirement."""
+    """Merge the tiers' requirements on who must sign. Also return a refusal for each one that cannot be met."""
     try:
         demands = (result.conditions for result in decided)
         conditions = reduce(Conditions.with_these, demands, Conditions(facts.wallet.approvals))
@@ -283,7 +281,7 @@ def _conditions(decided: list[Decided], profile: Profile, facts: Facts) -> tuple
 
 
 def _unsatisfiable(conditions: Conditions, profile: Profile, wallet: WalletFacts) -> Iterator[Reason]:
-    """Yield a refusal for each requirement that all nodes together cannot meet, or that this node itself violates."""
+    """Yield a refusal for each requirement on the signers that no quorum including this node could ever meet."""
     if conditions.need_nodes > wallet.most:
         text = f"{conditions.need_nodes} nodes are needed, but only {wallet.most} can sign this together"
         yield Reason(tags.QUORUM_NODES, 0, text, Outcome.REFUSE)

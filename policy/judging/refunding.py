@@ -25,7 +25,7 @@ _TIER = Tier("refund", (Clause("round_trip", True, 0),), (), Action(ask=Ask()), 
 def with_refund(
     everyday: Judgement, profile: Profile, facts: Facts, judge: Callable[[Profile, Facts], Judgement]
 ) -> Judgement:
-    """Return `everyday`, the spend's ordinary judgement, or a more permissive one if the spend refunds a swap."""
+    """Judge a Lightning swap refund again under relaxed rules. Return the milder of that result and `everyday`."""
     try:
         if everyday.freezes or not facts.spend.is_refund or facts.spend.outputs_to_others:
             return everyday

@@ -71,12 +71,12 @@ def rescue_way(profile: Profile) -> Profile | None:
 
 
 def rescue_tier(rule: RescueRule) -> Tier:
-    """Return a tier that matches payments to the rescue (emergency sweep) destinations and applies `rule.then`."""
+    """Express the policy's emergency sweep rule as an ordinary tier, so that the normal judge can apply it."""
     return Tier("rescue", (Clause("pays_only", rule.to, rule.line),), (), rule.then, rule.line)
 
 
 def _written(profile: Profile) -> dict[str, Written[int | None]]:
-    """Return the profile's settings for an emergency sweep: `limits` are lifted, except for the sweep's maximum fee."""
+    """Return the settings used to judge an emergency sweep. Its own maximum fee replaces everything under `limits`."""
     kept = {key: value for key, value in profile.written.items() if not key.startswith(_LIMITS)}
     none: dict[str, Written[int | None]] = {
         setting.key: Written(None) for setting in SETTINGS if setting.key.startswith(_LIMITS)

@@ -141,7 +141,7 @@ def swap_fee(profile: Profile, facts: Facts) -> Findings:
 
 
 def ended_swaps(facts: Facts) -> frozenset[bytes]:
-    """Return the payment hashes of the swaps recorded as open that have since timed out or whose preimage is known."""
+    """Return the payment hashes of the open Lightning swaps that have now ended, by timing out or by being paid."""
     min_height, _ = heights(facts) or (0, 0)
     settled = {hashed for output, _ in facts.spend.swaps for hashed in output.settled}
     return frozenset(

@@ -28,7 +28,7 @@ def fewest_signers(profile: Profile, wallet: WalletFacts) -> int:
 
 
 def evil_nodes(profile: Profile, wallet: WalletFacts) -> int:
-    """Return *f*, the number of nodes assumed malicious: the profile's value, else 1 if n >= 3; at most t-1."""
+    """Return how many malicious nodes (*f*) limits must withstand: at most t-1; by default 1, or 0 if n < 3."""
     assumed = profile.evil_nodes
     if assumed is None:
         assumed = 1 if wallet.n >= 3 else 0
@@ -58,7 +58,7 @@ def _fees(amount: int) -> str:
 
 
 class _Measure(Struct, frozen=True):
-    """One quantity that a window can limit, with accessors for its limit and usage, and a formatter."""
+    """A quantity that a spending limit can cap (amount, count, fees or recipients), and how to read and show it."""
 
     limit: Callable[[Velocity], int | None]
     used: Callable[[Usage], int]
@@ -135,7 +135,7 @@ def _findings(measure: _Measure, rule: Velocity, profile: Profile, facts: Facts)
 
 
 def _scopes(rule: Velocity, facts: Facts) -> Iterator[tuple[Scope, str]]:
-    """Yield each total that `rule` limits (the wallet's, the client's or each recipient's), with a display label."""
+    """Yield the budgets that this spend draws on under `rule`, with labels: per wallet, client or recipient."""
     match rule.per:
         case None:
             yield WALLET, ""
@@ -164,7 +164,9 @@ class _WindowCheck(Struct, frozen=True):
         return self.rule.window.start_ms(self.clock.now_ms, in_doubt=self.clock.rolls)
 
     def used_up(self) -> str:
-        """Return the refusal text of a recovered node, whose budget counts as full because it lost its history."""
+        """Return a message saying that the limit counts as used up, because this node lost its history in a
+        recovery.
+        """
         window = self.rule.window
         text = f"this node was recovered and cannot know what it signed in {window.past}: the budget counts as used up"
         match window:
@@ -179,7 +181,9 @@ class _WindowCheck(Struct, frozen=True):
         return f"{text} for {remaining(end_ms - self.clock.now_ms)} more"
 
     def over(self, scope: Scope, whose: str, part: int) -> tuple[str, str] | None:
-        """Return None if the spend fits this node's limit `part`, else texts on the excess and how long to wait."""
+        """Check the spend against this node's allowance `part`. Return None, or two messages: the excess and
+        the wait.
+        """
         used = self.measure.used(self.facts.usage(self.start_ms, scope))
         if used <= part:
             return None
@@ -225,9 +229,9 @@ def blocks_between(profile: Profile, facts: Facts) -> Findings:
 
 
 def _pace_of_locks(least: int, facts: Facts) -> str | None:
-    """Return a refusal text if the spend's locktime is under `least` blocks after the previous spend's, else None.
+    """Check that an air-gapped signer's spends are `least` blocks apart. Return the problem, or None.
 
-    An air-gapped signer sees no blocks, so it measures the spacing of spends by their locktimes.
+    That signer cannot see the chain, so it compares this spend's locktime with the previous spend's.
     """
     if facts.height is None or facts.book is None:
         return "an air-gapped signer counts blocks by locktime, and this spend has no locktime height"

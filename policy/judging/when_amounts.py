@@ -69,9 +69,11 @@ def _remaining_balance(_profile: Profile, facts: Facts) -> int | str:
 
 
 def _bump(_profile: Profile, facts: Facts) -> Said:
-    """Check whether the spend is a fee bump: a signed spend's payments and all its coins, with a higher fee.
+    """Check whether the spend only raises the fee of one that this node signed, keeping all its coins and
+    payments.
 
-    If sharing one coin were enough, repeated replacements could drop all the original coins, and both could confirm.
+    Every coin must be kept. Otherwise a chain of bumps could drop the original coins, and two versions could
+    confirm.
     """
     if facts.book is None:
         return Said(None, "this node has no record of earlier spends")

@@ -13,10 +13,10 @@ _REPLIES = "the approvers' signed replies to this spend"
 
 
 def approvers(facts: Facts, within_ms: int | None = None) -> tuple[PersonSaid, ...]:
-    """Return the approvals that count now, one per approver, excluding the requester and anyone who also
-    rejected.
+    """Return the valid approvals of a spend, one per person. The requester and anyone who rejected do not
+    count.
 
-    With `within_ms`, none count while the clock is untrusted, because their age is unknown.
+    `within_ms` is an approval's maximum age. If it is set and the clock is untrusted, no approval is valid.
     """
     if unknown(facts) or facts.clock is None or (within_ms is not None and facts.clock.in_doubt):
         return ()
@@ -35,7 +35,7 @@ def approvers(facts: Facts, within_ms: int | None = None) -> tuple[PersonSaid, .
 
 
 def unknown(facts: Facts) -> str:
-    """Return why approvals cannot be counted, or "" if they can."""
+    """Return what prevents this node from counting a spend's approvals (no clock, unknown requester), or ""."""
     if facts.clock is None:
         return "this node has no clock"
     return "" if facts.initiator else "the requester is unknown, so their own approval cannot be excluded"

@@ -96,7 +96,7 @@ def _replaceable(_profile: Profile, facts: Facts) -> Said:
 
 
 def _coins(facts: Facts) -> tuple[ChainFacts, list[CoinFacts]] | str:
-    """Return the chain facts and those of each input, or a string explaining why they are unknown."""
+    """Return the chain state and when each input confirmed. If either is unknown, return the reason as a string."""
     if facts.chain is None:
         return NO_CHAIN
     coins = [facts.chain.coins.get(coin.outpoint) for coin in facts.spend.inputs]

@@ -1,4 +1,4 @@
-"""Lint checks for spending limits per time window: none is set, or one is too low for a payment that a tier allows."""
+"""Lint checks that warn if spending over time is unlimited, or if a limit blocks a payment that a tier allows."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def _unbounded(profile: Profile, auto: list[Tier]) -> Iterator[Remark]:
 
 
 def _part(profile: Profile, tier: Tier, wallet: WalletFacts, *, automatic: bool) -> Iterator[Remark]:
-    """Yield a lint remark if `tier` allows a payment larger than this node's part of a time window's spending limit."""
+    """Warn if `tier` permits a payment so large that this node's share of a spending limit would always refuse it."""
     if tier.then.refuse or tier.then.freeze:
         return
     caps = [

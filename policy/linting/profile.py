@@ -26,7 +26,7 @@ _SHORT_COOLDOWN_MS = 3_600_000
 
 
 def lint(profile: Profile, known: Known = NOTHING_KNOWN) -> tuple[Remark, ...]:
-    """Return all lint remarks on a profile, sorted by line. A base that the profile extends needs its own call."""
+    """Check a policy file for likely mistakes and return them in line order. Its parent profile is not checked."""
     checks: tuple[Callable[[Profile, Known], Iterator[Remark]], ...] = (
         _whole, rules, tiers, budgets, names, swaps, _change,
     )  # fmt: skip

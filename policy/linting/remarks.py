@@ -45,7 +45,9 @@ class Remark:
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """The roster's node roles, its client names, and the number of approvers per role."""
+    """The names that a policy may refer to, from the roster: node roles, clients, and approver roles with head
+    counts.
+    """
 
     nodes: frozenset[str]
     clients: frozenset[str]
@@ -54,7 +56,7 @@ class Names:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What the linter knows besides the profile: wallet, roster names, time and request lifetime (None if unknown)."""
+    """Optional context that enables more lint checks: the wallet, the roster, the time and a request's lifetime."""
 
     wallet: WalletFacts | None = None
     names: Names | None = None

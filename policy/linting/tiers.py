@@ -65,7 +65,7 @@ def _shadowed(first: Tier, number: int, later: Tier) -> Remark:
 
 
 def _milder(first: Tier, number: int, later: Tier) -> Iterator[Remark]:
-    """Yield a warning if amounts too large for the tier `first` match the tier `later`, which is less strict."""
+    """Warn if a payment can get easier by being larger: too large for tier `first`, it falls to the laxer `later`."""
     if rank(later) >= rank(first) or rank(first) == 3:
         return
     for bound in first.clauses:
@@ -97,7 +97,7 @@ def _denied(profile: Profile, number: int, tier: Tier) -> Iterator[Remark]:
 
 
 def _cut_off(profile: Profile, number: int, tier: Tier) -> Iterator[Remark]:
-    """Yield remarks where a global limit is below the amounts that a tier allows."""
+    """Report a tier that allows amounts or fees which the profile's overall `limits` would refuse anyway."""
     if rank(tier) == 3:
         return
     for stem, setting in _LIMITS:

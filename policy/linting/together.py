@@ -14,7 +14,7 @@ from policy.profile.wording import sats
 
 
 def lint_set(profiles: Mapping[Role, Profile], found: Survey) -> tuple[Remark, ...]:
-    """Return the lint remarks on problems that show only across all of a wallet's profiles, most severe first."""
+    """Check the policies of a wallet's nodes in combination, and return the problems found, most severe first."""
     remarks = [
         *_signable(found), *_rescue(profiles, found), *_losses(profiles, found), *_outvoted(profiles, found)
     ]  # fmt: skip
@@ -97,7 +97,7 @@ def _losses(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark
 
 
 def _outvoted(profiles: Mapping[Role, Profile], survey: Survey) -> Iterator[Remark]:
-    """Yield a warning if only some nodes require signed payment intents or freeze coins, and others can sign alone."""
+    """Warn if a quorum can bypass frozen coins or required payment intents, because only other nodes enforce them."""
     demands = {
         "a signed intent": {
             r for r, p in profiles.items() if any(layer.intents is not None for layer in layers(p))

@@ -33,7 +33,7 @@ class CasePayment:
 
 @dataclass(frozen=True, slots=True)
 class CaseClient:
-    """The requesting client, the approver it belongs to, and that approver's roles."""
+    """The client that requests the spend in a policy test case. `person` is the approver who owns it, with `roles`."""
 
     name: str = "client"
     person: str = ""
@@ -85,7 +85,7 @@ class CaseChain:
 
 @dataclass(frozen=True, slots=True)
 class CaseIntent:
-    """The signed payment intent sent with a test case's spend. A field that is None takes the spend's own value."""
+    """A payment intent (client's signed payment order) in a policy test. Fields left as None match the spend."""
 
     device: str
     pays: tuple[CasePayment, ...] | None = None
@@ -130,7 +130,7 @@ class CaseSeat:
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One test case: a spend, the facts and replies around it, and the expected outcome and tags."""
+    """One example from a policy's `tests:` section: a spend, its circumstances, and the verdict expected for it."""
 
     name: str
     line: int

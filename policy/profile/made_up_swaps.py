@@ -13,7 +13,7 @@ _NEVER_S = 2**36
 
 
 def made_up_lockup(index: int, amount_sats: int, payee: bytes, how: CaseSwap, height: int = 0) -> SpendOutput:
-    """Return a synthetic swap output for an invoice of `payee`, on regtest so that rules trust the given `height`."""
+    """Build a fake output that pays a Lightning invoice of `payee`. It is on regtest, where rules trust `height`."""
     hashed = tagged_hash("assent/policy/invoice", index.to_bytes(4, "big"))
     expires_s = 0 if how.expired else _NEVER_S
     invoice = Invoice(

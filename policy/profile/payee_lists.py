@@ -50,5 +50,5 @@ def payees_digest(data: bytes) -> bytes:
 
 
 def missing_list(digest: bytes) -> bytes:
-    """Return a script that stands in for an unavailable payee list. It is too long to equal any script in a profile."""
+    """Return a placeholder script for a payee file that is unavailable. Its length keeps it from matching any payee."""
     return b"payees" + digest + bytes(_LONGEST * 3)

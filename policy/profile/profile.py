@@ -44,7 +44,7 @@ class Clause:
 
 @dataclass(frozen=True, slots=True)
 class Deny:
-    """A rule that refuses a spend if all `clauses` hold, except if `unless` is non-empty and all of it holds too."""
+    """A policy rule that refuses spends meeting all its `clauses`. Spends that meet every `unless` are exempt."""
 
     name: str
     clauses: tuple[Clause, ...]
@@ -75,7 +75,7 @@ class Tier:
 
 @dataclass(frozen=True, slots=True)
 class IntentRule:
-    """The requirement that every spend matches a payment intent signed by one of `devices` (any client, if empty)."""
+    """A policy's demand that one of `devices` (any client, if empty) signs each spend's payees and amounts first."""
 
     devices: frozenset[str]
     line: int = 0
@@ -163,10 +163,10 @@ class Profile:
         return hash(self.digest)
 
     def value(self, setting: Setting[T]) -> T | None:
-        """Return a setting's value from the file, or else its default. None means no limit.
+        """Return the effective value of `setting` in this policy file, or None if the file sets no limit.
 
-        A profile that extends a base has defaults only for `baseline` settings. Its other unset settings are
-        None, because the base enforces them.
+        An unset value takes its default. In a file that extends a parent profile, only `baseline` settings have
+        defaults, because the parent enforces the rest.
         """
         entry = self.written.get(setting.key)
         if entry is not None:
@@ -183,13 +183,13 @@ class Profile:
 
     @property
     def allowed_leaves(self) -> frozenset[str] | None:
-        """The recovery leaves that this node may sign with, or None if the base profile alone decides."""
+        """The Taproot recovery scripts that this node may sign for, by name. None leaves that to the parent profile."""
         written = self.leaves.value
         return frozenset() if written is None and self.base is None else written
 
     @property
     def rescue_scripts(self) -> frozenset[bytes]:
-        """The scripts that a rescue (emergency sweep) may pay. A base that this profile extends must allow them too."""
+        """The output scripts that an emergency sweep may pay: only those that every parent profile allows as well."""
         mine = None if self.rescue is None else self.rescue.to.scripts
         if self.base is None:
             return frozenset() if mine is None else mine
@@ -198,13 +198,15 @@ class Profile:
 
     @property
     def has_tripwires(self) -> bool:
-        """True if merely requesting some spend can raise an alarm: a freeze, or a deny rule that notifies the owner."""
+        """True if some spend requests trigger an alarm, by freezing the wallet or by a deny rule notifying the
+        owner.
+        """
         mine = [rule.freeze or rule.notify for rule in self.deny] + [tier.then.freeze for tier in self.tiers]
         return any(mine) or (self.base is not None and self.base.has_tripwires)
 
     @property
     def others_freeze_ms(self) -> int:
-        """How long other parties may freeze a wallet at this node: the longest time in this profile and its bases."""
+        """How long another node or approver may freeze a wallet here. If parent profiles differ, the longest wins."""
         written = self.freeze_ms.value
         if self.base is None:
             return DEFAULT_FREEZE_MS if written is None else written
@@ -232,7 +234,9 @@ class Profile:
 
     @property
     def missing_payees(self) -> frozenset[bytes]:
-        """The digests of payee files that were unavailable at parse time. If any, the profile must not judge spends."""
+        """The digests of the payee files that could not be loaded. If there are any, the profile must not judge
+        spends.
+        """
         return frozenset[bytes]().union(*(destinations.missing for destinations in self._destinations))
 
     @property

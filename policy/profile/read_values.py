@@ -70,7 +70,7 @@ class Readers:
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """What a rule may refer to while it is parsed: the profile's network, named lists, coins and time zone."""
+    """The definitions that a policy's rules can refer to: its network, payee lists, coin lists and time zone."""
 
     network: Network
     readers: Readers

@@ -90,7 +90,7 @@ def odd_fee(fee_sats: int, sent_sats: int, vsize: int) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Unusual:
-    """Properties of a spend that an approver could overlook. `fee` is the result of `odd_fee`."""
+    """The things to warn an approver about: a spend's timelocks, a "high" or "low" fee, and the spends it replaces."""
 
     network: Network
     locks: Locks
@@ -127,7 +127,7 @@ class Unusual:
             yield f"each of its coins is old enough ({remaining(1_000 * locks.coin_s)})"
 
     def facts(self) -> dict[str, object]:
-        """Return the spend's timelocks, unusual fee and replaced spends as JSON fields; None or empty if absent."""
+        """Return the warnings (timelocks, unusual fee, replaced spends) as a dict for JSON output."""
         locked = {
             "height": self.locks.height or None,
             "until_ms": 1_000 * self.locks.time_s or None,

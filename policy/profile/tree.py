@@ -37,7 +37,7 @@ class Scalar(Struct, frozen=True):
 
 
 class Sequence(Struct, frozen=True):
-    """A list of nodes."""
+    """A YAML list in a settings file, with its line number and key path."""
 
     line: int
     path: str
@@ -92,7 +92,7 @@ def nearest(word: str, known: Iterable[str]) -> str:
 
 
 class Fields:
-    """Access to a mapping by key. The constructor raises ProfileError for any key not in `known`."""
+    """A reader for the keys of one YAML mapping. Creating it raises ProfileError if a key is not in `known`."""
 
     def __init__(self, node: Node, known: Iterable[str]) -> None:
         if not isinstance(node, Mapping):

@@ -88,9 +88,9 @@ def _quantity(value: str | int | bool | None, scales: dict[str, int], what: str)
 
 
 def _is_ambiguous(match: re.Match[str], scale: int, *, strict: bool) -> bool:
-    """Return True if the separator before the last three digits could mark either thousands or decimals.
+    """Return True if a number such as `1,500btc` could be read with either a thousands or a decimal separator.
 
-    With `strict` False, `500.000sat` is accepted as 500 sats, because active profiles may already contain it.
+    Unless `strict`, `500.000sat` passes as 500 sats, because policies already in use may contain that spelling.
     """
     if match["mark"] == "," and match["whole"].count(",") == 1 and match["part"] is None:
         return scale > 1 or match["whole"].startswith("0")

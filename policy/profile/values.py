@@ -24,10 +24,10 @@ INVOICES = NODE + bytes(520)
 
 @dataclass(frozen=True, slots=True)
 class Destinations:
-    """The payees that a rule names: scripts, this wallet (`own`), or any address, this wallet's included (`anyone`).
+    """The set of payees that a policy rule names. `own` adds this wallet, and `anyone` adds every address.
 
-    `words` holds the profile's spelling, for messages only. `files` has the digests of referenced payee files. If
-    there are any, `scripts` includes their payees, and `written` has only the scripts named in the profile itself.
+    `scripts` has all named payees, including those from payee files. `files` has those files' digests; if there
+    are any, `written` has the payees named directly. `words` is the policy's own spelling, for messages only.
     """
 
     scripts: frozenset[bytes]
@@ -53,7 +53,9 @@ class Destinations:
         return self.anyone and output.address is not None
 
     def is_memo(self, output: SpendOutput) -> bool:
-        """Return True if `output` is a zero-value OP_RETURN that these destinations allow only through `memo`."""
+        """Return True if `output` is a zero-value OP_RETURN that is allowed by the keyword `memo`, not by its
+        script.
+        """
         return MEMO in self.scripts and output.script_pubkey not in self.scripts and carries_only_data(output)
 
     def within(self, other: Destinations) -> bool:
@@ -177,7 +179,7 @@ class People:
     groups: tuple[tuple[str, int], ...]
 
     def within(self, other: People) -> bool:
-        """Return True if any approvals that satisfy this requirement also satisfy `other`."""
+        """Return True if this approval requirement is at least as strict as `other`, for every role."""
         have = dict(self.groups)
         return all(have.get(role, 0) >= count for role, count in other.groups)
 
@@ -202,7 +204,7 @@ def plain(value: Value) -> Plain:
 
 
 def encode(value: Plain) -> bytes:
-    """Encode a canonical value injectively, as a type prefix, a length and the content."""
+    """Serialise nested tuples for hashing. Types and lengths are included, so different values never collide."""
     # The most common types come first, since a profile has thousands of values.
     if isinstance(value, tuple):
         return b"l%d:" % len(value) + b"".join([encode(item) for item in value])

@@ -74,7 +74,7 @@ class Rolling:
         return now_ms - self.length_ms + 1
 
     def covers(self, other: Window) -> bool:
-        """Return True if this window never starts later than `other`."""
+        """Return True if this time window always contains the whole of the window `other`."""
         match other:
             case Rolling():
                 return self.length_ms >= other.length_ms
@@ -142,7 +142,7 @@ class Calendar:
         return (datetime(year, month, day, tzinfo=self.zone.tz) - _EPOCH) // timedelta(milliseconds=1)
 
     def covers(self, other: Window) -> bool:
-        """Return True if this window never starts later than `other`."""
+        """Return True if this time window always contains `other`, which is assumed only if the two are equal."""
         return self == other
 
     def plain(self) -> Plain:
@@ -167,7 +167,7 @@ class Lifetime:
         return EVER_MS
 
     def covers(self, other: Window) -> bool:
-        """Return True, because no window starts earlier."""
+        """Return True, because the wallet's lifetime contains every other time window."""
         return True
 
     def plain(self) -> Plain:
@@ -208,7 +208,7 @@ class Velocity:
         return (self.window.plain(), self.sum_sats, self.count, self.fees_sats, self.recipients, per)
 
     def implies(self, other: Velocity) -> bool:
-        """Return True if staying within this limit provably stays within `other`."""
+        """Return True if this spending limit is provably at least as strict as `other`."""
         return (
             self.per in {None, other.per}
             and self.window.covers(other.window)

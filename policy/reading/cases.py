@@ -267,7 +267,7 @@ def _payment(to: Node, amount: Node, context: Context) -> CasePayment:
 
 
 def _recipient(node: Node, context: Context) -> tuple[bytes, str]:
-    """Return a recipient's script (b"" for this wallet) and its label. A list resolves to its lowest script."""
+    """Resolve a test case's recipient to (script, label). This wallet is b"", and a list gives its smallest script."""
     word = need_text(node, "write a list's name, `own`, `stranger` or an address")
     if _STRANGER.fullmatch(word) and word not in context.lists:
         return b"\x51\x20" + tagged_hash("assent/policy/stranger", word.encode()), word

@@ -160,7 +160,7 @@ def _limit_descriptors(read: ScriptsOf) -> ScriptsOf:
 
 
 def _context(top: Fields, network: Network, readers: Readers, base: Profile | None) -> Context:
-    """Return the context for parsing rules: the zone, lists and coins of this file and its bases."""
+    """Collect what a policy's rules can refer to: the time zone, payee lists and coin lists, inherited ones too."""
     zone, lists, coins = _zone(top.get("zone"), readers, base), *_inherited(base)
     lists = _lists(top.get("lists"), Context(network, readers, lists, zone=zone))
     return Context(
@@ -220,7 +220,7 @@ def _coins(node: Node | None, context: Context) -> dict[str, CoinSet]:
 def _named(
     node: Node | None, form: str, hint: str, inherited: frozenset[str], *, reserved: bool = True
 ) -> list[tuple[str, tuple[Node, ...]]]:
-    """Return the (name, items) pairs of a mapping of named lists, checking each name."""
+    """Parse the `lists:` or `coins:` section into (name, items) pairs. Reject invalid or already inherited names."""
     if node is None:
         return []
     if not isinstance(node, Mapping):

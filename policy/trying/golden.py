@@ -46,12 +46,12 @@ class CaseResult:
 
     @property
     def missing(self) -> tuple[str, ...]:
-        """The expected tags that the result lacks."""
+        """The reason codes that the test case expected but the verdict did not contain."""
         return tuple(tag for tag in self.case.tags if tag not in self.given)
 
     @property
     def given(self) -> frozenset[str]:
-        """The tags of all reasons for the outcome."""
+        """The reason codes that the verdict gave for its outcome."""
         return frozenset(self.codes)
 
     @property
@@ -66,7 +66,7 @@ def run_cases(profile: Profile) -> tuple[CaseResult, ...]:
 
 
 def run_case(profile: Profile, case: Case) -> CaseResult:
-    """Run one test case. If it names a quorum, that quorum must also meet the approval's requirements."""
+    """Judge one policy test case. If the case lists signers who fail the tier's `quorum` rule, it is refused."""
     facts = facts_of(profile, case)
     judgement = judge(profile, facts)
     outcome, codes = judgement.outcome, judgement.codes

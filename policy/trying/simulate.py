@@ -33,11 +33,10 @@ MAX_REASONS = 3
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One past request to replay under a draft policy. The spending history, clock and replies in `facts` are
-    ignored.
+    """A past spend request, to be judged again under a draft policy.
 
-    `said` is the request's outcome before any manual approval. `signed` is True if this node eventually signed
-    it.
+    `said` is the original verdict before any manual approval. `signed` is True if this node signed in the end.
+    The replay supplies its own spending history, clock and approvals, ignoring those in `facts`.
     """
 
     id: str
@@ -49,9 +48,7 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class Surprise:
-    """A request whose outcome under the draft (`would`) differs from the actual one (`said`), with the draft's
-    reasons.
-    """
+    """A past request that a draft policy judges differently: `said` is the real verdict and `would` the draft's."""
 
     id: str
     at_ms: int
@@ -65,7 +62,7 @@ class Surprise:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The counts of actual and simulated outcomes, and every difference, strictest simulated outcome first."""
+    """The result of replaying past requests under a draft policy: verdict counts, and the requests that differ."""
 
     events: int
     said: Mapping[Outcome, int]
@@ -74,7 +71,7 @@ class Report:
 
 
 def simulate(profile: Profile, history: Sequence[Event]) -> Report:
-    """Judge each event in time order under `profile`, with the budgets that it would have had at that point."""
+    """Replay past requests under the draft `profile`, tracking its spending limits, and report what would change."""
     books: dict[tuple[str, str], Book] = {}
     lockups: dict[bytes, tuple[frozenset[OutPoint], ...]] = {}
     open_swaps: dict[tuple[str, str], dict[bytes, int]] = {}
@@ -142,7 +139,7 @@ def _lock(
 
 
 def event_of(profile: Profile, case: Case, number: int, *, said: Outcome, signed: bool) -> Event:
-    """Turn a test case into a past request to replay. `number` must be unique, as it makes the coins and spend id."""
+    """Convert a test case into a request to replay. Give each a unique `number`, which seeds its coins and id."""
     facts = facts_of(profile, case)
     label = number.to_bytes(8, "big")
     inputs = tuple(
