@@ -27,8 +27,10 @@ _COUNT = click.IntRange(1, 2**31 - 1)
     "--used",
     type=_COUNT,
     metavar="N",
-    help="Mark the receiving addresses below index N as used, so that the gap limit counts "
-    "from N (on a client or node).",
+    help=(
+        "Mark the receiving addresses below index N as used. The wallet then also looks for coins at the "
+        "addresses that follow N, up to the gap limit. For a client or node only."
+    ),
 )
 @click.option(
     "--used-change", type=_COUNT, metavar="N", help="Mark the change addresses below index N as used."
@@ -38,7 +40,7 @@ def address(
 ) -> None:
     """Show a receiving address.
 
-    A wallet has addresses only after every owner has confirmed a copy of its backup.
+    A new wallet shows no address until each node's owner has verified a backup with `assent backup check`.
 
     \b
     Examples:

@@ -1,4 +1,7 @@
-"""`assent pending`, `approve`, `refuse` and `clock`: list and decide what waits for the node owner's approval."""
+"""`assent pending`, `approve`, `refuse` and `clock`: commands with which a node's owner answers the node.
+
+The owner approves or rejects payments and proposed wallets, and confirms that the clock is correct.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +48,10 @@ def pending(call: Call) -> None:
 @click.option(
     "--number",
     default="",
-    help="Verification number shown on the device that requested the payment (only if the policy asks for it).",
+    help=(
+        "Number shown on the device that requested the payment. Some policies require it, as proof that "
+        "you can see that device."
+    ),
 )
 @person_rescue
 @click.argument("subject", metavar="ID")
@@ -95,8 +101,8 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
 def refuse(call: Call, *, subject: str, gatherer: str) -> None:
     """Reject a payment request or a proposed wallet.
 
-    ID is at least the first 8 hex digits of its id. On a node, no passphrase is needed. On an approver's device it is,
-    because the rejection must be signed.
+    ID comes from `assent pending`, or from `assent requests` on an approver's device. Its first 8 hex digits
+    are enough. Only an approver needs the passphrase, to sign the rejection.
 
     \b
     Examples:
@@ -113,7 +119,11 @@ def refuse(call: Call, *, subject: str, gatherer: str) -> None:
 
 @click.group()
 def clock() -> None:
-    """Confirm the system time after a restart or a clock jump, so that the node's spending budgets refill again."""
+    """Tell the node that its clock is correct.
+
+    A node may distrust its clock after a restart or a time jump. Its spending budgets do not refill until you
+    confirm the time.
+    """
 
 
 @clock.command("confirm")
@@ -121,7 +131,11 @@ def clock() -> None:
 @passphrase_options
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 def clock_confirm(call: Call, *, yes: bool) -> None:
-    """Confirm that this machine's clock is correct. While the node distrusts it, spending budgets do not refill."""
+    """Confirm that this machine's clock is correct.
+
+    A node may distrust its clock after a restart or a time jump, because a clock set forward would refill its
+    spending budgets early. The budgets refill again once you confirm the time.
+    """
     node, local_time = Node(call.locate()), time.strftime("%Y-%m-%d %H:%M:%S %Z")
     call.output.talk(f"this machine's clock shows {local_time}")
     if disagreement := node.status().clocks_say:

@@ -20,13 +20,14 @@ __all__ = ["audit_command"]
 @click.argument("files", nargs=-1, required=True, type=click.Path(path_type=Path))
 @click.pass_obj
 def audit_command(output: Output, as_json: bool, debug: bool, files: tuple[Path, ...]) -> None:
-    """Check from a cluster's databases and message transcripts that no member broke the protocol's safety rules.
+    """Check a cluster's history for violations of the protocol's safety rules.
 
-    FILES are the databases of all nodes and coordinators (`records.sqlite3` or its directory), and the transcripts
-    from `assent node run --transcript` and `assent coordinator run --transcript`. Stop the processes first, or use
-    copies of the files.
+    FILES are databases and message logs. Give the database of every node and coordinator (`records.sqlite3` or
+    its directory). Also give the message logs that `assent node run --transcript` and `assent coordinator run
+    --transcript` wrote. Stop the processes first, or use copies of the files.
 
-    The exit code is 0 if all rules hold, 8 if a member broke a rule, and 3 if the files are too incomplete to tell.
+    The exit code is 0 if all rules hold, 8 if a member broke a rule, and 3 if the files are too incomplete to
+    tell.
     """
     del debug  # `run` reads it from the arguments
     output.as_json = as_json

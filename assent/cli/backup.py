@@ -32,7 +32,12 @@ def backup() -> None:
     "--out", type=click.Path(path_type=Path), help="Write the backup to this file instead of stdout."
 )
 @click.option(
-    "--qr", is_flag=True, help="Produce QR codes: PNG files next to --out, or else in the terminal."
+    "--qr",
+    is_flag=True,
+    help=(
+        "Show the backup as QR codes in the terminal. With --out, write the codes as PNG files next to "
+        "the backup file instead."
+    ),
 )
 def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
     """Print a wallet's backup, or write it to a file.
@@ -87,8 +92,10 @@ def _write_files(out: Path, content: bytes, parts: Sequence[str]) -> list[str]:
 def backup_check(call: Call, *, file: Path) -> None:
     """Verify that FILE is an intact copy of a wallet's backup.
 
-    On a running node, this also records that its owner has a backup; a new wallet shows no address until every owner
-    has done so. On a client that does not have the wallet yet, this imports the wallet from FILE.
+    On a running node, this also records that you have a backup. A new wallet shows no address until the owner
+    of every node has run this check.
+
+    On a client that does not have the wallet yet, this imports the wallet from FILE.
 
     \b
     Examples:

@@ -86,7 +86,7 @@ def _read_descriptor(descriptor: int) -> bytes:
 
 
 class Call(Struct, frozen=True):
-    """One invocation of a command: its output and its common options."""
+    """The context passed to a command: where to print, and the chosen data directory, network and passphrase source."""
 
     output: Output
     datadir: Path | None
@@ -96,13 +96,13 @@ class Call(Struct, frozen=True):
     def locate(self, role: str = "") -> DataDir:
         """Return the data directory that `--datadir` and `--network` select.
 
-        If `role` is `client` or `coordinator` and the device has a separate directory for that role, return
-        that one.
+        A device may keep separate directories for its client and its coordinator. Pass `client` or
+        `coordinator` as `role` to get that directory if it exists.
         """
         return find_datadir(self.datadir, self.network, role)
 
     def locate_if_any(self, role: str = "") -> DataDir | None:
-        """Like `locate`, but return None if no directory was named and the default one does not exist."""
+        """Return the selected data directory, or None if `--datadir` was omitted and no default directory exists."""
         networks = NETWORKS if self.network is None else (self.network,)
         if self.datadir is None and not any(DataDir.locate(None, name).path.exists() for name in networks):
             return None
@@ -154,7 +154,10 @@ def common(command: Callable[..., None]) -> Callable[..., None]:
         click.Option(
             ["--network"],
             type=click.Choice(NETWORKS),
-            help="Bitcoin network to use. An existing data directory needs this only if it holds several.",
+            help=(
+                "Bitcoin network to use. After set-up, this is needed only if the data directory has data for "
+                "several networks."
+            ),
         ),
         click.Option(["--json", "as_json"], is_flag=True, help="Print one JSON object on stdout."),
         click.Option(["--verbose", "-v"], is_flag=True, help="Print details of the progress."),
@@ -178,17 +181,23 @@ def passphrase_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def _with_last_options(command: Callable[..., None], *options: click.Option) -> Callable[..., None]:
-    """Add options that `--help` lists after the command's own options. click stores them in reverse order."""
+    """Add `options` to a command so that `--help` lists them last.
+
+    click stores options in reverse order, so they go to the front of its list.
+    """
     parameters = [*reversed(options), *getattr(command, "__click_params__", ())]
     command.__click_params__ = parameters  # type: ignore[attr-defined]
     return command
 
 
 def person_rescue(command: Callable[..., None]) -> Callable[..., None]:
-    """Add `--rescue`, which connects an approver to the device that coordinates an emergency sweep of the wallet."""
+    """Add the `--rescue` option, for approving an emergency sweep when no coordinator is available."""
     return click.option(
         "--rescue",
         "gatherer",
         default="",
-        help="On an approver's device: connect to the member that runs `assent rescue --listen`, given as NAME=tcp://HOST:PORT.",
+        help=(
+            "For an approver's device only. Connect directly to the device that runs `assent rescue --listen` "
+            "(an emergency sweep). Give its roster name and address as NAME=tcp://HOST:PORT."
+        ),
     )(command)

@@ -18,7 +18,10 @@ __all__ = ["as_client", "client_datadir"]
 
 
 def client_datadir(call: Call) -> DataDir:
-    """Return the data directory of this device's client. On a node without one, raise ConfigError naming the client."""
+    """Return the data directory of this device's client.
+
+    Raise ConfigError if this device is only a node. The error names the client on which to run the command.
+    """
     datadir = call.locate("client")
     reject_node(datadir)
     return datadir
@@ -28,11 +31,13 @@ def client_datadir(call: Call) -> DataDir:
 def as_client(
     call: Call, *, pays: bool = False, before_unlock: Callable[[Party], None] | None = None
 ) -> Iterator[ClientSession]:
-    """Yield a client session, with the data directory locked and the keys decrypted.
+    """Unlock this device's client, and yield a session in which a command can contact the cluster.
 
-    The lock is released while the user types the passphrase. With `pays`, no passphrase is needed on a terminal
-    where `assent unlock` was run. `before_unlock` is called before the prompt, so that a command can fail
-    early; for example, `require_coordinator` raises if no coordinator is running.
+    The data directory is locked against other processes, except while the user types the passphrase.
+
+    Args:
+      pays: Skip the passphrase prompt if `assent unlock` was run on this terminal.
+      before_unlock: A check to run before the prompt, so that a command can fail early.
     """
     with opened(client_datadir(call), "client") as party:
         party.need_roster()

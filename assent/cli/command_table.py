@@ -8,7 +8,7 @@ __all__ = ["COMMANDS", "GROUPS", "INTERNAL", "SYNONYMS", "Entry"]
 
 
 class Entry(NamedTuple):
-    """A command's location below `assent.cli`, as `module:name`, and its line in `assent --help`."""
+    """One command in the table: where its function is (`module:name` in `assent.cli`), and its one-line summary."""
 
     target: str
     summary: str

@@ -17,7 +17,8 @@ __all__ = ["device_run", "stop"]
 def device_run(call: Call) -> None:
     """Run this device's node, and its coordinator if it has one, until Ctrl-C or SIGTERM.
 
-    Each runs in its own process, so the coordinator, which accepts network connections, never holds the node's share.
+    The node and the coordinator run as separate processes. This keeps the node's key share out of the
+    coordinator, which accepts network connections.
 
     \b
     Examples:
@@ -39,7 +40,7 @@ def device_run(call: Call) -> None:
 
 
 def _passphrase(call: Call, datadir: DataDir) -> bytes:
-    """Read the passphrase. A typed one is verified here, where the user can still correct it."""
+    """Return the passphrase. If it is typed at a prompt, verify it now, so that the user can retry after a typo."""
     if not call.passphrase.asks:
         return call.passphrase.read()
     passphrase, seed = call.open_seed(datadir)

@@ -38,7 +38,10 @@ _OUTCOMES = {
 @click.option(
     "--backup",
     type=click.Path(path_type=Path),
-    help="Also verify this wallet backup: a backup file, or a file with the text of the backup's QR codes.",
+    help=(
+        "Also verify the wallet backup in this file. The file may hold the backup itself, or the text "
+        "scanned from its QR codes."
+    ),
 )
 @click.option(
     "--timeout", default="60s", show_default=True, help="How long to wait for the nodes, such as 90s or 5m."

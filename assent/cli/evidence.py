@@ -40,7 +40,10 @@ def evidence_list(call: Call) -> None:
 @common
 @click.argument("id_", metavar="ID")
 def evidence_show(call: Call, *, id_: str) -> None:
-    """Check the evidence with this ID, and show what it proves."""
+    """Verify one proof that a member broke the protocol, and show the result.
+
+    ID comes from `assent evidence list`.
+    """
     facts, content = _fetch(call, id_)
     assessment = assess(content)
     outcome, reason = "proven" if assessment.is_proven else "NOT proven", one_line(assessment.reason)
@@ -55,9 +58,10 @@ def evidence_show(call: Call, *, id_: str) -> None:
 @click.argument("id_", metavar="ID")
 @click.option("--out", type=click.Path(path_type=Path), required=True, help="File to write the evidence to.")
 def evidence_export(call: Call, *, id_: str, out: Path) -> None:
-    """Write the evidence with this ID to a file that anyone can verify.
+    """Export a proof that a member broke the protocol, as a file that anyone can verify.
 
-    The file contains the request, the roster and the wallet's public data, so it reveals all of the wallet's addresses.
+    ID comes from `assent evidence list`. The file contains the request, the roster and the wallet's public
+    data, so it reveals all of the wallet's addresses.
     """
     facts, content = _fetch(call, id_)
     write_public(out, content, replace=False)
@@ -72,13 +76,15 @@ def evidence_export(call: Call, *, id_: str, out: Path) -> None:
     "--roster",
     "roster_file",
     type=click.Path(path_type=Path),
-    help="Trusted roster file to compare with the roster in the evidence.",
+    help="Your own trusted copy of the roster. The roster inside the evidence file must match it.",
 )
 def evidence_verify(call: Call, *, file: Path, roster_file: Path | None) -> None:
-    """Verify an evidence file, without a network or a data directory.
+    """Verify a file that claims to prove that a member broke the protocol.
 
-    The evidence names the culprit by a key in the roster that it contains. Compare that roster's fingerprint with
-    another member, or give a trusted roster with --roster.
+    FILE comes from `assent evidence export`. No network or data directory is needed.
+
+    The file identifies the accused member through its own copy of the roster, which could be forged. So compare
+    the roster fingerprint that this command shows with another member, or give a trusted roster with --roster.
 
     The exit code is 0 if the evidence is valid, and 7 if it proves nothing.
     """
@@ -105,7 +111,7 @@ def evidence_verify(call: Call, *, file: Path, roster_file: Path | None) -> None
 
 
 def _fetch(call: Call, typed_id: str) -> tuple[dict[str, object], bytes]:
-    """Return the JSON fields and the file content of one piece of evidence from the running process."""
+    """Fetch a proof of misbehaviour from the running node or coordinator. Return its JSON summary and file content."""
     process, prefix = process_of(call.locate()), typed_id.lower()
     if not prefix or set(prefix) - set("0123456789abcdef"):
         raise UsageError(

@@ -31,7 +31,10 @@ _wallet_option = click.option("--wallet", default="", help="Name of the wallet, 
 @click.option(
     "--everywhere",
     is_flag=True,
-    help="Freeze the wallet at the other nodes too. Always on if run on an approver's device.",
+    help=(
+        "Freeze the wallet at the other nodes too. An approver's device always does this, even without "
+        "the option."
+    ),
 )
 @click.option(
     "--for",
@@ -43,10 +46,12 @@ _wallet_option = click.option("--wallet", default="", help="Name of the wallet, 
 def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
     """Stop all spending from a wallet, at this node or at every node.
 
-    This node refuses every spend until you run `assent thaw`. `assent rescue` remains possible.
+    This node refuses every payment until you run `assent thaw`. An emergency sweep with `assent rescue` still
+    works.
 
-    With --everywhere, the other nodes also freeze the wallet for the time in --for, or less if their policies limit it.
-    Nobody can lift that freeze early. Each node and approver may use --everywhere once in 30 days.
+    With --everywhere, the other nodes also freeze the wallet, but only for a limited time. Set that time with
+    --for; a node's policy may shorten it. Nobody can lift the other nodes' freeze early. Each node and approver
+    may use --everywhere once in 30 days.
 
     \b
     Examples:

@@ -52,16 +52,17 @@ def grant() -> None:
     default="",
     metavar="ROLE",
     help=(
-        "Role of a node that must co-sign every payment. With it, each node allows the full --sum. "
-        "Without it, each node allows only a fraction, so that different quorums together cannot exceed --sum."
+        "Require the node with this role, such as home, to sign every payment. That node sees all the "
+        "payments, so each node can allow the whole --sum amount. Without this option each node allows "
+        "only a fraction, so that different groups of signers cannot together exceed the total."
     ),
 )
 def grant_make(
     call: Call, *, wallet: str, payee: str, total: str, until: str, payments: int, must_sign: str
 ) -> None:
-    """Let this node sign payments to a payee without asking you again.
+    """Pre-approve payments to one payee, so that this node signs them without asking you.
 
-    Run the same command on each node that should sign them. It also works while the node is stopped.
+    Run the same command on each node that should sign these payments. The node does not have to be running.
 
     \b
     Examples:
@@ -99,7 +100,10 @@ def grant_list(call: Call) -> None:
 @common
 @click.argument("grant_id", metavar="ID")
 def grant_revoke(call: Call, *, grant_id: str) -> None:
-    """Revoke a grant (pre-approval) immediately. ID is at least the first 8 hex digits of the grant's id."""
+    """Revoke a grant (pre-approval of payments) immediately.
+
+    ID comes from `assent grant list`. Its first 8 hex digits are enough.
+    """
     full_id = revoke_grant(call.locate(), hex_prefix(grant_id, "assent grant list"))
     call.output.give({"id": full_id, "ended": True}, f"ended: {full_id}")
 

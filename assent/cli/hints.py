@@ -1,6 +1,6 @@
-"""Hints that the command line appends to error messages, by error code. Each hint names an option to use.
+"""Advice about command-line options, appended to error messages according to their error code.
 
-Workflows do not mention options in their errors, because other front ends show the same errors.
+The errors themselves mention no options, because front ends other than the command line show them too.
 """
 
 from __future__ import annotations

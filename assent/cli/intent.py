@@ -22,9 +22,10 @@ __all__ = ["intent"]
 
 @click.group()
 def intent() -> None:
-    """Create and show payment intents: a client's signed statement of a payment, made before requesting it.
+    """Create and show payment intents (signed statements of payees and amounts).
 
-    If a policy requires an intent, the payment must match it exactly. Each intent is valid for one payment.
+    A client signs an intent before it requests the payment. If a policy requires an intent, the payment must
+    match it exactly. Each intent is valid for one payment.
     """
 
 
@@ -40,10 +41,15 @@ def intent() -> None:
     "amounts",
     multiple=True,
     metavar="AMOUNT",
-    help="Amount with its unit, one for each --to, in order.",
+    help="Amount to pay, such as 0.01btc. Give one amount for each --to address, in the same order.",
 )
 @click.option("--max-fee", required=True, metavar="AMOUNT", help="Highest acceptable fee, such as 2_000sat.")
-@click.option("--coin", required=True, metavar="TXID:INDEX", help="A UTXO that the transaction must spend.")
+@click.option(
+    "--coin",
+    required=True,
+    metavar="TXID:INDEX",
+    help="A UTXO that the transaction must spend. A UTXO can be spent only once, so the intent cannot be reused.",
+)
 @click.option(
     "--expires",
     default="2h",
@@ -67,7 +73,10 @@ def intent_make(
     expires: str,
     out: Path,
 ) -> None:
-    """Sign a payment's payees, amounts and fee limit, and write this intent to a file for `assent sign --intent`."""
+    """Create a payment intent: a signed statement of payees, amounts and maximum fee.
+
+    Some policies require an intent before a node signs. Pass the resulting file to `assent sign --intent`.
+    """
     if len(payees) != len(amounts):
         raise UsageError(
             f"got {len(payees)} --to but {len(amounts)} --amount; give one of each for every payment",
@@ -91,7 +100,10 @@ def intent_make(
 @common
 @click.argument("file", type=click.Path(path_type=Path))
 def intent_show(call: Call, *, file: Path) -> None:
-    """Verify the signed payment intent in FILE, and show the payment that it describes."""
+    """Verify and show a payment intent (a client's signed statement of payees and amounts).
+
+    FILE comes from `assent intent make`.
+    """
     verified = verify_intent_file(client_datadir(call), file)
     call.output.give(_facts(verified), call.output.amounts(_text(verified)))
 

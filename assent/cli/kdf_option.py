@@ -9,5 +9,8 @@ __all__ = ["kdf_memory_option"]
 kdf_memory_option = click.option(
     "--kdf-memory",
     type=int,
-    help="Memory for the passphrase's key derivation, in MiB (default: 256, minimum: 19).",
+    help=(
+        "Memory that the passphrase hash uses, in MiB. More memory makes guessing slower (default: 256, "
+        "minimum: 19)."
+    ),
 )

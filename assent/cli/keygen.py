@@ -26,17 +26,27 @@ __all__ = ["keygen", "propose_wallet"]
 @passphrase_options
 @click.option("--name", required=True, help="Name of the new wallet.")
 @click.option("--threshold", type=int, required=True, help="Number of nodes that must sign a payment.")
-@click.option("--members", default="", help="Comma-separated node names (default: all nodes of the roster).")
+@click.option(
+    "--members",
+    default="",
+    help="Comma-separated names of the nodes that will hold the wallet's keys (default: all nodes of the roster).",
+)
 @click.option(
     "--index",
     type=int,
-    help="Derivation index of the keys with which the nodes take part in key generation (default: the lowest unused).",
+    help=(
+        "Index at which each node derives its key for this wallet from its seed (default: the lowest "
+        "unused index)."
+    ),
 )
 @click.option(
     "--timeout",
     default="1h",
     show_default=True,
-    help="How long to wait for the owners. After a timeout, run the command again to resume.",
+    help=(
+        "How long to wait for the nodes' owners to approve the wallet and verify their backups. After a "
+        "timeout, run the command again to resume."
+    ),
 )
 @click.option(
     "--expires",
@@ -49,8 +59,9 @@ def keygen(
 ) -> None:
     """Create a FROST wallet by distributed key generation. Run this on a client.
 
-    Each node's owner compares the proposal's fingerprint, approves it with `assent approve`, and confirms a copy of
-    the backup with `assent backup check`. The command then prints the wallet's descriptor.
+    The command proposes the wallet to the nodes and shows a fingerprint. Each node's owner checks that `assent
+    pending` shows the same fingerprint, and runs `assent approve`. Each owner then verifies a backup with
+    `assent backup check`. Finally, this command prints the wallet's descriptor.
 
     \b
     Examples:
@@ -62,9 +73,10 @@ def keygen(
 def propose_wallet(
     call: Call, name: str, members: str, template: Template, index: int | None, timeout: str, expires: str
 ) -> None:
-    """Propose a wallet to the nodes, or resume an identical proposal, then wait for the wallet and print it.
+    """Ask the nodes to create a wallet, wait until it exists, and print its descriptor.
 
-    `members`, `timeout` and `expires` are the unparsed option values.
+    If the same wallet was proposed earlier, that proposal is resumed. `members`, `timeout` and `expires` are
+    option values as the user typed them.
     """
     check_wallet_name(name)
     timeout_s, life_s = duration_s(timeout, "--timeout"), duration_s(expires, "--expires")

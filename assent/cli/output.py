@@ -38,7 +38,7 @@ class Output:
             print(coloured(with_btc(text, sys.stderr), level, sys.stderr), file=sys.stderr, flush=True)
 
     def report(self, event: Event) -> None:
-        """Print a workflow's event. This is the `Progress` callback of the command line."""
+        """Print a progress event on stderr. Commands pass this method to workflows as their `Progress` callback."""
         self.talk(event.describe(), event.level)
 
     def amounts(self, text: str) -> str:
@@ -50,7 +50,9 @@ class Output:
         return coloured(text, level, sys.stdout)
 
     def give(self, facts: Facts, text: str) -> None:
-        """Print the result on stdout, once: `facts` with `--json`, else `text` exactly as given."""
+        """Print the command's result on stdout: `facts` as JSON with `--json`, otherwise `text`. Call this only
+        once.
+        """
         if self.given:
             raise RuntimeError("the command tried to print a second result")
         self.given = True

@@ -1,4 +1,4 @@
-"""Command-line helpers for the owner of a running node: prompts, and ids typed as a prefix."""
+"""Helpers for commands that a node's owner runs: unlock the node's key, ask for confirmation, and check typed ids."""
 
 from __future__ import annotations
 

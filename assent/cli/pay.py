@@ -55,13 +55,19 @@ _ReadTransfer = Callable[[Network, Labels], Transfer]
     "--leaf",
     default="",
     metavar="NAME",
-    help="Name of a recovery leaf (Taproot script path) to spend with, instead of the usual keys.",
+    help=(
+        "Spend through the recovery script (Taproot leaf) with this name, instead of with the usual keys. "
+        "`assent wallet show` lists the names."
+    ),
 )
 @click.option(
     "--provider",
     default="",
     metavar="URL",
-    help="Swap provider for a Lightning invoice (default: the last one used).",
+    help=(
+        "URL of the swap provider, which pays a Lightning invoice in exchange for on-chain coins "
+        "(default: the last one used)."
+    ),
 )
 @click.option(
     "--offline",
@@ -134,7 +140,7 @@ def pay(
 
 def _pay_on_chain(call: Call, name: str, read_transfer: _ReadTransfer, wait_s: int, *, dry_run: bool) -> None:
     def check_early(party: Party) -> None:
-        """Report invalid arguments or a stopped coordinator before the user types the passphrase."""
+        """Fail before the passphrase prompt if the arguments are invalid or this device's coordinator is stopped."""
         is_stopped = not dry_run and is_hosted_coordinator_stopped(party)
         if not is_stopped and not call.passphrase.asks:
             return

@@ -1,4 +1,4 @@
-"""An approver's commands: `assent requests`, and `assent approve` and `assent refuse` on an approver's device."""
+"""Commands for an approver, a person who approves payments but holds no key share: `requests`, `approve`, `refuse`."""
 
 from __future__ import annotations
 
@@ -31,9 +31,10 @@ __all__ = ["answer", "as_person", "requests"]
 @click.option("--all", "include_ended", is_flag=True, help="Also list recently refused requests.")
 @person_rescue
 def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
-    """List the cluster's open signing requests. Run this on an approver's device.
+    """List the payments that wait to be signed. Run this on an approver's device.
 
-    This device reads each payment from the client's signed message, so a coordinator cannot alter it.
+    The details shown come from the message that the requesting client signed, so a coordinator cannot alter
+    them.
 
     \b
     Examples:
@@ -58,9 +59,10 @@ def requests(call: Call, *, include_ended: bool, gatherer: str) -> None:
 
 
 def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> None:
-    """Show the request whose id starts with `prefix`, then approve it if `yes`, else reject it.
+    """Show the payment request whose id starts with `prefix`, and send the approver's decision.
 
-    `sure` skips the confirmation prompt. `gatherer` is the value of `--rescue`.
+    `yes` selects approval or rejection, and `sure` skips the confirmation prompt. `gatherer`, if set, is the
+    device (NAME=tcp://HOST:PORT) that replaces the coordinator during an emergency sweep.
     """
     with as_person(call, gatherer) as (connection, roster):
         view = approver.find_request(connection, prefix, call.output.report)
@@ -83,10 +85,10 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
 
 
 def as_person(call: Call, gatherer: str = "") -> AbstractContextManager[tuple[PersonConnection, Roster]]:
-    """Unlock the approver's data directory and connect to the coordinators.
+    """Unlock this approver's device and connect it to the coordinators.
 
-    If `gatherer` (NAME=tcp://HOST:PORT) is given, connect instead to that member, which runs `assent rescue
-    --listen`.
+    During an emergency sweep, the device that runs `assent rescue --listen` can replace the coordinators. Pass
+    its name and address as `gatherer` (NAME=tcp://HOST:PORT) to connect there instead.
     """
     return approver.approver_connection(call.locate(), call.unlock, partial(_report, call.output), gatherer)
 

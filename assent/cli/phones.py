@@ -37,8 +37,9 @@ def publish(call: Call, *, folder: Path) -> None:
 def link(call: Call, *, name: str) -> None:
     """Show the link and QR code that connect a phone to this cluster.
 
-    While `assent start` is waiting, the link invites a phone to join. With the NAME of a phone that has
-    already joined, the link restores that member on a new handset, or after the browser's storage was cleared.
+    To invite a new phone, omit NAME; this works while `assent start` is waiting for devices. To reconnect a
+    phone that has already joined, give its NAME. Do that after replacing the handset or clearing the browser's
+    storage.
     """
     phone_link = current_link(call.locate("coordinator"), name)
     call.output.talk(qr_text(phone_link.link))

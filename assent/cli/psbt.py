@@ -26,7 +26,10 @@ _wallet_option = click.option("--wallet", default="", help="Wallet name (needed 
 _leaf_option = click.option(
     "--leaf",
     default="",
-    help="Name of a recovery leaf (Taproot script path) to spend with, instead of the usual keys.",
+    help=(
+        "Spend through the recovery script (Taproot leaf) with this name, instead of with the usual keys. "
+        "`assent wallet show` lists the names."
+    ),
 )
 
 
@@ -41,7 +44,7 @@ def psbt() -> None:
 @click.option(
     "--wallet",
     default="",
-    help="Name of the wallet whose inputs and change to mark in the PSBT (default: try every wallet).",
+    help="Mark the inputs and change outputs that belong to this wallet (default: try every wallet).",
 )
 def show(call: Call, *, file: Path, wallet: str) -> None:
     """Show the inputs, outputs, fee and signing progress of the PSBT in FILE.
@@ -73,16 +76,19 @@ def show(call: Call, *, file: Path, wallet: str) -> None:
     "--with",
     "signers",
     default="",
-    help="Comma-separated names of the participants who will sign (default: the wallet's first quorum).",
+    help=(
+        "Comma-separated names of the nodes and co-signers that will sign (default: the first group of "
+        "signers that the wallet allows)."
+    ),
 )
 @click.option(
     "--out", type=click.Path(path_type=Path), help="Output file (default: NAME.export.psbt next to FILE)."
 )
 def export(call: Call, *, file: Path, wallet: str, leaf: str, signers: str, out: Path | None) -> None:
-    """Prepare the PSBT in FILE for an external co-signer.
+    """Prepare the PSBT in FILE for an external co-signer, such as a hardware wallet.
 
-    The result has the fields that the co-signer needs to add its nonces or to sign a leaf. Existing nonces and
-    signatures are removed, so that a stale signing round is never continued.
+    This adds the fields that the co-signer needs for MuSig2 signing, or for signing a recovery script. It also
+    removes existing nonces and signatures, so that an old signing round is never continued.
     """
     source, names = PsbtFile.read(file), [name.strip() for name in signers.split(",")] if signers else []
     with _naming_file(file):
@@ -105,13 +111,15 @@ def export(call: Call, *, file: Path, wallet: str, leaf: str, signers: str, out:
     "--out", type=click.Path(path_type=Path), help="Output file (default: NAME.signed.psbt next to FILE)."
 )
 @click.option(
-    "--tx", is_flag=True, help="Print the raw transaction as hex, and write a PSBT only with --out."
+    "--tx",
+    is_flag=True,
+    help="Print the signed transaction as hex. No PSBT file is written unless you also give --out.",
 )
 def import_(call: Call, *, file: Path, wallet: str, leaf: str, out: Path | None, tx: bool) -> None:
-    """Finish and verify the PSBT in FILE after an external co-signer has signed it.
+    """Finalize and verify the PSBT in FILE after an external co-signer has signed it.
 
-    If this client requested the nodes' signatures, it also notifies the nodes. For a PSBT that has only the
-    co-signer's nonces, use `assent sign`.
+    If the nodes signed at this client's request, they are told that the transaction is complete. If the
+    co-signer has so far added only its nonces, run `assent sign` instead.
     """
     source = PsbtFile.read(file)
     target = out or (None if tx else source.beside("signed"))

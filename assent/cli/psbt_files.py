@@ -19,9 +19,9 @@ _MAGIC = b"psbt\xff"
 
 @dataclass(frozen=True, slots=True)
 class PsbtFile:
-    """A PSBT read from a file, without its inputs' previous transactions.
+    """A PSBT together with the path and encoding of the file that it was read from.
 
-    `form` is the file's encoding: `binary`, `base64` or `hex`.
+    `form` is `binary`, `base64` or `hex`. The inputs' full previous transactions are stripped from `psbt`.
     """
 
     path: Path
@@ -41,9 +41,7 @@ class PsbtFile:
             raise UsageError(f"{path}: {error}", code="invalid-psbt") from None
 
     def beside(self, label: str) -> Path:
-        """Return the default path of an output file, such as `pay.signed.psbt` for `pay.psbt` and the label
-        `signed`.
-        """
+        """Return an output path next to this file, with `label` in its name: `pay.psbt` becomes `pay.signed.psbt`."""
         if self.path == STANDARD_INPUT:
             return Path(f"{label}.psbt")
         suffix = ".psbt" if self.path.suffix in {"", ".json"} else self.path.suffix

@@ -1,4 +1,4 @@
-"""`assent quarantine`: show or end the state in which a rolled-back or duplicated node is barred from signing."""
+"""`assent quarantine`: show or lift the block on signing by a node that was restored from old data or runs twice."""
 
 from __future__ import annotations
 
@@ -36,13 +36,20 @@ _RESTORE_THE_ANCHOR = "    or stop it, bring back the anchor that it last wrote,
 
 @click.group()
 def quarantine() -> None:
-    """Show or end a quarantine: a node refuses to sign after it detects that its data was rolled back."""
+    """Show or lift a node's quarantine (block on signing).
+
+    A node enters quarantine when it detects that its data was replaced by an older copy, such as a restored
+    backup.
+    """
 
 
 @quarantine.command("show")
 @common
 def show(call: Call) -> None:
-    """Show whether this node or any of its peers is blocked from signing because its data may be rolled back."""
+    """Show whether this node or another node is in quarantine (blocked from signing).
+
+    A node is blocked if its data may have been replaced by an older copy, such as a restored backup.
+    """
     status = Node(call.locate()).status()
     call.output.give(
         status.heads, "\n".join(head_lines(status.heads, status.clock_off_ms, status.wrong_clocks))
@@ -55,13 +62,19 @@ def show(call: Call) -> None:
 @click.option(
     "--peer",
     default="",
-    help="Name of a rolled-back or duplicated peer node to trust again, instead of ending this node's own quarantine.",
+    help=(
+        "Trust the node with this name again, after it was caught using old data or running twice. This "
+        "node's own quarantine (block on signing) is not changed."
+    ),
 )
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 def end(call: Call, *, peer: str, yes: bool) -> None:
-    """Let this node sign again after a rollback, accepting that its newest records are lost.
+    """Let this node sign again after its data was replaced by an older copy.
 
-    With --peer, let this node sign together with that peer again instead.
+    By running this, you accept that the node's newest records are lost.
+
+    If another node's data was replaced, this node refuses to sign with it. Name that node with --peer to trust
+    it again.
     """
     call.output.talk(_PEER_WARNING if peer else _OWN_WARNING, Level.WARNING)
     confirm(call, "End the quarantine?", "the quarantine was not ended", skip=yes)
@@ -74,9 +87,10 @@ def end(call: Call, *, peer: str, yes: bool) -> None:
 def head_lines(
     heads: Heads, clock_off_ms: int = 0, wrong_clocks: Mapping[str, int] = _NO_WRONG_CLOCKS
 ) -> list[str]:
-    """Return the status lines on whether a node or its peers may have been rolled back.
+    """Return status lines that say whether this node or a peer may be running on an old copy of its data.
 
-    A peer that cannot be heard because of a wrong clock is shown with the clock error, not as unreachable.
+    A wrong clock makes a peer's messages look expired. Such a peer is shown with the clock error, not as
+    unreachable.
     """
     rollback, rows = heads.quarantine, []
     if rollback is not None:
@@ -96,7 +110,10 @@ def head_lines(
 
 
 def _unproven_lines(heads: Heads) -> list[str]:
-    """Return lines that name the peers who must still confirm that this node was not rolled back, and what to do."""
+    """Return status lines for a node that cannot sign until its peers confirm that its data is current.
+
+    The lines name the peers that have not answered, and say what the owner can do.
+    """
     count, peers = heads.waits_for, ", ".join(heads.waits_of)
     if not count:
         return ["  records unproven: nothing is signed for a few seconds more, in which its peers may object"]

@@ -46,7 +46,10 @@ class _Sources:
 
 @dataclass(frozen=True, slots=True)
 class _TerminalPrompts:
-    """Supplies the seed phrase, roster confirmation and new passphrase for a recovery, from options or by prompting."""
+    """The user's inputs to a recovery: the seed phrase, confirmation of the roster, and a new passphrase.
+
+    Each comes from a command-line option if one was given, and otherwise from a prompt.
+    """
 
     call: Call
     words_file: Path | None
@@ -83,32 +86,38 @@ class _TerminalPrompts:
     "backups",
     multiple=True,
     type=_PATH,
-    help="Node or client: a wallet's backup file. Repeat the option for each wallet.",
+    help="A wallet's backup file; repeat the option for each wallet. For a node or client only.",
 )
 @click.option(
     "--roster",
     "roster_file",
     type=_PATH,
-    help="Coordinator, client or person: the roster file, or a wallet backup, which contains the roster.",
+    help=(
+        "The roster file, or any wallet backup, which contains the roster. For a coordinator, client or "
+        "approver only."
+    ),
 )
 @click.option(
     "--bind",
     default="",
-    help="Coordinator: the local address to listen on (default: its address in the roster).",
+    help="Local address to listen on (default: the address in the roster). For a coordinator only.",
 )
 @click.option(
     "--from-store",
     default="",
     metavar="WHERE",
     help=(
-        "Node: restore from its state store (the encrypted copy of its records) instead of wallet backups. "
-        "WHERE is a directory or the URL of a Versioned Storage Service (VSS) server."
+        "Restore a node from its state store (the encrypted copy of its records) instead of from wallet "
+        "backups. WHERE is a directory or the URL of a Versioned Storage Service (VSS) server."
     ),
 )
 @click.option(
     "--store-id",
     default="",
-    help="With --from-store: the `store_id` from the old node's config.yaml, if it set one.",
+    help=(
+        "With --from-store: the id under which the old node stored its records. Needed only if its "
+        "config.yaml set `store_id`."
+    ),
 )
 @click.option(
     "--store-token-file",
@@ -124,8 +133,8 @@ class _TerminalPrompts:
     "--anchor",
     type=_PATH,
     help=(
-        "Node: path of the anchor file, which detects rollbacks. With --backup, a new file to create; "
-        "with --from-store, the old node's file."
+        "Path of the node's anchor file, which detects restored backups of the data directory. With "
+        "--backup, give a new path. With --from-store, give the old node's anchor file."
     ),
 )
 @click.option(
@@ -135,13 +144,19 @@ class _TerminalPrompts:
     "--next-receive",
     type=_INDEX,
     default=0,
-    help="The first unused receive index, as `assent wallets --json` shows it on another node.",
+    help=(
+        "Index of the wallet's first unused receiving address. To find it, run `assent wallets --json` on "
+        "another node."
+    ),
 )
 @click.option(
     "--next-change",
     type=_INDEX,
     default=0,
-    help="The first unused change index, as `assent wallets --json` shows it on another node.",
+    help=(
+        "Index of the wallet's first unused change address. To find it, run `assent wallets --json` on "
+        "another node."
+    ),
 )
 @click.option(
     "--words-file", type=_PATH, help="Read the seed phrase from this file, which must have mode 600."
@@ -149,7 +164,10 @@ class _TerminalPrompts:
 @click.option(
     "--yes",
     is_flag=True,
-    help="Skip the prompt to compare the roster's fingerprint, if you have already compared it.",
+    help=(
+        "Do not ask you to compare the roster's fingerprint with the other members. Use this only if you "
+        "have already done so."
+    ),
 )
 @kdf_memory_option
 def recover(
@@ -166,11 +184,11 @@ def recover(
 ) -> None:
     """Restore a node, coordinator, client or approver from its seed phrase, into a new data directory.
 
-    A node also needs the backup of each wallet, or its state store (the encrypted copy of its records). The other
-    roles need the roster.
+    To restore a node, you also need each wallet's backup file, or the node's state store (the encrypted copy of
+    its records). To restore any other member, you need the roster.
 
-    Stop the old copy permanently first. Two copies of a node can be made to sign for the same funds twice, and two
-    copies of a coordinator would take each other's messages.
+    First make sure that the original never runs again. Two copies of a node can be made to sign for the same
+    funds twice. Two copies of a coordinator would take each other's messages.
 
     \b
     Examples:

@@ -38,12 +38,18 @@ _PATH = click.Path(path_type=Path)
     help="File that lists the coins to sweep: the JSON output of Bitcoin Core's `scantxoutset`.",
 )
 @click.option(
-    "--coin", "coins", multiple=True, help="A coin to sweep, as TXID:INDEX,ADDRESS,50_000sat (repeatable)."
+    "--coin",
+    "coins",
+    multiple=True,
+    help="A UTXO to sweep, given by its outpoint, address and amount: TXID:INDEX,ADDRESS,50_000sat (repeatable).",
 )
 @click.option(
     "--to",
     default="",
-    help="Address to sweep to, which the policies must list under `rescue` (default on a node: the one in its policy).",
+    help=(
+        "Address that receives the funds. The nodes' policies must list it under `rescue`. On a node, the "
+        "default is the rescue address in that node's policy."
+    ),
 )
 @click.option("--fee-rate", default="", help="Fee rate, such as 5sat/vB (required unless --psbt is given).")
 @click.option(
@@ -56,7 +62,10 @@ _PATH = click.Path(path_type=Path)
 @click.option(
     "--listen",
     default="",
-    help="Address (tcp://ADDRESS:PORT) at which the nodes connect to this device, if no coordinator is available.",
+    help=(
+        "Act as the coordinator for this sweep, and accept the nodes' connections at this address "
+        "(tcp://HOST:PORT). Use this if no coordinator is available."
+    ),
 )
 @click.option(
     "--out", type=_PATH, help="Write the unsigned PSBT to this file instead of requesting signatures."
@@ -65,8 +74,10 @@ _PATH = click.Path(path_type=Path)
     "--psbt",
     "psbt_file",
     type=_PATH,
-    help="With --listen: PSBT file for the nodes to sign, first written by --out and now with "
-    "an external co-signer's nonces.",
+    help=(
+        "Have the nodes sign this PSBT, to which an external co-signer has added its nonces. Create the "
+        "original PSBT with --out. Requires --listen."
+    ),
 )
 @click.option("--timeout", default="30m", show_default=True, help="Time to wait for the owners' approvals.")
 def rescue(
@@ -83,17 +94,18 @@ def rescue(
     psbt_file: Path | None,
     timeout: str,
 ) -> None:
-    """Sweep all funds to the address that the policies list under `rescue`.
+    """In an emergency, sweep all funds to the rescue address in the nodes' policies.
 
-    This works even while the wallet is frozen. Every node asks its owner for approval. The chain backend finds the
-    coins and broadcasts the transaction; without a backend, list the coins with --coins or --coin.
+    This works even while the wallet is frozen. Every node asks its owner for approval. The chain backend finds
+    the coins and broadcasts the transaction. If you have no backend, list the coins with --coins or --coin.
 
-    Normally, run this on a client, which reaches the nodes through the coordinator. If no coordinator is available, run
-    it with --listen on a client or beside a running node, and start each node with
-    `assent node run --rescue NAME=tcp://HOST:PORT`.
+    Normally, run this on a client. If no coordinator is available, add --listen and run it on a client or on a
+    running node's device. Then start each node with `assent node run --rescue NAME=tcp://HOST:PORT`, giving the
+    name and address of the listening device.
 
-    If an external co-signer must sign too, write the PSBT with --out, prepare it with `assent psbt export`, and give
-    the co-signer's reply to --psbt. The co-signer then signs last, and `assent psbt import` finishes the transaction.
+    If an external co-signer must sign too, first write the PSBT with --out and prepare it with `assent psbt
+    export`. Have the co-signer add its nonces, and run this command again with --psbt. The co-signer then signs
+    last, and `assent psbt import` finishes the transaction.
 
     \b
     Examples:

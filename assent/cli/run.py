@@ -37,7 +37,10 @@ def node() -> None:
 _with_transcript = click.option(
     "--transcript",
     type=click.Path(path_type=Path),
-    help="Append every message sent or received to this private file, for `assent audit`.",
+    help=(
+        "Log every message sent or received to this file, which only you can read. `assent audit` checks "
+        "such logs."
+    ),
 )
 
 
@@ -53,10 +56,15 @@ _with_transcript = click.option(
     is_flag=False,
     flag_value=DEFAULT_GATEWAY,
     metavar="[HOST:PORT]",
-    help=f"Run the gateway for phones on this address (default: {DEFAULT_GATEWAY}). See also `door:` in config.yaml.",
+    help=(
+        f"Accept connections from phones at this address (default: {DEFAULT_GATEWAY}). Further settings "
+        "are under `door:` in config.yaml."
+    ),
 )
 @click.option(
-    "--door-page", is_flag=True, help="Serve the phone app from the gateway too (regtest and signet only)."
+    "--door-page",
+    is_flag=True,
+    help="Also serve the phone web app, at the address where phones connect (regtest and signet only).",
 )
 def coordinator_run(
     call: Call, transcript: Path | None, *, seed_fd: int | None, door: str | None, door_page: bool
@@ -101,12 +109,16 @@ def coordinator_run(
     "rescuers",
     multiple=True,
     help=(
-        "Also connect to the node or client that runs `assent rescue --listen`, given as NAME=tcp://HOST:PORT. "
-        "It may coordinate only an emergency sweep to the rescue address."
+        "For an emergency sweep without a coordinator: also connect to the device that runs `assent "
+        "rescue --listen`. Give its roster name and address as NAME=tcp://HOST:PORT. That device can "
+        "request only a sweep to the rescue address."
     ),
 )
 def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) -> None:
-    """Check requests against this node's policy and sign them, until Ctrl-C or SIGTERM."""
+    """Run this signing node until Ctrl-C or SIGTERM.
+
+    The node signs the requests that its policy allows.
+    """
     from cluster.process.serving import check_backend
     from cluster.process.serving_node import serve_node
 
@@ -142,7 +154,7 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
 
 
 def _parse_rescuer(roster: Roster, text: str) -> tuple[bytes, str]:
-    """Parse a `--rescue` value into the rescue coordinator's identity key and endpoint."""
+    """Parse NAME=tcp://HOST:PORT into the identity key and address of the device that leads an emergency sweep."""
     from assent._client.values import rescue_coordinator_of
 
     entry = rescue_coordinator_of(text, roster, "--rescue")

@@ -1,4 +1,4 @@
-"""Show a seed phrase once and clear the screen, or read one without leaking any of it to the shell."""
+"""Show and read seed phrases at the terminal, without leaving their words on the screen or in the shell."""
 
 from __future__ import annotations
 

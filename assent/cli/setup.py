@@ -38,40 +38,59 @@ __all__ = ["init", "roster"]
     help="Name of this member in the roster: up to 31 characters from a-z, 0-9 and -.",
 )
 @click.option(
-    "--listen", default="", help="Coordinator: the address that others connect to, as tcp://HOST:PORT."
+    "--listen",
+    default="",
+    help="Address at which the other members connect, as tcp://HOST:PORT. For a coordinator only.",
 )
-@click.option("--bind", default="", help="Coordinator: the local address to listen on (default: --listen).")
+@click.option(
+    "--bind",
+    default="",
+    help=(
+        "Local address to listen on, if it differs from the public address given with --listen. For a "
+        "coordinator only."
+    ),
+)
 @click.option(
     "--quorum-role",
     "quorum_roles",
     multiple=True,
-    help="Node: the role name, such as home or phone, by which policies refer to this node (default: its name).",
+    help=(
+        "Role by which policies refer to this node, such as home or phone (default: the node's name). For "
+        "a node only."
+    ),
 )
 @click.option(
     "--person-role",
     "person_roles",
     multiple=True,
-    help="Person: a role that this approver holds, such as treasurer. Can be repeated.",
+    help="Role by which policies refer to this approver, such as treasurer (repeatable). For --role person only.",
 )
 @click.option(
     "--person",
     default="",
-    help="Client: name of the approver who uses this client. That approver cannot approve this client's requests.",
+    help=(
+        "Name of the approver who uses this client, so that they cannot approve their own payments. For a "
+        "client only."
+    ),
 )
-@click.option("--policy", type=click.Path(path_type=Path), help="Node: the profile file of its first policy.")
+@click.option(
+    "--policy", type=click.Path(path_type=Path), help="File with the node's initial policy. For a node only."
+)
 @click.option(
     "--anchor",
     default="",
     help=(
-        "Node: path of a new anchor file (rollback detection), ideally on another disk. "
-        "With it, the node can sign after a restart without first hearing from its peers."
+        "Create an anchor file at this path, ideally on another disk. It detects restored backups of the "
+        "data directory, so after a restart the node can sign without waiting for the other nodes. For a "
+        "node only."
     ),
 )
 @kdf_memory_option
 def init(call: Call, *, kdf_memory: int | None, **options: Any) -> None:
-    """Create a data directory for one cluster member, with a new seed, a database and a public.json for the roster.
+    """Create the data directory and keys for one cluster member.
 
-    The seed phrase is shown only once. Write it down: it is the only secret that you must back up.
+    This also writes the member's public keys to public.json, which `assent roster build` needs. The seed phrase
+    is shown only once. Write it down: it is the only secret that you must back up.
 
     \b
     Examples:
@@ -100,7 +119,11 @@ def roster() -> None:
 @click.option("--out", type=click.Path(path_type=Path), required=True, help="The roster file to create.")
 @click.argument("parts", nargs=-1, required=True, type=click.Path(path_type=Path))
 def roster_build(call: Call, *, out: Path, parts: tuple[Path, ...]) -> None:
-    """Combine all members' public.json files (PARTS, from `assent init`) into a roster, which each must then accept."""
+    """Build the cluster's roster from its members' public keys.
+
+    PARTS are the public.json files that `assent init` wrote, one for each member. Afterwards, each member must
+    run `assent roster accept`.
+    """
     built = build_roster(parts, out)
     call.output.talk(f"Now each party runs: assent roster accept {out}")
     _give_roster(call, built, {"file": str(out)})
@@ -110,7 +133,10 @@ def roster_build(call: Call, *, out: Path, parts: tuple[Path, ...]) -> None:
 @common
 @click.argument("file", type=click.Path(path_type=Path))
 def roster_show(call: Call, *, file: Path) -> None:
-    """Show the parties and the fingerprint of the roster in FILE, a roster file or a wallet backup."""
+    """Show a roster's members and its fingerprint.
+
+    FILE is a roster file, or a wallet backup, which contains the roster.
+    """
     _give_roster(call, read_roster(file), {"file": str(file)})
 
 
@@ -119,11 +145,18 @@ def roster_show(call: Call, *, file: Path) -> None:
 @click.option(
     "--yes",
     is_flag=True,
-    help="Skip the prompt to compare the roster's fingerprint, if you have already compared it.",
+    help=(
+        "Do not ask you to compare the roster's fingerprint with the other members. Use this only if you "
+        "have already done so."
+    ),
 )
 @click.argument("file", type=click.Path(path_type=Path))
 def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
-    """Accept the roster in FILE, after comparing its fingerprint with every other party."""
+    """Adopt the roster in FILE as this device's list of cluster members.
+
+    The command shows the roster's fingerprint, and asks you to confirm that every other member sees the same
+    one.
+    """
 
     def confirm(proposed: Roster) -> bool:
         if yes:

@@ -31,24 +31,36 @@ __all__ = ["write_for_cosigner", "sign"]
 @passphrase_options
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option("--wallet", default="", metavar="NAME", help="Wallet to use, if there are several.")
-@click.option("--note", default="", help="Note for the owners, who see it marked as unverified.")
+@click.option(
+    "--note",
+    default="",
+    help="Text to show to the owners who are asked to approve the payment. It is marked as unverified.",
+)
 @click.option(
     "--intent",
     type=click.Path(path_type=Path),
-    help="File with a signed payment intent from `assent intent make`, for policies that require one.",
+    help=(
+        "File with a payment intent (the client's signed statement of payees and amounts) from `assent "
+        "intent make`. Some policies require one."
+    ),
 )
 @click.option(
     "--leaf",
     default="",
     metavar="NAME",
-    help="Name of a recovery leaf (Taproot script path) to spend with, instead of the usual keys.",
+    help=(
+        "Spend through the recovery script (Taproot leaf) with this name, instead of with the usual keys. "
+        "`assent wallet show` lists the names."
+    ),
 )
 @click.option(
     "--swap",
     default="",
     metavar="ID",
-    help="Id of the swap (from `assent swap offer`) that the PSBT funds, so that the nodes can "
-    "check its Lightning invoice.",
+    help=(
+        "If the PSBT pays a Lightning invoice through a swap, give the id from `assent swap offer`. The "
+        "nodes can then check the invoice."
+    ),
 )
 @click.option(
     "--out",
@@ -56,7 +68,9 @@ __all__ = ["write_for_cosigner", "sign"]
     help="File for the signed PSBT (default: NAME.signed.psbt next to FILE).",
 )
 @click.option(
-    "--tx", is_flag=True, help="Print the signed transaction as hex, and write a PSBT only with --out."
+    "--tx",
+    is_flag=True,
+    help="Print the signed transaction as hex. No PSBT file is written unless you also give --out.",
 )
 @click.option(
     "--timeout",
@@ -88,9 +102,11 @@ def sign(
 ) -> None:
     """Have the nodes sign a PSBT.
 
-    FILE is a PSBT in binary, base64 or hex. If the command is interrupted or times out, run it again to resume the
-    same request. If an external co-signer signs last, give it the PSBT that this command writes, and pass its answer
-    to `assent psbt import`.
+    FILE is a PSBT in binary, base64 or hex. If the command is interrupted or times out, run it again to resume
+    the same request.
+
+    If an external co-signer must sign too, this command writes a partly signed PSBT. Have the co-signer sign
+    that file, then pass the result to `assent psbt import`.
 
     \b
     Examples:
@@ -163,9 +179,10 @@ def _facts(
 
 @contextmanager
 def _as_usage_error(file: Path) -> Iterator[None]:
-    """Convert BadRequest (an invalid PSBT) into a UsageError that names the file.
+    """Report an invalid PSBT (BadRequest) in the `with` block as a UsageError that names the file.
 
-    This wraps the whole signing, because a second PSBT parser may reject the file after the request was sent.
+    Wrap the whole signing in this, because the PSBT is parsed again after the request is sent and can still
+    fail.
     """
     try:
         yield

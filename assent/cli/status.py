@@ -159,9 +159,10 @@ def _head_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
 
 
 def _message_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
-    """Return status lines that count the requests, and the invalid and dropped messages from each peer.
+    """Return status lines with the number of signing requests, and of bad messages from each peer.
 
-    An invalid message (a complaint) proves its sender faulty, whereas a dropped one may be due to a bad network.
+    Bad messages are counted in two groups. Invalid messages prove that the sender is faulty. Dropped messages
+    may only be due to a bad network.
     """
     counts = ", ".join(f"{count} {state}" for state, count in facts.requests.items() if count)
     rows = [f"  requests: {counts}"] if counts else []

@@ -19,7 +19,7 @@ def store() -> None:
 @common
 @passphrase_options
 def show(call: Call) -> None:
-    """Show how many of this node's records its state store (encrypted copy) holds, and in how many stored objects."""
+    """Show the location and size of the state store, the encrypted copy of this node's records."""
     contents = NodeStore(call.locate(), call.unlock).contents()
     rows = [
         f"state store {contents.where}, keyspace {contents.store_id}",
@@ -33,11 +33,10 @@ def show(call: Call) -> None:
 @common
 @passphrase_options
 def check(call: Call) -> None:
-    """Verify the state store (the encrypted copy of this node's records), and compare it with the node's
-    database.
+    """Check that the state store (the encrypted copy of this node's records) is intact and current.
 
-    A running node keeps its database locked, so the store is then compared with the last write that the node
-    reports as confirmed.
+    If the node is stopped, the store is compared with the node's database. A running node keeps its database
+    locked. In that case, the store is compared with the last upload that the node knows to have succeeded.
     """
     result = NodeStore(call.locate(), call.unlock).check(call.output.report)
     against = "this disk" if result.compared_with == "disk" else "what the running node confirmed"
@@ -52,10 +51,10 @@ def check(call: Call) -> None:
 @passphrase_options
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 def renew(call: Call, *, yes: bool) -> None:
-    """Rewrite the state store from this node's database. Stop the node first.
+    """Rebuild the state store (the encrypted copy of this node's records) from the node's database.
 
-    Use this if the store was lost, rolled back or damaged. The command refuses if the store shows that the database
-    itself is out of date.
+    Use this if the store was lost, damaged or replaced by an older copy. Stop the node first. The command
+    refuses to run if the store shows that the database is out of date.
     """
 
     def confirm(records: int) -> bool:

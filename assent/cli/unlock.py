@@ -26,10 +26,11 @@ __all__ = ["lock", "unlock"]
 def unlock(call: Call, *, duration: str) -> None:
     """Let this terminal request payments without the passphrase, for a limited time.
 
-    `assent lock` or a restart of the node ends that time early. The policies still check every payment.
+    The policies still check every payment. To require the passphrase again sooner, run `assent lock` or restart
+    the node.
 
-    This terminal can also approve a payment without the passphrase if the matching rule (tier) in this node's policy
-    has `unlocked: true`. All other approvals, new wallets and looser policies still need the passphrase.
+    Approving a payment still needs the passphrase, unless the policy rule that covers the payment has
+    `unlocked: true`. Approving a new wallet or a looser policy always needs it.
 
     \b
     Examples:

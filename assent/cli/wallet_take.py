@@ -56,9 +56,9 @@ def _print_wallet(output: Output, client: ClientSession, wallet: Wallet) -> None
 
 
 def _used_addresses(wallet: ImportedWallet) -> str:
-    """Return advice on avoiding address reuse in an imported wallet.
+    """Return a message that says which addresses of an imported wallet are used, and how to skip more.
 
-    Nodes learn that an address is used only when its coins are spent, so their count of used addresses may be too low.
+    The nodes' count may be too low, because they learn of an address only when its coins are spent.
     """
     known = f"its nodes report that the addresses below {wallet.next_receive} are used"
     if wallet.next_receive is None:

@@ -49,18 +49,26 @@ def wallet() -> None:
     default=FROST_SCHEME,
     show_default=True,
     help=(
-        "Signature scheme. frost: any t of n signers, and the chain does not show which. "
-        "musig2: all n signers; with a lower --threshold, each possible quorum gets its own Taproot script path."
+        "Signature scheme. With frost, any large enough group of signers can sign, and the chain does not "
+        "show which group did. With musig2, all signers sign by default; if you set a lower --threshold, "
+        "each possible group gets its own Taproot script path."
     ),
 )
 @click.option(
     "--threshold", type=int, default=0, help="Number of signers that a payment needs (default: all)."
 )
-@click.option("--members", default="", help="Comma-separated node names (default: all nodes of the roster).")
+@click.option(
+    "--members",
+    default="",
+    help="Comma-separated names of the nodes that will hold the wallet's keys (default: all nodes of the roster).",
+)
 @click.option(
     "--favourite",
     default="",
-    help="Comma-separated names of the quorum that spends by the Taproot key path, which costs less (musig2 only).",
+    help=(
+        "Comma-separated names of the signers that you expect to sign most payments. This group gets the "
+        "Taproot key path, which has the lowest fees (musig2 only)."
+    ),
 )
 @click.option(
     "--cosigner",
@@ -72,21 +80,36 @@ def wallet() -> None:
     "--heir",
     multiple=True,
     metavar="NAME=KEY",
-    help="Name and xpub of an external key that can spend only through a --leaf script, such "
-    "as an heir's (repeatable).",
+    help=(
+        "Name and xpub of an outside key, such as an heir's. The key can spend only through a recovery "
+        "script that you define with --leaf (repeatable)."
+    ),
 )
 @click.option(
     "--leaf",
     multiple=True,
     metavar="NAME=SCRIPT",
-    help="Name and miniscript of a recovery leaf (Taproot script path), with participants' names as keys (repeatable).",
+    help=(
+        "Add a recovery script (Taproot leaf) as another way to spend. SCRIPT is miniscript, with the "
+        "names of nodes, co-signers or heirs in place of keys (repeatable)."
+    ),
 )
-@click.option("--index", type=int, help="Derivation index of the nodes' keys (default: the lowest unused).")
+@click.option(
+    "--index",
+    type=int,
+    help=(
+        "Index at which each node derives its key for this wallet from its seed (default: the lowest "
+        "unused index)."
+    ),
+)
 @click.option(
     "--timeout",
     default="1h",
     show_default=True,
-    help="How long to wait for the owners. After a timeout, run the command again to resume.",
+    help=(
+        "How long to wait for the nodes' owners to approve the wallet and verify their backups. After a "
+        "timeout, run the command again to resume."
+    ),
 )
 @click.option(
     "--expires",
@@ -111,9 +134,11 @@ def create(
 ) -> None:
     """Create a FROST or MuSig2 wallet, optionally with co-signers and recovery scripts. Run this on a client.
 
-    Each node's owner compares the proposal's fingerprint and approves it with `assent approve`. A recovery leaf is
-    a Taproot script path, written in miniscript with participants' names as keys, for example
-    --leaf 'inheritance=and_v(v:pk(heir),older(52560))'.
+    The command proposes the wallet to the nodes and shows a fingerprint. Each node's owner checks that `assent
+    pending` shows the same fingerprint, and runs `assent approve`.
+
+    A recovery script is another way to spend, written in miniscript with names in place of keys. For example,
+    --leaf 'inheritance=and_v(v:pk(heir),older(52560))' lets the key named heir spend coins that are a year old.
 
     \b
     Examples:
@@ -155,8 +180,10 @@ def take(call: Call, *, name: str, sure: bool) -> None:
     type=click.Choice(_FORMATS),
     default="words",
     show_default=True,
-    help="Output format. words: a summary. core: separate receive and change descriptors. "
-    "descriptor: one multipath descriptor. bip388: a BIP 388 wallet policy.",
+    help=(
+        "Output format: `words` for a readable summary, `core` for separate receive and change "
+        "descriptors, `descriptor` for one multipath descriptor, or `bip388` for a BIP 388 wallet policy."
+    ),
 )
 def show(call: Call, *, name: str, form: str) -> None:
     """Show a wallet's signers, spending paths, first addresses and descriptor."""
@@ -200,7 +227,10 @@ def show(call: Call, *, name: str, form: str) -> None:
 
 
 def _policy(public: PublicWallet, name: str, form: str) -> WalletPolicy | None:
-    """Return the BIP 388 wallet policy. If none exists, return None, or raise UsageError if `form` is `bip388`."""
+    """Return the wallet's BIP 388 wallet policy, or None if BIP 388 cannot express this wallet.
+
+    Raise UsageError instead of returning None if the user asked for that format (`form` is `bip388`).
+    """
     try:
         return wallet_policy(public, name)
     except ValueError as error:

@@ -23,13 +23,16 @@ __all__ = ["join"]
 @click.option(
     "--kdf-memory",
     type=int,
-    help="Memory for deriving the key from the passphrase, in MiB (default: 256, minimum: 19).",
+    help=(
+        "Memory that the passphrase hash uses, in MiB. More memory makes guessing slower (default: 256, "
+        "minimum: 19)."
+    ),
 )
 @click.option(
     "--socks",
     default="",
     metavar="HOST:PORT",
-    help="SOCKS5 proxy for reaching an onion service (default: Tor at 127.0.0.1:9050).",
+    help="SOCKS5 proxy to use if the invitation has a .onion address (default: Tor at 127.0.0.1:9050).",
 )
 @click.argument("invitation", default="")
 def join(call: Call, *, treasurer: bool, kdf_memory: int | None, socks: str, invitation: str) -> None:

@@ -1,4 +1,4 @@
-"""`assent wait-for-devices`: the hidden command with which `assent start` runs the pairing server."""
+"""`assent wait-for-devices`: a hidden subprocess of `assent start` that accepts connections from joining devices."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ __all__ = ["wait_for_devices"]
 @click.command(hidden=True)
 @common
 def wait_for_devices(call: Call) -> None:
-    """Run the pairing server for `assent start`, until stdin is closed."""
+    """Accept connections from devices that join a new wallet, until stdin is closed. `assent start` runs this."""
     serve_pairing(call.locate(), lambda: call.output.give({"ready": True}, "ready"), _is_stdin_closed)
 
 

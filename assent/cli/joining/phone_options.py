@@ -1,4 +1,7 @@
-"""The options of `assent start` that configure the gateway through which phones connect (config key `door`)."""
+"""The options of `assent start` that let phones join a wallet.
+
+Phones connect through a gateway, a server on this device that is configured under `door` in config.yaml.
+"""
 
 from __future__ import annotations
 
@@ -35,10 +38,10 @@ class PhoneOptions:
     key: Path | None = None
 
     def config(self, network: str) -> GatewayConfig | None:
-        """Return the gateway settings, or None without --phone.
+        """Return the settings of the server that phones connect to, or None if --phone was not given.
 
-        Prompt for the phone app's URL if --page is missing, except on test networks, where this device serves
-        the app.
+        If --page was omitted, prompt for the URL of the phone app. Test networks need no URL, because there
+        this device serves the app itself.
         """
         given = (self.page, self.door, self.certificate, self.key)
         if not self.wanted:
@@ -82,21 +85,27 @@ def phone_options(command: Callable[..., None]) -> Callable[..., None]:
         "--page",
         default="",
         metavar="URL",
-        help="URL of the phone app (default on regtest and signet: served by this device).",
+        help=(
+            "With --phone: URL at which you host the phone web app (see `assent phone publish`). On regtest "
+            "and signet, this device serves the app by default."
+        ),
     )
     @click.option(
         "--door",
         default="",
         metavar="HOST:PORT",
         help=(
-            f"Address of the gateway at which phones reach this device (default: {GatewayConfig().where}, "
+            f"With --phone: address at which phones connect to this device (default: {GatewayConfig().where}, "
             "reachable only from this machine)."
         ),
     )
     @click.option(
         "--certificate",
         type=click.Path(path_type=Path),
-        help="TLS certificate file for the gateway. Not needed behind a proxy that terminates TLS.",
+        help=(
+            "With --phone: TLS certificate file for connections from phones. Not needed behind a proxy that "
+            "terminates TLS."
+        ),
     )
     @click.option("--key", type=click.Path(path_type=Path), help="Private key file of the TLS certificate.")
     @wraps(command)

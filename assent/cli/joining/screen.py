@@ -1,7 +1,7 @@
-"""The text that set-up shows: the invitation, the plan to approve, and the finished wallet.
+"""The text shown while devices join a new wallet: the invitation, the proposed wallet, and the result.
 
-Names were validated when the plan was decoded, and each line of a custom policy is escaped and marked. So no other
-party can make this screen display the confirmation code that another device expects.
+A malicious device must not be able to put a fake confirmation code on this screen. So device names are
+validated when they are decoded, and every line of another device's policy is escaped and prefixed.
 """
 
 from __future__ import annotations
@@ -64,12 +64,15 @@ def invite_lines(invite: Invite) -> list[str]:
 
 
 def custom_policy_lines(text: str) -> list[str]:
-    """Return a policy that another party wrote, escaped and with `MARK` before each line."""
+    """Return another device's policy text as lines to display, escaped and prefixed so they cannot mimic our output."""
     return [f"{MARK}{one_line(line)}" for line in text.splitlines()]
 
 
 def plan_lines(review: PlanReview, *, verbose: bool = False) -> list[str]:
-    """Return the pairing plan's summary: the wallet, who must approve which payments, and where to read policies."""
+    """Return the summary that an owner reviews before joining a new wallet.
+
+    It shows the devices, who must approve which payments, and how to read each device's full policy.
+    """
     plan = review.comparison.plan
     charter, roster = plan.charter, plan.roster
     names = ", ".join(node.name for node in roster.nodes)
@@ -163,7 +166,10 @@ def _approvers(approvers: Approvers) -> str:
 
 
 def code_lines(comparison: Compare) -> list[str]:
-    """Return the lines that show the words common to all devices in a pairing, and this device's confirmation code."""
+    """Return two lines of words with which owners check that no device was impersonated during pairing.
+
+    The first line must match on every device. The second is this device's own confirmation code.
+    """
     return [
         f"    {' '.join(comparison.common_words):{_CODE_WIDTH}}on every screen (check that they match)",
         f"    {' '.join(comparison.own_code):{_CODE_WIDTH}}only on this one (its confirmation code)",

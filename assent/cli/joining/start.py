@@ -22,7 +22,10 @@ __all__ = ["start"]
 @click.option(
     "--set-up",
     type=click.Choice(list(SET_UPS)),
-    help=f"Ownership model of the devices; it selects their built-in policies (default: {ONE_OWNER}).",
+    help=(
+        "Who owns the devices: one person (solo), a couple, a company or a shop. This selects each "
+        f"device's built-in policy (default: {ONE_OWNER})."
+    ),
 )
 @click.option("--wallet", default="", metavar="NAME", help=f"Name of the wallet (default: {DEFAULT_WALLET}).")
 @click.option(
@@ -51,7 +54,10 @@ __all__ = ["start"]
     "--bind",
     default="",
     metavar="ENDPOINT",
-    help="Local endpoint to listen on if it differs from --listen, such as tcp://0.0.0.0:7711 behind a router.",
+    help=(
+        "Local address to listen on, such as tcp://0.0.0.0:7711. Needed only if it differs from the "
+        "public address given with --listen, for example behind a router."
+    ),
 )
 @click.option(
     "--offline",
@@ -63,7 +69,10 @@ __all__ = ["start"]
 @click.option(
     "--kdf-memory",
     type=int,
-    help="Memory for deriving the key from the passphrase, in MiB (default: 256, minimum: 19).",
+    help=(
+        "Memory that the passphrase hash uses, in MiB. More memory makes guessing slower (default: 256, "
+        "minimum: 19)."
+    ),
 )
 def start(
     call: Call,
@@ -81,8 +90,10 @@ def start(
 ) -> None:
     """Create a wallet on this device and invite the other devices.
 
-    Each other device runs `assent join` with the invitation shown here. If this command is interrupted, run it again
-    to resume. To change the options, run it again with the new ones; this works until an owner has approved the wallet.
+    The command shows an invitation. Run `assent join` with that invitation on each other device.
+
+    If this command is interrupted, run it again to resume. You can also rerun it with different options, as
+    long as no owner has approved the wallet yet.
 
     \b
     Examples:

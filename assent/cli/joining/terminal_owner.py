@@ -29,7 +29,7 @@ _COUNT_PROMPTS = {
 
 
 class TerminalOwner:
-    """Prompts the device's owner at a terminal during pairing. It implements the `Owner` protocol."""
+    """The terminal prompts that a user answers while this device joins a new wallet. Implements `Owner`."""
 
     def __init__(self, call: Call) -> None:
         """Raise UsageError unless stdin and stderr are terminals."""
@@ -89,9 +89,10 @@ class TerminalOwner:
         self._talk("\n".join(invite_lines(invite)))
 
     def review_plan(self, review: PlanReview) -> bool:
-        """Have the owner confirm each custom policy, then print the pairing plan and confirmation code.
+        """Show the proposed wallet and this device's confirmation code, for the owner to review.
 
-        Return False if the owner rejects a policy.
+        First, the owner must accept every device's policy that is not built in. Return False if any is
+        rejected.
         """
         for name, text in review.custom.items():
             self._talk(f"\n{name}'s policy is not a built-in one. Read all of it:\n", Level.WARNING)

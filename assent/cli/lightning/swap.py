@@ -47,9 +47,10 @@ def swap() -> None:
     help="URL of the submarine swap provider (default: the last provider used).",
 )
 def offer(call: Call, *, wallet: str, text: str, provider: str) -> None:
-    """Get, verify and store a provider's offer to pay an invoice.
+    """Get a swap provider's offer to pay a Lightning invoice in exchange for on-chain coins.
 
-    Any watch-only wallet can then build the PSBT that funds the swap. Sign it with `assent sign FILE --swap ID`.
+    The offer is verified and stored, and its ID is shown. To accept it, build a PSBT that pays the offer's
+    address, using any watch-only wallet. Then run `assent sign FILE --swap ID`.
     """
     with watching(call, wallet) as synced:
         _print(call, get_offer(synced, parse_invoice(text, synced.known.wallet.public.network), provider))
@@ -59,7 +60,7 @@ def offer(call: Call, *, wallet: str, text: str, provider: str) -> None:
 @common
 @wallet_option
 def listed(call: Call, *, wallet: str) -> None:
-    """List the wallet's swaps, newest last."""
+    """List the wallet's submarine swaps (Lightning payments), newest last."""
     with watching(call, wallet) as synced:
         swaps = list_swaps(synced)
     lines = [line for info in swaps for line in list_entry(call.output, info)]
@@ -71,7 +72,11 @@ def listed(call: Call, *, wallet: str) -> None:
 @wallet_option
 @_id_argument
 def show(call: Call, *, wallet: str, name: str) -> None:
-    """Show the swap with this ID. Once its invoice is paid, this includes the preimage as proof of payment."""
+    """Show one submarine swap (Lightning payment).
+
+    ID comes from `assent swap list`. Once the invoice is paid, the output includes the preimage as proof of
+    payment.
+    """
     with watching(call, wallet) as synced:
         _print(call, show_swap(synced, name))
 
@@ -82,9 +87,10 @@ def show(call: Call, *, wallet: str, name: str) -> None:
 @_id_argument
 @click.argument("tx")
 def claimed(call: Call, *, wallet: str, name: str, tx: str) -> None:
-    """Store the receipt (preimage) from the provider's claim transaction.
+    """Extract and store the proof that a Lightning invoice was paid.
 
-    TX is the whole transaction, as hex or in a file.
+    The swap provider reveals this proof (the preimage) in the transaction with which it claims the swap's
+    coins. TX is that whole transaction, as hex or in a file. ID comes from `assent swap list`.
     """
     with watching(call, wallet) as synced:
         _print(call, record_claim(synced, name, _read_transaction(tx)))
@@ -109,12 +115,17 @@ def claimed(call: Call, *, wallet: str, name: str, tx: str) -> None:
     help="Fee rate, such as 3sat/vB. Give a higher rate to replace an earlier, unconfirmed refund (RBF).",
 )
 @click.option(
-    "--wait", default="10m", show_default=True, metavar="DURATION", help="How long to wait for the nodes."
+    "--wait",
+    default="10m",
+    show_default=True,
+    metavar="DURATION",
+    help="How long to wait for the nodes to sign the refund.",
 )
 def refund(call: Call, *, wallet: str, name: str, lockups: tuple[str, ...], fee: str, wait: str) -> None:
-    """Refund the coins of a swap that the provider did not claim.
+    """Take back the coins of a swap (Lightning payment) that the provider never claimed.
 
-    The signed transaction is printed, and also broadcast if the chain backend is reachable.
+    ID comes from `assent swap list`. The signed refund is printed, and also broadcast if the chain backend is
+    reachable.
     """
     wait_s, transactions = duration_s(wait, "--wait"), [_read_transaction(tx) for tx in lockups]
     with as_client(call, pays=True) as client, client_wallet(client, wallet) as synced:
@@ -135,7 +146,10 @@ def refund(call: Call, *, wallet: str, name: str, lockups: tuple[str, ...], fee:
     "--wait", default="15s", show_default=True, metavar="DURATION", help="How long to wait for the nodes."
 )
 def take(call: Call, *, wallet: str, wait: str) -> None:
-    """Recover the wallet's swaps from the nodes, after this client lost its data."""
+    """Fetch the wallet's swaps (Lightning payments) from the nodes.
+
+    Use this after this client has lost its data.
+    """
     wait_s = duration_s(wait, "--wait")
     with as_client(call, pays=True, before_unlock=require_coordinator) as client:
         result = recover_swaps(client, wallet, wait_s)

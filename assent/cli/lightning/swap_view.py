@@ -54,9 +54,10 @@ def list_entry(output: Output, swap: SwapInfo) -> list[str]:
 
 
 def _state(swap: SwapInfo) -> str:
-    """Return the swap's state for display, which is `claimed` if the provider took the coins but no preimage is
-    known.
+    """Return the name of the swap's state to show to the user.
 
-    JSON reports that case as `locked`, so that scripts keep waiting for the preimage.
+    This differs from the JSON state in one case: the provider took the coins, but the preimage (proof of
+    payment) is not known. The user sees `claimed`, while JSON still reports `locked` so that scripts keep
+    waiting.
     """
     return "claimed" if swap.details.claims_without_receipt else swap.state

@@ -38,7 +38,10 @@ class Credentials:
 
 
 def backends_of(urls: Sequence[str], network: Network, credentials: Credentials) -> tuple[BackendConfig, ...]:
-    """Parse chain backend URLs, or return () for the single word `default`. Raise UsageError for an invalid URL."""
+    """Convert the URL arguments of `assent chain use` into chain backend settings.
+
+    The argument `default` gives an empty tuple, which removes the setting. Raise UsageError for an invalid URL.
+    """
     backends = (
         ()
         if list(urls) == ["default"]

@@ -84,7 +84,10 @@ def history(call: Call, *, wallet: str) -> None:
 
 
 def _report_freshness(output: Output, wallet: SyncedWallet) -> dict[str, object]:
-    """Print the block height to which the wallet is synced, or why syncing failed, and return that as JSON fields."""
+    """Tell the user how current the wallet's chain data is, and return the same facts as JSON fields.
+
+    The message gives the last synced block, and the reason if syncing failed.
+    """
     state = holdings.freshness(wallet)
     height = state.height or 0
     facts = {"height": height, "online": state.tip_time is not None, "trouble": state.trouble}

@@ -23,7 +23,10 @@ __all__ = ["chain"]
 _node_option = click.option(
     "--node",
     is_flag=True,
-    help="Use the signing node's settings instead of the client's, on a device that has both.",
+    help=(
+        "Use the chain backend setting of this device's signing node. By default, a device that also has "
+        "a client uses the client's setting."
+    ),
 )
 
 
@@ -69,7 +72,10 @@ def test(call: Call, *, node: bool) -> None:
     "--socks",
     default="",
     metavar="HOST:PORT",
-    help="Also save this SOCKS5 proxy, such as Tor, in config.yaml; `none` removes the saved proxy.",
+    help=(
+        "Connect through this SOCKS5 proxy, such as Tor, and save it in config.yaml. Give `none` to "
+        "remove the saved proxy."
+    ),
 )
 @_node_option
 def use(
@@ -82,12 +88,14 @@ def use(
     socks: str,
     node: bool,
 ) -> None:
-    """Test a chain backend, and save it in config.yaml if it works.
+    """Choose where this device gets blockchain data (its chain backend).
 
-    A URL is HOST:PORT for a Bitcoin node that serves block filters, http://127.0.0.1:8332 for Bitcoin Core's RPC, or
-    ssl://HOST:PORT (or tcp://) for an Electrum server. If you give several, they must agree about the chain.
+    The backend is tested first, and saved in config.yaml only if it works. URL is HOST:PORT for a Bitcoin node
+    that serves block filters, http://127.0.0.1:8332 for Bitcoin Core's RPC, or ssl://HOST:PORT (or tcp://) for
+    an Electrum server. Several backends must agree about the chain.
 
-    The URL `default` removes the setting. A client then uses public Bitcoin nodes, and a signing node uses no backend.
+    Give the word `default` as the URL to remove the setting. A client then uses public Bitcoin nodes, and a
+    signing node uses no backend.
 
     \b
     Examples:
@@ -130,7 +138,10 @@ def _proxy(text: str) -> str:
 
 
 def _render(call: Call, report: BackendReport) -> tuple[dict[str, object], str]:
-    """Print the newest block and any warnings, and return the result as JSON fields and as text."""
+    """Present the result of a chain backend test.
+
+    Print the newest block and any warnings on stderr. Return the JSON fields and the text for stdout.
+    """
     tip = report.tip
     age = remaining(max(0, int(time.time()) - tip.time_s) * 1000)
     call.output.talk(f"  newest block: {tip.height:,}, {age} old; fee rate {report.rate:.1f}sat/vB")

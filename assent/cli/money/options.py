@@ -44,7 +44,7 @@ def fee_options(within: int) -> Callable[[_Command], _Command]:
         default=within,
         show_default=True,
         metavar="BLOCKS",
-        help="Confirmation target for the fee estimate, in blocks.",
+        help="Estimate a fee rate that confirms the transaction within this many blocks.",
     )
     return lambda command: fee(target(command))
 

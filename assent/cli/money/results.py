@@ -37,9 +37,10 @@ def payment_printer(output: Output) -> Deliver:
 def advising_to_resume(
     output: Output, *, again: bool = False, is_resumable: Callable[[], bool] = lambda: True
 ) -> Iterator[None]:
-    """Wrap a payment command so that, on Ctrl-C, it tells the user how to resume the payment.
+    """Tell the user how to resume the payment if Ctrl-C interrupts the `with` block.
 
-    If `again` is set, the advice is to rerun without `--again`, because that option could pay a second time.
+    Set `again` if the command was run with `--again`, which forces a duplicate payment. The user is then told
+    to leave that option out when resuming.
     """
     try:
         yield
@@ -79,9 +80,9 @@ def _print_forecast(output: Output, forecast: Forecast) -> None:
 
 
 def _second_payment(decision: Decision, *, is_no_stricter: bool) -> str:
-    """Return text for a dry run's output on how a node would treat a second, equal payment, or "".
+    """Return a clause that says how a node would treat the same payment made a second time, or "".
 
-    The node does not reveal that second verdict, only whether it would be stricter than `decision`.
+    In a dry run, a node reveals only whether its verdict on such a repeat would be stricter than `decision`.
     """
     if decision is Decision.APPROVE:
         return f"; it would {'also' if is_no_stricter else 'not'} approve a second one like it right away"

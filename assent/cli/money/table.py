@@ -33,10 +33,11 @@ def table(*columns: Sequence[str]) -> str:
 
 
 def fitted_table(*columns: Sequence[str], id_column: int) -> str:
-    """Return a table that fits the terminal's width. The last column holds notes of any length.
+    """Lay out columns as a table that fits the terminal's width.
 
-    If a row is too wide, each cell of `id_column` gets a line of its own, so that it can be copied whole. The rest of
-    its row follows, indented.
+    `id_column` is the index of a column of long ids. If the table is too wide, each id gets a line of its own
+    so that it can be copied whole, and the other cells follow, indented. The last column holds notes of any
+    length.
     """
     width, wide = shutil.get_terminal_size().columns, table(*columns)
     if max(map(len, wide.split("\n"))) <= width:

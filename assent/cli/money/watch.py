@@ -49,8 +49,9 @@ def watch(
 ) -> None:
     """Print each deposit and payment as a line of JSON, as it happens.
 
-    Each line has a cursor. Store the last cursor together with the result of processing its line, and pass it to
-    --after on a restart. Then no line is lost or repeated.
+    Each line has a `cursor` field that marks its position. To resume after a restart, pass the last cursor that
+    you processed to --after. If you save that cursor in the same write as your own result, no line is lost or
+    processed twice.
 
     \b
     Examples:

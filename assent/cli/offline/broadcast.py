@@ -1,4 +1,4 @@
-"""Handle a transaction that an air-gapped signer has signed: broadcast it if this device started it, else print it."""
+"""Broadcast or print a transaction after an air-gapped signer has added the last signature."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from assent.events import Level
 
 
 def finish_payment(call: Call, signed: SignedByOffline) -> None:
-    """Broadcast a transaction that an air-gapped signer completed, if this device started that payment.
+    """Finish a payment after an air-gapped signer has added the last signature.
 
-    The signatures are fetched again and verified before the broadcast. If this device has no unfinished payment with
-    that txid, the transaction is only printed.
+    If the payment was started on this device and is still unfinished, fetch its signatures again, verify them,
+    and broadcast it. Otherwise only print the transaction.
     """
     match = find_payment(client_datadir(call), signed.wallet_id, signed.txid)
     if match is None:

@@ -49,8 +49,9 @@ def codes_in(picture: bytes) -> tuple[str, ...]:
 
 
 def scan(output: Output, device: str) -> bytes:
-    """Scan QR codes until all frames of an air-gap bundle are read, and return it. A terminal shows a camera
-    preview.
+    """Read a bundle (data to or from an air-gapped signer) from a camera that films its animated QR codes.
+
+    Return the bundle once all frames are read. On a terminal, show a camera preview meanwhile.
     """
     _import_libraries()
     collector, status, printed = Collector(), "Show the QR codes to the camera. Press Ctrl-C to cancel.", ""
@@ -72,9 +73,9 @@ def scan(output: Output, device: str) -> bytes:
 
 
 def _add_code(collector: Collector, code: str) -> tuple[Collector, str]:
-    """Add a scanned QR code, and return the collector to continue with and a status line.
+    """Add one scanned QR code to the frames gathered in `collector`. Return the collector and a progress line.
 
-    An unrelated code does not end the scan. A frame of a different QR sequence starts a new collector, because
+    Unrelated codes are ignored. If the code belongs to a different animation, return a new collector, because
     the sender may have changed the format or size.
     """
     try:

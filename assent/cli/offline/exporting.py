@@ -1,4 +1,4 @@
-"""`assent offline export`: create the bundle for an air-gapped signer."""
+"""`assent offline export`: create a bundle, the file or QR codes that carry data to an air-gapped signer."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
 
 
-@click.command(short_help="Create a bundle for an air-gapped signer (online device).")
+@click.command(short_help="Export data for an air-gapped signer (run online).")
 @common
 @passphrase_options
 @click.argument("request", metavar="[ID]", default="")
@@ -32,21 +32,30 @@ from cluster.requests.subject import request_number
     "others",
     multiple=True,
     metavar="NAME",
-    help="Name of another air-gapped signer that will sign the same request (repeatable).",
+    help=(
+        "If several air-gapped signers must sign this request, name each additional signer here "
+        "(repeatable). Name the first with --to."
+    ),
 )
 @click.option(
     "--drill",
     is_flag=True,
-    help="Also ask for a test signature from each of the signer's key shares; `assent offline import` checks them.",
+    help=(
+        "Also ask the air-gapped signer for test signatures, to prove that its key shares still work. "
+        "`assent offline import` verifies them."
+    ),
 )
 @giving_options
 def export(
     call: Call, *, request: str, to: str, others: tuple[str, ...], drill: bool, giving: Giving
 ) -> None:
-    """Export a bundle: the data that an air-gapped signer needs to check and sign a request.
+    """Export a bundle (a file or QR codes) to carry to an air-gapped signer.
 
-    ID is at least the first 8 hex digits of the request's id. Without ID, the bundle has everything else that is
-    pending for the signer: pairing, key generation steps and policy changes.
+    With ID, the bundle asks the signer to sign that payment request. The first 8 hex digits of the id are
+    enough.
+
+    Without ID, the command lists the ids of the open requests. The bundle then carries any pairing steps, key
+    generation steps and policy changes that wait for the signer.
 
     \b
     Examples:

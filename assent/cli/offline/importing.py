@@ -1,4 +1,4 @@
-"""`assent offline import`: submit an air-gapped signer's answer, then finish the payment or output the next bundle."""
+"""`assent offline import`: read an air-gapped signer's answer on an online device, and pass it to the cluster."""
 
 from __future__ import annotations
 
@@ -23,8 +23,11 @@ from cluster.offline.envelope import AnswerEnvelope, ParticipantEnvelope, unwrap
 def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
     """Read an air-gapped signer's answer, and finish the payment.
 
-    SOURCE is the answer's file, or images of its QR codes. Without SOURCE, paste it as text. During pairing or key
-    generation, this command outputs the next bundle to take to the signer. Importing an answer twice is harmless.
+    Run this on an online device. SOURCE is the file that the signer wrote, or images of its QR codes. Without
+    SOURCE, paste the answer as text. Importing an answer twice is harmless.
+
+    Creating a wallet takes several exchanges with the signer. In that case, this command outputs the next
+    bundle (a file or QR codes) to carry to the signer.
 
     \b
     Examples:

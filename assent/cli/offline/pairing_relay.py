@@ -1,4 +1,7 @@
-"""`assent offline export` and `import` during pairing, on the device that ran `assent start`."""
+"""Exchange pairing messages with an air-gapped signer that is joining a new wallet.
+
+`assent offline export` and `import` use this module on the device that ran `assent start`.
+"""
 
 from __future__ import annotations
 
@@ -9,20 +12,20 @@ from cluster.storage.datadir import DataDir
 
 
 def is_open(datadir: DataDir) -> bool:
-    """Return True if a pairing is in progress, so that `offline export` and `import` must carry pairing messages."""
+    """Return True if devices are still joining the wallet that `assent start` began in this data directory."""
     return is_pairing(datadir)
 
 
 def export(call: Call, giving: Giving) -> None:
-    """Output the pairing's next bundle for an air-gapped signer."""
+    """Write or show the next pairing message for an air-gapped signer, as a file, text or QR codes."""
     _output(call, giving, export_bundle(call.locate()))
 
 
 def hand_in(call: Call, giving: Giving, message: bytes) -> bytes | None:
-    """Import an air-gapped signer's pairing message.
+    """Process a reply from an air-gapped signer that is joining a new wallet.
 
-    Return the signer's identity key if it has finished pairing. Otherwise output its next bundle and return
-    None.
+    If the signer has now joined, return its identity key. Otherwise output the next message to carry to the
+    signer, and return None.
     """
     result = import_answer(call.locate(), message, call.output.report)
     if isinstance(result, SignerPaired):
@@ -32,10 +35,10 @@ def hand_in(call: Call, giving: Giving, message: bytes) -> bytes | None:
 
 
 def file_for(offline: tuple[str, ...]) -> str:
-    """Return the file name of a pairing bundle for the air-gapped signers named in `offline`.
+    """Return the name of the file that carries pairing messages to the air-gapped signers named in `offline`.
 
-    With a single signer, the later key generation bundles have the same file name, so the user can run the same command
-    for every bundle.
+    For a single signer, key generation later uses this file name too, so the user can repeat one command at
+    every step.
     """
     return f"to-{offline[0] if len(offline) == 1 else 'offline'}.bundle"
 

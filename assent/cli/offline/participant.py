@@ -1,4 +1,4 @@
-"""`assent offline join` on an air-gapped signer, for a bundle from the pairing server."""
+"""The pairing step of `assent offline join`, in which an air-gapped signer joins a new wallet."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ from cluster.offline.envelope import ServerEnvelope
 
 
 def take_part(call: Call, bundle: ServerEnvelope, kdf_memory: int | None) -> tuple[str, bytes]:
-    """Process one pairing bundle, prompting the owner. Return this device's name and its reply to the pairing
-    server.
+    """Answer one pairing message from the device that ran `assent start`, prompting the user as needed.
+
+    Return this air-gapped signer's name and the reply to carry back.
     """
     answer = answer_pairing(
         call.datadir, call.network, bundle, TerminalOwner(call), call.output.report, kdf_memory

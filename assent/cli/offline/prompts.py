@@ -33,9 +33,10 @@ _TRIES = 3
 
 @dataclass(frozen=True, slots=True)
 class OwnerPrompts:
-    """Prompts the owner of an air-gapped signer at its terminal. It implements `cluster.offline.owner.Owner`.
+    """The terminal prompts of an air-gapped signer. Implements `cluster.offline.owner.Owner`.
 
-    `paired_charters` holds the digests of the charters that the owner already approved during pairing.
+    `paired_charters` identifies, by charter hash, the wallets that the owner approved while joining. The owner
+    is not asked about those wallets again.
     """
 
     output: Output
@@ -47,9 +48,10 @@ class OwnerPrompts:
         self.output.talk(text, level)
 
     def accepts_loss(self, why: str) -> bool:
-        """Warn that this device's data was rolled back, and return True if the owner chooses to continue.
+        """Warn that this device's data was replaced by an older copy, and return True if the owner continues
+        anyway.
 
-        Continuing counts every spending budget as used up, because the record of recent spending is lost.
+        The record of recent spending is lost, so continuing counts every spending budget as used up.
         """
         self.tell(
             f"{why}.\nThis device has no record of what it signed since. Stop here unless you restored a backup.",
@@ -103,9 +105,10 @@ class OwnerPrompts:
         )
 
     def pool_words(self, words: str) -> bool:
-        """Return True if the owner types `words` within three tries.
+        """Check for a restored disk by asking for the check words that the owner last wrote down.
 
-        The signer showed these words after it last used its nonce pool. A mismatch suggests a rolled-back disk.
+        The signer shows new words whenever it uses its pre-generated nonces. A disk restored from a backup
+        expects older words, and could reuse a nonce. Return True if the owner types `words` within three tries.
         """
         for tries_left in reversed(range(_TRIES)):
             if click.prompt("The last pool words on your paper", err=True).lower().split() == words.split():
@@ -125,7 +128,9 @@ class OwnerPrompts:
         return confirmed_by_user("Does every other owner see the same fingerprint? Type yes")
 
     def keeps_copy(self, plan: WalletProposal) -> bytes:
-        """Store a new wallet's backup on this device, and return the acknowledgement that a backup exists."""
+        """Save a new wallet's backup on this device. Return a value read back from the file, as proof that it
+        is intact.
+        """
         file, acknowledgement = self.signer.store_backup(plan)
         self.tell(
             f"wrote the wallet's backup to {one_line(str(file))}; `assent offline backup` writes more copies"

@@ -1,4 +1,4 @@
-"""Open the relay through which `assent offline export` and `import` reach the coordinators."""
+"""Connect `assent offline export` and `import` to the coordinators, through this device's node or client."""
 
 from __future__ import annotations
 

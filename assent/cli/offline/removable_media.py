@@ -12,7 +12,11 @@ __all__ = ["check_writable", "write"]
 
 
 def check_writable(path: Path, beginning: bytes) -> None:
-    """Raise StateError unless `path` can be created, or is a regular file that starts with `beginning`."""
+    """Raise StateError if `path` cannot be written, or if writing would overwrite an unrelated file.
+
+    An existing file may be overwritten only if it is a regular file that starts with the magic bytes
+    `beginning`.
+    """
     if not path.parent.is_dir():
         raise StateError(
             f"{path.parent}: no such folder; check the path and that the drive is mounted",
@@ -30,7 +34,10 @@ def check_writable(path: Path, beginning: bytes) -> None:
 
 
 def write(path: Path, data: bytes, *, beginning: bytes) -> None:
-    """Write a file atomically and sync it. An existing file is replaced only if it starts with `beginning`."""
+    """Write a file atomically and flush it to the drive.
+
+    To protect unrelated files, an existing file is replaced only if it starts with the magic bytes `beginning`.
+    """
     check_writable(path, beginning)
     temporary = path.with_name(f".assent-{os.urandom(6).hex()}.new")
     try:

@@ -1,4 +1,7 @@
-"""Show air-gap bundles as QR codes in the terminal, and read pasted ones. The terminal's state is restored after."""
+"""Terminal I/O for bundles (data to or from an air-gapped signer): show them as QR codes, or read pasted text.
+
+The terminal's settings are restored afterwards.
+"""
 
 from __future__ import annotations
 
@@ -37,9 +40,10 @@ def check_terminal() -> None:
 
 
 def animate(bundle: bytes, form: str) -> Series:
-    """Show a bundle as animated QR codes of the largest size that fits, until a key is pressed.
+    """Show data for the other side of the air gap as animated QR codes, until a key is pressed.
 
-    Return the frame sequence that was shown last; it changes when the terminal is resized.
+    The codes are as large as the terminal allows, and are rebuilt when it is resized. Return the last sequence
+    of codes shown.
     """
     check_terminal()
     try:
@@ -68,7 +72,7 @@ def _frame_lines(shown: Series, step: int) -> list[str]:
 
 
 def pasted(output: Output, *, max_bytes: int) -> bytes:
-    """Read a bundle that the user pastes, or that a barcode scanner types.
+    """Read a bundle (data to or from an air-gapped signer) that the user pastes or a barcode scanner types.
 
     Leftover input is discarded, so that it cannot answer a later prompt.
     """

@@ -1,6 +1,4 @@
-"""`assent offline address`, `backup` and `status`, which run on the air-gapped signer without any input from
-outside.
-"""
+"""`assent offline address`, `backup` and `status`: show or export what an air-gapped signer has stored."""
 
 from __future__ import annotations
 
@@ -72,7 +70,10 @@ def backup(call: Call, *, wallet: str, file: Path) -> None:
 @common
 @passphrase_options
 def status(call: Call) -> None:
-    """Show this signer's wallets, how many pre-generated nonces each has left, and the pending policy changes."""
+    """Show this air-gapped signer's wallets and pending policy changes.
+
+    For each wallet, this also shows how many pre-generated signing nonces are left.
+    """
     with open_signer(call.locate(), call.unlock) as signer:
         current = signer.status()
     changes = [change_id.hex() for change_id in current.pending_changes]

@@ -1,4 +1,4 @@
-"""`assent offline sign` and `join`: the air-gapped signer reads a bundle of any kind and writes its answer."""
+"""`assent offline sign` and `join`: on the air-gapped signer, answer data brought from an online device."""
 
 from __future__ import annotations
 
@@ -41,21 +41,29 @@ from cluster.offline.envelope import (
 @click.option(
     "--pool",
     type=click.IntRange(1, MAX_POOL),
-    help="Also pre-generate this many signing nonces (a nonce pool). Read `assent pages "
-    "howto/air-gapped-signer` first.",
+    help=(
+        "Also generate this many signing nonces in advance, for later payments. Read about the risks "
+        "first, in `assent pages howto/air-gapped-signer`."
+    ),
 )
 @click.option(
     "--older",
     is_flag=True,
-    help="Accept the input bundle even if this signer has already processed a more recent bundle.",
+    help=(
+        "Accept a bundle (exported file or QR codes) that is older than one that this signer has already "
+        "processed."
+    ),
 )
 def sign(
     call: Call, *, taking: Taking, giving: Giving, policy: Path | None, pool: int | None, older: bool
 ) -> None:
-    """On the air-gapped signer: verify a bundle from `assent offline export`, ask for approval, and write the answer.
+    """Review and sign a request on the air-gapped signer.
 
-    SOURCE is a bundle file, or images of its QR codes. Without SOURCE, paste the bundle as text. If the command
-    is interrupted, run it again with the same bundle; it returns the same signatures.
+    SOURCE is the bundle (file) from `assent offline export`, or images of its QR codes. Without SOURCE, paste
+    the bundle as text. The command verifies it, asks for your approval, and writes an answer for `assent
+    offline import`.
+
+    If the command is interrupted, run it again with the same bundle; it returns the same signatures.
 
     \b
     Examples:
@@ -74,13 +82,19 @@ def sign(
 @taking_options
 @giving_options
 @click.option(
-    "--kdf-memory", type=int, help="Memory for passphrase hashing, in MiB (default: 256, minimum: 19)."
+    "--kdf-memory",
+    type=int,
+    help=(
+        "Memory that the passphrase hash uses, in MiB. More memory makes guessing slower (default: 256, "
+        "minimum: 19)."
+    ),
 )
 def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) -> None:
-    """Join a new wallet as an air-gapped signer, by exchanging several bundles (files or QR codes).
+    """Join a new wallet as an air-gapped signer.
 
-    Run this command with each bundle, and give each answer to `assent offline import` on the device that ran
-    `assent start`. The signer may be switched off between steps.
+    Joining takes several exchanges with the device that ran `assent start`. Run `assent offline export` there,
+    and give the resulting file or QR images to this command as SOURCE. Carry the answer back to `assent offline
+    import`, which outputs the next file. The signer may be switched off between steps.
     """
     _read_and_answer(call, taking, giving, RunOptions(), kdf_memory)
 

@@ -31,8 +31,9 @@ _PATH = click.Path(path_type=Path)
 
 @dataclass(frozen=True, slots=True)
 class Giving:
-    """The options that say how to output an air-gap bundle. With none set, it goes to a file in the current
-    directory.
+    """The output options for data that crosses the air gap: a file, QR codes, an HTML page or text.
+
+    If none is set, the data goes to a file in the current directory.
     """
 
     out: Path | None = None
@@ -42,31 +43,39 @@ class Giving:
 
 
 def giving_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add `--out`, `--qr`, `--page` and `--text`, which the command receives as one `Giving` named `giving`.
+    """Add the output options `--out`, `--qr`, `--page` and `--text` to an `assent offline` command.
 
-    An unwritable file or an unsuitable terminal raises an error before the command runs.
+    The command receives their values together in its `giving` parameter. An unwritable file or an unsuitable
+    terminal raises an error before the command runs.
     """
 
     @click.option(
         "--out",
         type=_PATH,
         metavar="FILE",
-        help="Write the bundle to this file or folder (default: the current folder).",
+        help="File or folder in which to write the data to carry across the air gap (default: the current folder).",
     )
     @click.option(
         "--qr",
         type=click.Choice(tuple(FORMS), case_sensitive=False),
         is_flag=False,
         flag_value="bbqr",
-        help="Show the bundle as animated QR codes until a key is pressed (default format: bbqr).",
+        help=(
+            "Show the data to carry across the air gap as animated QR codes, until a key is pressed. The "
+            "optional value is the QR format (default: bbqr)."
+        ),
     )
     @click.option(
         "--page",
         type=_PATH,
         metavar="FILE.html",
-        help="Write an HTML page that shows the bundle as QR codes.",
+        help="Write an HTML file that shows the data to carry across the air gap as QR codes.",
     )
-    @click.option("--text", is_flag=True, help="Print the bundle as text that can be pasted.")
+    @click.option(
+        "--text",
+        is_flag=True,
+        help="Print the data to carry across the air gap as text, to paste on the other device.",
+    )
     @wraps(command)
     def wrapped(
         *given: object, out: Path | None, qr: str | None, page: Path | None, text: bool, **options: object
@@ -90,10 +99,12 @@ def giving_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def give(call: Call, giving: Giving, bundle: bytes, default_name: str) -> dict[str, object]:
-    """Write or show a bundle in each requested form. Without `--json`, the text form is printed here.
+    """Output data that must cross the air gap, in each form that the user chose: file, HTML page, text or QR
+    codes.
 
-    Return the JSON fields `size_bytes`, `form`, `qr_version` and `frames` (None if there would be too many),
-    plus `file`, `page` and `text` for the forms that were produced.
+    Return fields for the command's JSON result. `size_bytes`, `form`, `qr_version` and `frames` describe the
+    data and its QR encoding; `frames` is None if the data is too large for QR codes. `file`, `page` and `text`
+    are present if that form was produced. With `--json`, the text is only returned, not printed.
     """
     form, count, frames_text = giving.qr or "bbqr", None, "too large for QR codes"
     with suppress(TooManyFrames):
@@ -130,14 +141,17 @@ def give(call: Call, giving: Giving, bundle: bytes, default_name: str) -> dict[s
 
 @dataclass(frozen=True, slots=True)
 class Taking:
-    """The source of a bundle: files or a camera. With neither, it is read from standard input."""
+    """The input options for data that crosses the air gap: files or a camera. If neither is set, stdin is read."""
 
     sources: tuple[Path, ...] = ()
     camera: str | None = None
 
 
 def taking_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the SOURCE argument and `--camera`, passed to the command as `taking`."""
+    """Add the input argument SOURCE and the option `--camera` to an `assent offline` command.
+
+    The command receives their values together in its `taking` parameter.
+    """
 
     @click.argument("source", nargs=-1, type=click.Path(path_type=Path, allow_dash=True))
     @click.option(
@@ -145,7 +159,10 @@ def taking_options(command: Callable[..., None]) -> Callable[..., None]:
         is_flag=False,
         flag_value="0",
         metavar="[DEVICE]",
-        help="Scan QR codes from this camera (number or path) or video file (default: the first camera).",
+        help=(
+            "Scan QR codes with a camera. DEVICE is a camera's number or path, or a video file (default: the "
+            "first camera)."
+        ),
     )
     @wraps(command)
     def wrapped(*given: object, source: tuple[Path, ...], camera: str | None, **options: object) -> None:
@@ -157,7 +174,7 @@ def taking_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def take(call: Call, taking: Taking) -> bytes:
-    """Read a bundle from files, images, a camera or standard input. The caller verifies its checksum."""
+    """Read data that crossed the air gap, from files, images, a camera or stdin. The caller verifies its checksum."""
     if taking.camera is not None:
         return camera.scan(call.output, taking.camera)
     sources = taking.sources or (STANDARD_INPUT,)

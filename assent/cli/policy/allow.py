@@ -24,7 +24,10 @@ __all__ = ["policy_allow"]
     "--list",
     "list_name",
     default="",
-    help="Name of the policy's payee list to add the payee to (needed only if there are several lists).",
+    help=(
+        "Name of the list in the policy that gets the new payee. Needed only if the policy has several "
+        "payee lists."
+    ),
 )
 @policy_wallet_option
 @click.option(
@@ -40,9 +43,11 @@ def policy_allow(
 ) -> None:
     """Add a payee to the active policy.
 
-    ADDRESS is a Bitcoin address, node:KEY for a Lightning node, or the descriptor of the payee's wallet. Run the
-    command on each node that should sign. While the command waits, it automatically consents to any other node's
-    policy change that only adds the same payee.
+    ADDRESS is a Bitcoin address, node:KEY for a Lightning node, or the descriptor of the payee's wallet. Run
+    the command on each node that should sign payments to this payee.
+
+    Adding a payee loosens the policy, so the command may wait for the other nodes' owners to consent.
+    Meanwhile, it gives your consent to any other node that adds the same payee and changes nothing else.
 
     \b
     Examples:

@@ -1,6 +1,6 @@
-"""`assent policy changes`, `consent` and `cancel`: list and answer pending changes that loosen a policy.
+"""`assent policy changes`, `consent` and `cancel`: list, approve or veto proposals to loosen a node's policy.
 
-On an approver's device, the commands continue in `assent.cli.policy.person_changes`.
+On an approver's device, these commands delegate to `assent.cli.policy.person_changes`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ __all__ = ["CHANGES"]
 @common
 @passphrase_options
 def policy_changes(call: Call) -> None:
-    """List the pending changes that loosen this node's policy, and those that other nodes have announced."""
+    """List pending proposals to loosen a policy, both this node's and other nodes'."""
     datadir = call.locate()
     if _is_approver(datadir):
         from assent.cli.policy.person_changes import show_changes
@@ -43,9 +43,10 @@ def policy_changes(call: Call) -> None:
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 @click.argument("change_id", metavar="CHANGE-ID")
 def policy_consent(call: Call, *, change_id: str, yes: bool) -> None:
-    """Consent to another node's looser policy, as this node's owner or as an approver.
+    """Agree to another node's proposal to loosen its policy.
 
-    CHANGE-ID is at least the first 8 hex digits of an id from `assent policy changes`.
+    Run this on your node or on an approver's device. CHANGE-ID comes from `assent policy changes`. Its first 8
+    hex digits are enough.
     """
     datadir = call.locate()
     if _is_approver(datadir):
@@ -70,8 +71,9 @@ def policy_consent(call: Call, *, change_id: str, yes: bool) -> None:
 def policy_cancel(call: Call, *, change_id: str) -> None:
     """Cancel a pending policy change, immediately and permanently.
 
-    You can cancel this node's own changes, and those of a node whose policy gives you a veto. CHANGE-ID is at least
-    the first 8 hex digits of an id from `assent policy changes`.
+    You can always cancel a change to this node's policy. You can cancel another node's change only if that
+    node's policy gives you a veto. CHANGE-ID comes from `assent policy changes`. Its first 8 hex digits are
+    enough.
     """
     datadir = call.locate()
     if _is_approver(datadir):

@@ -53,10 +53,9 @@ def explain_policy(call: Call, *, file: Path | None, base: Path | None, wallet: 
 
 
 def _prose(sentences: tuple[Sentence, ...], amounts: Callable[[str], str]) -> list[str]:
-    """Return the sentences as wrapped lines, grouped under headings.
+    """Lay out a policy's plain-English explanation as wrapped lines under headings.
 
-    Each sentence is prefixed with the profile's line number that it explains. A sentence about a default has
-    none.
+    The margin shows which line of the policy file each sentence explains. It is blank for default settings.
     """
     rows: list[str] = []
     part = ""
@@ -77,7 +76,8 @@ def _prose(sentences: tuple[Sentence, ...], amounts: Callable[[str], str]) -> li
 def explain_request(call: Call, *, request: str) -> None:
     """Explain this node's verdict on a payment request, rule by rule.
 
-    It also shows what would change the verdict. ID is at least the first 8 hex digits of the request's id.
+    The output also says what would change the verdict. ID is the request's id, as shown by `assent pending`.
+    Its first 8 hex digits are enough.
 
     \b
     Examples:
@@ -98,7 +98,10 @@ def explain_request(call: Call, *, request: str) -> None:
 @base_option
 @click.argument("files", nargs=-1, required=True, type=click.Path(path_type=Path))
 def test_policy(call: Call, *, files: tuple[Path, ...], base: Path | None) -> None:
-    """Run the cases under `tests:` in each of FILES. Exit with code 3 if any case fails."""
+    """Run the test cases that policy files list in their `tests:` section.
+
+    The exit code is 3 if any case fails.
+    """
     facts: list[Facts] = []
     rows: list[str] = []
     failed = total = 0
@@ -149,14 +152,17 @@ def _case_row(file: Path, result: CaseResult) -> str:
 @click.option(
     "--history",
     type=click.Path(path_type=Path),
-    help="JSON file of past payments to replay instead of the node's records (docs/howto/try-a-policy.md).",
+    help=(
+        "Replay the payments in this JSON file instead of the node's own history. `assent pages "
+        "try-a-policy` describes the format."
+    ),
 )
 @click.argument("file", type=click.Path(path_type=Path))
 def simulate_policy(call: Call, *, file: Path, base: Path | None, wallet: str, history: Path | None) -> None:
-    """Replay past requests against the draft profile in FILE, and list those whose verdict would differ.
+    """Show which past requests would get a different verdict under the draft policy in FILE.
 
-    A running node replays its last 500 requests. A stopped node replays all of them, and needs the passphrase
-    to open the wallet.
+    If the node is running, its last 500 requests are replayed. If it is stopped, all requests are replayed, and
+    you need the passphrase.
     """
     if history is not None:
         facts = _simulate_history_file(history, profile_of(read_profile_files(file, base, None), str(file)))
@@ -209,9 +215,10 @@ def _utc_time(at_ms: int) -> str:
 def shadow_policy(
     call: Call, *, file: Path | None, base: Path | None, wallet: str, off: bool, report: bool
 ) -> None:
-    """Evaluate the draft profile in FILE on every new request, alongside the active policy.
+    """Try the draft policy in FILE on new requests, without enforcing it.
 
-    The draft never affects a verdict. It keeps running after a restart, until you give --off.
+    The active policy still decides every request. The node records where the draft would have decided
+    differently; see --report. This continues across restarts, until you run the command with --off.
     """
     if (file is not None) + off + report != 1:
         raise UsageError("give exactly one of FILE (to start), --report or --off", code="conflicting-options")

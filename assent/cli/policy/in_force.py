@@ -43,9 +43,10 @@ def policy() -> None:
 def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> None:
     """Propose the profile in FILE as this node's policy.
 
-    A profile that only tightens the rules becomes active at once. A looser profile first needs the consents and the
-    waiting period (cooldown) that the current policy requires. The node stores a copy, so later edits to FILE have no
-    effect.
+    A policy that only tightens the rules becomes active at once. A looser one must first meet the conditions in
+    the current policy: consent from other owners or approvers, and a waiting period (cooldown).
+
+    The node stores a copy of FILE, so later edits to the file have no effect.
 
     \b
     Examples:
@@ -99,15 +100,18 @@ def policy_show(call: Call, *, wallet: str, budgets: bool) -> None:
 @click.option(
     "--base",
     type=click.Path(path_type=Path),
-    help="File of the base profile that NEW names in `extends: NAME` (default: NAME.yaml next to NEW).",
+    help=(
+        "If the new policy inherits from a parent with `extends: NAME`, read the parent from this file "
+        "(default: NAME.yaml in the new policy's directory)."
+    ),
 )
 @policy_wallet_option
 @click.argument("old", metavar="[OLD]", type=click.Path(path_type=Path))
 @click.argument("new", type=click.Path(path_type=Path), required=False)
 def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, wallet: str) -> None:
-    """Show which rules NEW loosens or tightens compared with OLD.
+    """Compare two policy files, and show which rules the file NEW loosens or tightens.
 
-    With only one file, compare that file with this node's active policy.
+    If you give only one file, it is compared with this node's active policy.
     """
     if new is not None:
         before = profile_of(read_profile_files(old, None, None), str(old))

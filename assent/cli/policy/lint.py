@@ -32,7 +32,10 @@ _FILES = click.argument("files", nargs=-1, required=True, type=click.Path(path_t
 _BASE = click.option(
     "--base",
     type=click.Path(path_type=Path),
-    help="File of the base profile that FILES name in `extends: NAME` (default: NAME.yaml next to each file).",
+    help=(
+        "If a policy inherits from a parent with `extends: NAME`, read the parent from this file "
+        "(default: NAME.yaml in that policy's directory)."
+    ),
 )
 _THRESHOLD = click.option(
     "--threshold",
@@ -44,23 +47,26 @@ _THRESHOLD = click.option(
 _ROLES = click.option(
     "--roles",
     default="",
-    help="Comma-separated node roles, one for each of FILES in order, such as "
-    "home,phone,offline (default: profile names).",
+    help=(
+        "Role of the node that uses each policy file, comma-separated and in the order of the files, such "
+        "as home,phone,offline (default: each policy's name)."
+    ),
 )
 
 
 def read_profiles(files: Sequence[Path], base: Path | None) -> list[Profile]:
-    """Parse profile files. Raise ConfigError, with the file and line, if a profile is invalid.
+    """Parse policy files. Raise ConfigError, with the file and line, if one is invalid.
 
-    For a profile with `extends: NAME`, the base profile is the file `base`, or else NAME.yaml in the same
-    directory.
+    A policy may inherit from a parent with `extends: NAME`. The parent is read from `base` if given, otherwise
+    from NAME.yaml in the policy's directory.
     """
     return [profile_of(read_profile_files(file, base, None, shared_base=True), str(file)) for file in files]
 
 
 def _by_role(profiles: Sequence[Profile], roles: str) -> dict[str, Profile]:
-    """Index the profiles by their nodes' roles. Raise UsageError if the roles are duplicated or do not match
-    the files.
+    """Return a map from node role to profile. `roles` is comma-separated, and defaults to the profiles' names.
+
+    Raise UsageError if a role is repeated, or if the roles do not match the files.
     """
     given = [role.strip() for role in roles.split(",") if role.strip()]
     names = given if len(given) == len(profiles) else [profile.name for profile in profiles]
@@ -98,7 +104,7 @@ def _survey(profiles: dict[str, Profile], threshold: int, stolen: Sequence[str] 
     "--roster",
     "roster_file",
     type=click.Path(path_type=Path),
-    help="Roster file against which to check the names and roles in the profiles.",
+    help="Check that the names and roles used in the policies exist in this roster file.",
 )
 @click.option(
     "--offline",
@@ -158,7 +164,7 @@ def lint(
 
 
 def _wallet(profile: Profile, members: tuple[str, ...], threshold: int) -> WalletFacts | None:
-    """Return a hypothetical wallet of these nodes to lint against, or None if there is only one node."""
+    """Describe an imaginary wallet shared by `members`, for lint checks that need one. Return None for one member."""
     if len(members) == 1:
         return None
     if threshold > len(members):
@@ -218,7 +224,10 @@ def _wrapped(text: str, first: str, rest: str) -> list[str]:
 @click.option(
     "--stolen",
     multiple=True,
-    help="Comma-separated roles of the stolen devices; repeatable (default: each device in turn).",
+    help=(
+        "Compute the worst loss if the nodes with these roles are stolen together, such as home,phone. "
+        "Can be repeated (default: each node on its own)."
+    ),
 )
 @_BASE
 def who_can(
@@ -232,7 +241,7 @@ def who_can(
 ) -> None:
     """Show which nodes can sign which payments, and the worst loss if devices are stolen.
 
-    FILES are the profiles of one wallet, one for each node.
+    Give one policy file for each node of the wallet.
     """
     named = _by_role(read_profiles(files, base), roles)
     survey = _survey(named, threshold, stolen)

@@ -21,7 +21,10 @@ __all__ = ["policy_new"]
 @common
 @click.argument("name")
 @click.option(
-    "--friend", "friends", multiple=True, help="Address that the policy pays without asking; repeatable."
+    "--friend",
+    "friends",
+    multiple=True,
+    help="Address of a trusted payee, which the policy lets the node pay without asking you (repeatable).",
 )
 @click.option(
     "--rescue",
@@ -33,7 +36,10 @@ __all__ = ["policy_new"]
     "lists",
     multiple=True,
     metavar="NAME=ADDRESS",
-    help="Add ADDRESS to the policy's payee list NAME, for lists other than --friend and --rescue; repeatable.",
+    help=(
+        "Add ADDRESS to the payee list called NAME in the policy (repeatable). Use this for lists that "
+        "--friend and --rescue do not fill."
+    ),
 )
 @click.option(
     "--out",
@@ -43,9 +49,10 @@ __all__ = ["policy_new"]
 def policy_new(
     call: Call, *, name: str, friends: tuple[str, ...], rescue: str, lists: tuple[str, ...], out: Path | None
 ) -> None:
-    """Write the built-in policy NAME (home, phone, offline, ...) to a file, with your own addresses.
+    """Create a policy file from a built-in policy, filled in with your own addresses.
 
-    `assent pages` lists the built-in policies. Review the file, then activate it with `assent policy set`.
+    NAME is the built-in policy, such as home, phone or offline; `assent pages` lists them all. Review the file,
+    then activate it with `assent policy set`.
     """
     known = {path.stem: path for path in shipped("configs").glob("*.yaml")}
     if name not in known:

@@ -11,11 +11,16 @@ __all__ = ["base_option", "policy_wallet_option"]
 base_option = click.option(
     "--base",
     type=click.Path(path_type=Path),
-    help="File of the base profile that FILE names in `extends: NAME` (default: NAME.yaml next to FILE).",
+    help=(
+        "If the policy inherits from a parent with `extends: NAME`, read the parent from this file "
+        "(default: NAME.yaml in the policy's directory)."
+    ),
 )
 policy_wallet_option = click.option(
     "--wallet",
     default="",
-    help="Name of the wallet whose policy to use (default: the policy shared by all wallets "
-    "that have none of their own).",
+    help=(
+        "Work on the separate policy of this wallet. By default, the command works on the node's general "
+        "policy, which covers every wallet that has no separate one."
+    ),
 )

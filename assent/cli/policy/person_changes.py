@@ -33,9 +33,9 @@ def show_changes(call: Call) -> None:
 
 
 def answer_change(call: Call, typed_id: str, *, consent: bool, skip_prompt: bool) -> None:
-    """Show a policy change, send the approver's signed consent or cancellation, and print the result.
+    """Send an approver's consent to, or veto of, a node's proposal to loosen its policy.
 
-    Raise an error if the node that proposed the change has not confirmed the reply.
+    The proposal is shown first. Raise an error if that node has not acknowledged the approver's reply.
     """
     prefix = hex_prefix(typed_id, "assent policy changes", "CHANGE-ID")
     with as_person(call) as (connection, roster):

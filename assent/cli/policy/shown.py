@@ -19,7 +19,11 @@ def confirm_consent(call: Call, *, skip: bool) -> None:
 
 
 def change_shown(change: ChangeShown) -> str:
-    """Format a policy change. If another node proposed it, loosened rules come first, so that they are not missed."""
+    """Format a proposed policy change for display.
+
+    For another node's proposal, the rules that become looser are listed first, so that the reader does not miss
+    them.
+    """
     if change.version is None:
         return f"change {change.id}: {change.state}"
     wallet = change.wallet or "every wallet without its own"
