@@ -11,7 +11,7 @@ import click
 from assent._client.cosigners import export_psbt, import_on_client, import_on_node
 from assent._client.psbt_inspection import inspect
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client, client_datadir
+from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile, need_free
 from cluster.errors import UsageError
 from cluster.process.config import read_config
@@ -92,7 +92,7 @@ def export(call: Call, *, file: Path, wallet: str, leaf: str, signers: str, out:
     """
     source, names = PsbtFile.read(file), [name.strip() for name in signers.split(",")] if signers else []
     with _naming_file(file):
-        exported = export_psbt(client_datadir(call), wallet, source.psbt, leaf, names, call.output.report)
+        exported = export_psbt(call.locate("client"), wallet, source.psbt, leaf, names, call.output.report)
     target = out or source.beside("export")
     source.write(target, exported.psbt)
     call.output.give(

@@ -7,7 +7,7 @@ from assent._client.offline_payments import find_payment
 from assent._client.payment import settle
 from assent._client.state import synced_wallet
 from assent.cli.call import Call
-from assent.cli.client import as_client, client_datadir
+from assent.cli.client import as_client
 from assent.cli.money.results import payment_printer
 from assent.events import Level
 
@@ -18,7 +18,7 @@ def finish_payment(call: Call, signed: SignedByOffline) -> None:
     If the payment was started on this device and is still unfinished, fetch its signatures again, verify them,
     and broadcast it. Otherwise only print the transaction.
     """
-    match = find_payment(client_datadir(call), signed.wallet_id, signed.txid)
+    match = find_payment(call.locate("client"), signed.wallet_id, signed.txid)
     if match is None:
         call.output.talk(
             "signed; repeat the command that requested it, to verify it and continue", Level.APPROVAL
