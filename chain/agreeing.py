@@ -9,7 +9,10 @@ from chain.source import ChainFault, ChainTx, Disagreement, NoEvidence, NotTaken
 
 
 def _merged(versions: Sequence[Sequence[ChainTx]]) -> tuple[ChainTx, ...]:
-    """Merge the backends' transactions for one block, taking order and witnesses from a full block if there is one."""
+    """Merge the transaction lists that different backends returned for one block.
+
+    The longest list, which is the full block if any backend sent it, decides the order and the witnesses.
+    """
     merged: dict[bytes, ChainTx] = {}
     for version in sorted(versions, key=len, reverse=True):
         for tx in version:
@@ -19,7 +22,7 @@ def _merged(versions: Sequence[Sequence[ChainTx]]) -> tuple[ChainTx, ...]:
 
 
 class CrossChecked:
-    """A chain backend that queries several backends and requires them to agree. Each has its own block header file."""
+    """A chain backend that sends each query to several backends and raises Disagreement if their answers differ."""
 
     def __init__(self, sources: Sequence[Source]) -> None:
         self._sources = sources
@@ -35,7 +38,10 @@ class CrossChecked:
         return max(source.first for source in self._sources)
 
     def follow(self) -> Tip:
-        """Sync every backend and return the newest block that all have. Raise Disagreement if its hash differs."""
+        """Sync every backend, and return the newest block that all of them have reached.
+
+        Raise Disagreement if they report different hashes for that block.
+        """
         common_tip = min((source.follow() for source in self._sources), key=lambda tip: tip.height)
         if any(source.block_at(common_tip.height) != common_tip.hash for source in self._sources):
             raise Disagreement(f"{self.where} do not agree about block {common_tip.height}")
@@ -46,7 +52,7 @@ class CrossChecked:
         return self._sources[0].block_at(height)
 
     def hash_at(self, height: int) -> bytes:
-        """Return a digest that changes whenever any backend's view of the block at `height` changes."""
+        """Return a digest of what all backends report for block `height`. If it changes, rescan that block."""
         digests = [source.hash_at(height) for source in self._sources]
         return double_sha256(b"".join(digests)) if all(digests) else b""
 
@@ -61,7 +67,10 @@ class CrossChecked:
     def blocks(
         self, scripts: Sequence[bytes], first: int, last: int
     ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
-        """Yield each block's merged transactions. Raise Disagreement if backends differ on payments to `scripts`."""
+        """Yield (height, transactions) for each block from `first` to `last` that may involve `scripts`.
+
+        Raise Disagreement if one backend reports a payment to `scripts` that another backend omits.
+        """
         wanted, rechecked_at = set(scripts), None
         while True:
             for height, versions in self._side_by_side(scripts, first, last):
@@ -91,7 +100,7 @@ class CrossChecked:
             ]
 
     def _disputed(self, height: int, versions: Sequence[Sequence[ChainTx]], wanted: set[bytes]) -> set[bytes]:
-        """Return the wanted scripts that are paid in some versions of a block, and not in all."""
+        """Return the `wanted` scripts for which one backend reports a payment in this block and another does not."""
         if any(getattr(source, "stored_from", 0) > height for source in self._sources):
             return set()  # a pruned node knows only what is unspent
         paid = [
@@ -129,7 +138,7 @@ class CrossChecked:
         return self._sources[0].rate()
 
     def least_rate_kvb(self) -> int:
-        """Return the lowest minimum fee rate (sat/kvB) that any backend reports, or 0 if none does."""
+        """Return the lowest fee rate (sat/kvB) that at least one backend accepts, or 0 if none reports a minimum."""
         return min(filter(None, (source.least_rate_kvb() for source in self._sources)), default=0)
 
     def warnings(self) -> Sequence[str]:

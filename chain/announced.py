@@ -22,7 +22,10 @@ _WAIT_S = 30.0
 
 
 class Announcements:
-    """A separate P2P connection for transaction announcements. The connection that fetches blocks discards them."""
+    """A P2P connection on which a Bitcoin node announces new mempool transactions.
+
+    It is separate from the connection that fetches blocks, which ignores such announcements.
+    """
 
     def __init__(self, network: Network, addresses: Iterable[Address], connector: Connector) -> None:
         """Connect to the first node that relays transactions. Raise ChainFault if there is none."""

@@ -1,7 +1,8 @@
-"""Parse a block from an untrusted peer, and verify its transactions against its header.
+"""Parses a block from an untrusted peer, and verifies that its transactions match its header.
 
-This is not block validation: scripts, fees and signature operations are left to the proof of work. btclib checks more
-of a block, takes over ten times as long, and accepts a block whose witnesses were all removed.
+Scripts, fees and signature operation counts are not checked. We rely on the header's proof of work for those.
+btclib's block parser is not used: it checks more, but is over ten times slower and accepts a block stripped of
+its witnesses.
 """
 
 from __future__ import annotations
@@ -29,10 +30,9 @@ _read_output = struct.Struct("<QB").unpack_from
 
 
 def transactions(block: bytes, block_hash: bytes) -> tuple[ChainTx, ...]:
-    """Return the transactions of the block with this hash (in display order), with their witnesses.
+    """Parse the raw `block` and return its transactions, including their witnesses.
 
-    Raises:
-        ValueError: The bytes are not exactly that block, or the block is malformed.
+    Raise ValueError if the block is malformed or does not match `block_hash` (in display byte order).
     """
     if _hash256(block[:_HEADER_BYTES])[::-1] != block_hash:
         raise ValueError("not the block that was requested")
@@ -73,7 +73,10 @@ def _parse_transactions(block: bytes) -> tuple[list[ChainTx], int]:
 
 
 def _parse_transaction(block: bytes, start: int) -> tuple[ChainTx, int]:
-    """Return the transaction at `start` and its size without witnesses, checked as in Core's `CheckTransaction`."""
+    """Parse the transaction at byte offset `start`, and return it with its size excluding witnesses.
+
+    Raise ValueError if it fails the basic checks of Bitcoin Core's `CheckTransaction`.
+    """
     has_witness = block[start + 4] == 0 and block[start + 5] == 1
     inputs_at = start + (6 if has_witness else 4)
     spends, outputs_at = _parse_inputs(block, inputs_at)
@@ -141,7 +144,10 @@ def _skip_witnesses(block: bytes, start: int, inputs: int) -> int:
 
 
 def _read_count(block: bytes, at: int, item_bytes: int = 1) -> tuple[int, int]:
-    """Return the compact size at `at` and the offset after it. `item_bytes` is the least size of one counted item."""
+    """Read the CompactSize item count at offset `at`, and return (count, next offset).
+
+    `item_bytes` is the minimum size of one item. It is used to reject a count that cannot fit in the block.
+    """
     count = block[at]
     if count < 0xFD:
         return count, at + 1

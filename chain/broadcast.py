@@ -101,12 +101,14 @@ class _Offer:
 def broadcast(
     raw: bytes, addresses: Iterable[Address], connect: Callable[[Address], PeerConnection], reporter: Reporter
 ) -> None:
-    """Send a transaction to two peers, and return once one of them serves or announces it.
+    """Broadcast a transaction to two peers, and return once either shows that it accepted the transaction.
+
+    A peer shows this by announcing the transaction or by sending it back on request.
 
     Raises:
-        NotTaken: every peer rejected it, with a reason.
-        NoEvidence: a peer received it, but none showed that it was accepted.
-        ChainFault: it could not be sent to any peer.
+        NotTaken: every peer rejected the transaction, with a reason.
+        NoEvidence: the transaction was sent, but no peer showed that it was accepted.
+        ChainFault: the transaction could not be sent to any peer.
     """
     tx, offers, skipped = Tx.parse(raw), list[_Offer](), list[str]()
     with ExitStack() as stack:
@@ -150,7 +152,10 @@ def _await_evidence(offers: Sequence[_Offer], reporter: Reporter) -> _Offer | No
 
 
 def _await_delivery(offers: Sequence[_Offer]) -> None:
-    """Wait for the other peers to process the transaction, since the peer that served it may not relay it."""
+    """Give the remaining peers a few seconds to process the transaction before we disconnect.
+
+    One peer has already accepted the transaction, but that peer might not relay it.
+    """
     end = time.monotonic() + _DELIVERY_WAIT_S
     for offer in offers:
         while offer.outcome is None and not offer.has_answered and time.monotonic() < end:

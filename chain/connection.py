@@ -66,10 +66,10 @@ def parse_peer_address(text: str, network: Network) -> Address:
 
 
 class PeerConnection:
-    """A P2P connection that has completed the version handshake. It never reconnects by itself.
+    """A connection to one Bitcoin node over the P2P protocol. It never reconnects by itself.
 
-    Bitcoin Core ignores messages sent without a handshake. With `relay`, the peer announces and serves
-    unconfirmed transactions.
+    The constructor performs the version handshake, without which Bitcoin Core ignores all messages. Pass
+    `relay=True` to have the node announce and serve unconfirmed transactions.
     """
 
     def __init__(
@@ -129,7 +129,7 @@ class PeerConnection:
 
     @property
     def takes_no_transactions(self) -> str:
-        """The reason that the peer would drop every transaction, or "" if it accepts them."""
+        """A message that says why this peer accepts no transactions (such as blocksonly), or "" if it does."""
         if self._version.relay is False:
             return f"{self.where} takes no transactions (relay=0, as with Bitcoin Core's blocksonly)"
         if self.fee_filter_kvb >= _SYNCING_FILTER_KVB:

@@ -178,7 +178,10 @@ class Core(Server):
     def blocks(
         self, scripts: Sequence[bytes], first: int, last: int
     ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
-        """Yield (height, transactions) for blocks that may involve `scripts`. A pruned block gives only its UTXOs."""
+        """Yield (height, transactions) for each block from `first` to `last` that may involve `scripts`.
+
+        If the node has pruned a block, only the block's still unspent outputs to `scripts` are reported.
+        """
         for start in range(first, last + 1, _FILTERS_AT_ONCE):
             heights = range(start, min(start + _FILTERS_AT_ONCE, last + 1))
             filters = self._filters.get(heights, self._header_store.hash_at, self._fetch_filters)
@@ -214,7 +217,10 @@ class Core(Server):
             return transactions(bytes.fromhex(reply), block_hash)
 
     def _unspent(self, scripts: Sequence[bytes]) -> Mapping[int, Sequence[ChainTx]]:
-        """Return the UTXOs of `scripts` by height, from the UTXO set, which a pruned node keeps in full."""
+        """Return the unspent outputs of `scripts` as stand-in transactions, grouped by block height.
+
+        This searches the UTXO set, so it also finds outputs in blocks that the node has pruned.
+        """
         new = [script for script in scripts if script not in self._searched]
         if new:
             self._reporter.warn(

@@ -25,7 +25,10 @@ class PublicPeers:
         self._file, self._network, self._connector = file, network, connector
 
     def __iter__(self) -> Iterator[Address]:
-        """Yield stored peers and new ones from DNS seeds in turn, so that two colluding peers are not kept for ever."""
+        """Yield peer addresses, alternating between stored peers and new ones from the DNS seeds.
+
+        Using only stored peers would let two colluding peers remain our only sources for ever.
+        """
         new = seed_addresses(self._network, self._connector)
         for host, port in self._run("SELECT host, port FROM peer ORDER BY rowid DESC"):
             yield host, port
@@ -34,7 +37,7 @@ class PublicPeers:
         yield from new
 
     def store(self, address: Address) -> None:
-        """Store the address of a peer whose view of the chain matched a second peer's."""
+        """Store a peer's address for later runs. Call this once another peer has confirmed its chain data."""
         if not is_seed_name(address[0]):
             self._run("REPLACE INTO peer VALUES (?, ?)", *address)
             newest = "SELECT rowid FROM peer ORDER BY rowid DESC LIMIT ?"
@@ -54,7 +57,10 @@ class PublicPeers:
 
 
 def is_seed_name(host: str) -> bool:
-    """Return True if `host` is a DNS seed's name, which a proxy resolves to a different node each time."""
+    """Return True if `host` is a DNS seed's host name rather than an IP address.
+
+    With a proxy we connect to the seed's name itself, and reach a different Bitcoin node each time.
+    """
     return _ip(host) is None
 
 

@@ -103,7 +103,7 @@ class Electrum(Server):
         return [entry for entry in self._histories.subscribed() if entry[0] > 0]
 
     def recheck(self, scripts: Iterable[bytes]) -> None:
-        """Mark the cached histories of `scripts` as stale, because the server's change notification may be late."""
+        """Make the next query refetch the transaction history of `scripts`, in case the cached copy is outdated."""
         for script in scripts:
             self._histories.changed(script_hash(script))
 
@@ -163,10 +163,13 @@ class Electrum(Server):
             return max(0.0, float(reply) * _SATS_KVB)
 
     def least_rate_kvb(self) -> int:
-        """Return 0 (unknown). No minimum is needed, because an Electrum server reports why it rejects a transaction."""
+        """Return 0, meaning that the server's minimum fee rate is unknown.
+
+        If a transaction pays too little, an Electrum server says so when it rejects the broadcast.
+        """
         return 0
 
     def close(self) -> None:
-        """Close the connection and the file."""
+        """Close the connection to the server and the local block header database."""
         self._session.close()
         super().close()

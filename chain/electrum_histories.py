@@ -25,7 +25,11 @@ def script_hash(script: bytes) -> str:
 
 
 class Histories:
-    """A cache of each script's transaction list from an Electrum server. Unsubscribed scripts are polled per block."""
+    """A cache of the transaction history that an Electrum server reports for each output script.
+
+    A subscribed script is refetched when the server reports a change. Other scripts are refetched at every
+    block.
+    """
 
     def __init__(self, session: Session, reporter: Reporter) -> None:
         self._session, self._reporter = session, reporter
@@ -40,7 +44,11 @@ class Histories:
             self._stale.add(key)
 
     def new_block(self, *, reorganised: bool) -> None:
-        """Mark the histories that a new block probably changed as stale, without waiting for server notifications."""
+        """Mark for refetching the script histories that a new block may have changed.
+
+        These are the histories without a subscription, those with an unconfirmed transaction and, after a
+        reorg, all non-empty ones. Waiting for the server's notification instead could miss a late one.
+        """
         self._stale.update(self._polled)
         for key, history in self._known.items():
             if any(reorganised or height <= 0 for height, _ in history):

@@ -46,10 +46,10 @@ class Session:
         self._first_id = self._ids_used = 0
 
     def ask(self, calls: Sequence[Call], *, nudge: bool = True) -> list[Any]:
-        """Send all calls at once and return their results, with an `ErrorReply` for each that failed.
+        """Send a batch of JSON-RPC calls and return their results. A failed call's result is an `ErrorReply`.
 
-        With `nudge`, filler requests make the server flush replies that it is buffering. They count against its
-        rate limit, so pass `nudge=False` for a request that is repeated for hours.
+        Some servers delay small replies. With `nudge`, extra dummy requests make the server send them at once.
+        Dummy requests count against the server's rate limit, so pass `nudge=False` when polling for hours.
         """
         self._first_id += self._ids_used
         self._ids_used = len(calls) + 1

@@ -9,7 +9,10 @@ _MOST_BYTES = 64 * 1024 * 1024
 
 
 class FilterCache:
-    """An in-memory cache of recently fetched block filters. Its keys depend on the block hash, so reorgs are safe."""
+    """An in-memory cache of recently fetched BIP 158 block filters.
+
+    Entries are keyed by block hash rather than by height, so a reorg cannot return an outdated filter.
+    """
 
     def __init__(self) -> None:
         self._filters: dict[bytes, bytes] = {}
@@ -33,7 +36,7 @@ class FilterCache:
         return [data for data in filters if data is not None]
 
     def expire(self, tip_hash: bytes) -> None:
-        """Empty the cache if the chain tip has changed, because the scan that needed the filters is then over."""
+        """Empty the cache if the chain tip has changed since the last call. Filters are reused only within a sync."""
         if tip_hash != self._tip:
             self._filters, self._size, self._tip = {}, 0, tip_hash
 

@@ -51,7 +51,11 @@ def _decode(count: int, encoded: bytes) -> Iterator[int]:
 
 
 class _BinaryQuotients(dict[str, str]):
-    """A cache that converts Golomb-Rice quotients from unary to binary. A filter has only about 15 distinct ones."""
+    """A lookup table that speeds up BIP 158 decoding by mapping a unary bit string to the same number in
+    binary.
+
+    It is filled on demand. One filter has only about 15 distinct unary values (Golomb-Rice quotients).
+    """
 
     def __missing__(self, unary: str) -> str:
         if len(unary) >> _QUOTIENT_BITS:

@@ -1,4 +1,4 @@
-"""Base classes for chain backends: queries on the local header store, and header sync by height."""
+"""Base classes for chain backends that keep a local, verified copy of the block headers."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class HeaderBackend:
         return ()
 
     def recheck(self, scripts: Iterable[bytes]) -> None:
-        """Do nothing: only an Electrum server's answers are cached by script."""
+        """Do nothing. The Electrum backend overrides this to discard its cached transaction history of `scripts`."""
 
     def close(self) -> None:
         """Close the header store. Safe to call repeatedly."""
@@ -65,14 +65,21 @@ class HeaderBackend:
 
 
 class Server(HeaderBackend):
-    """A base class for chain backends with one server, whose headers are fetched by height and checked for work."""
+    """A base class for backends that use a single server: Bitcoin Core's RPC or an Electrum server.
+
+    It downloads the server's block headers and verifies their proof of work.
+    """
 
     def __init__(self, file: Path, network: Network, where: str, reporter: Reporter) -> None:
         super().__init__(file, network, reporter)
         self.where = where
 
     def hash_at(self, height: int) -> bytes:
-        """Return a digest of the block hash and the backend type, so that changing the type forces a rescan."""
+        """Return the digest that a wallet stores to mark block `height` as scanned, or b"" if the block is
+        unknown.
+
+        The digest covers the block hash and the backend's type, so switching to another type forces a rescan.
+        """
         block_hash = self._header_store.hash_at(height)
         return block_hash and double_sha256(block_hash + type(self).__name__.encode())
 

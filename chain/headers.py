@@ -34,7 +34,10 @@ _AHEAD_S = 2 * 3_600
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """A checkpoint: the last block of a difficulty period, and the compact target of the next block."""
+    """A checkpoint from which block headers are synced instead of from the genesis block.
+
+    It is the last block of a difficulty period. `next_bits` is the nBits value that the next block must have.
+    """
 
     height: int
     hash: bytes
@@ -200,7 +203,7 @@ class Headers:
         return rows
 
     def _check_context(self, header: BlockHeader, height: int) -> None:
-        """Raise ChainFault unless the header's difficulty and timestamp are valid for a parent at `height`."""
+        """Raise ChainFault if the header's difficulty or timestamp breaks consensus. `height` is its parent's."""
         if self._start is not None and height == self._start.height:
             if header.bits != self._start.next_bits:
                 raise ChainFault("received a header with the wrong difficulty")
@@ -236,7 +239,10 @@ class Headers:
         return None if row is None or row[0] is None else bytes(row[0])
 
     def filter_headers_match(self, first: int, heads: Sequence[bytes]) -> bool:
-        """Return True unless `heads`, the filter headers at `first - 1` and `first`, contradict the stored ones."""
+        """Return True if two received BIP 157 filter headers agree with the stored ones, where any are stored.
+
+        `heads` holds the filter headers of the blocks at heights `first - 1` and `first`.
+        """
         before = self.filter_header(first - 1) if first else bytes(32)
         return before in {None, heads[0]} and self.filter_header(first) in {None, heads[1]}
 

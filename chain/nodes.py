@@ -107,7 +107,11 @@ class Nodes(HeaderBackend):
         return [*pruned, *(peer.takes_no_transactions for peer in connections if peer.takes_no_transactions)]
 
     def hash_at(self, height: int) -> bytes:
-        """Return a digest of the block hash and filter header at `height`, or b"" if the block is unknown."""
+        """Return the digest that a wallet stores to mark block `height` as scanned, or b"" if the block is
+        unknown.
+
+        The digest covers the block hash and the filter header, so a corrected filter forces a rescan.
+        """
         block_hash = self._header_store.hash_at(height)
         return block_hash and double_sha256(block_hash + (self._header_store.filter_header(height) or b""))
 
@@ -135,7 +139,10 @@ class Nodes(HeaderBackend):
             raise _PeerDropped from None
 
     def _common_height(self, connections: Sequence[PeerConnection]) -> int:
-        """Return the highest best-chain height that all these peers have. A peer that lags too far is dropped."""
+        """Sync headers from each peer, and return the height of the newest block that all of them have.
+
+        Raise _PeerDropped after disconnecting a peer that fails or is too far behind.
+        """
         newest = dict[PeerConnection, bytes]()
         for peer in connections:
             with self._dropping_on_fault(peer):
@@ -161,10 +168,11 @@ class Nodes(HeaderBackend):
             raise ChainFault(f"{peer.where}: it is {lag} blocks behind")
 
     def _sync_headers(self, peer: PeerConnection) -> bytes:
-        """Store a peer's new headers. Return the hash of its newest block on the best chain, or b"" if unknown.
+        """Download a peer's new headers, and return the hash of the newest best-chain block that the peer has.
 
-        A peer sends no headers if the locator contains its tip, which would not reveal that tip. So the locator
-        starts one block below our tip and, if the reply is empty, further down.
+        Return b"" if that block cannot be determined. A peer with nothing new would send an empty reply, which
+        does not reveal its tip. So we ask from one block below our own tip, and from further down if the reply
+        is empty.
         """
         for depth in (1, _MAX_LAG + 1):
             locator = self._header_store.locator(depth)
@@ -311,7 +319,10 @@ class Nodes(HeaderBackend):
     # Fees and broadcast.
 
     def rate(self) -> float:
-        """Estimate the fee rate (sat/vB): the median over recent blocks, or the peers' minimum (capped) if higher."""
+        """Estimate the fee rate (sat/vB) as the median of the average rates paid in recent blocks.
+
+        The estimate is raised to the peers' minimum relay rate, but only up to a cap, because peers could lie.
+        """
         tip = min(self._tips.values(), default=self._header_store.height)
         heights, rates = range(max(self.first, tip - _FEE_SAMPLE_BLOCKS + 1), tip + 1), []
         for height, (coinbase, *others) in self._fetch_blocks(heights) if heights else ():

@@ -18,10 +18,10 @@ _NO_FILTERS = "serves no block filters (Bitcoin Core: blockfilterindex=1, peerbl
 
 
 class Peers:
-    """The open peer connections, and the addresses that can replace them.
+    """A pool of connections to Bitcoin nodes that replaces failed peers from a list of addresses.
 
-    Between calls to `new_round`, each address is tried once, and once more after a lost connection. A loop that
-    drops a peer and retries therefore always terminates.
+    Each address is tried once, or twice if its connection was lost, until `new_round` resets the attempts. A
+    retry loop therefore always runs out of addresses and ends.
     """
 
     def __init__(
@@ -122,10 +122,10 @@ class Peers:
     def first_answer(
         self, ask: Callable[[PeerConnection], _Answer], lacks: Callable[[PeerConnection], str]
     ) -> _Answer:
-        """Return `ask(peer)` from the first peer that succeeds, dropping those that fail.
+        """Call `ask(peer)` on one peer after another, and return the first successful result.
 
-        Use this only for data that `ask` can verify. A peer is skipped if `lacks(peer)` returns a reason why it
-        cannot have the data, rather than "".
+        Peers that fail are disconnected. The result is not cross-checked, so `ask` must verify it.
+        `lacks(peer)` returns the reason to skip a peer that cannot have the data, or "" to ask that peer.
         """
         while (peer := self._next_capable(lacks)) is not None:
             try:

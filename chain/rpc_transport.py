@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def transport_for(url: str, connector: Connector) -> HttpTransport:
-    """Return the HTTP transport for `url`: through the SOCKS5 proxy if its host needs that, else the RPC library's."""
+    """Return the function that sends HTTP requests to the RPC server at `url`, via the SOCKS5 proxy if needed."""
     from bitcoin_core_rpc import DEFAULT_MAX_BODY_SIZE, urlopen_transport
 
     parts = urlsplit(url)

@@ -129,9 +129,10 @@ class Source(Protocol):
         """Return the hash of the block at `height` in display order, or empty bytes if it is unknown."""
 
     def hash_at(self, height: int) -> bytes:
-        """Return a digest that changes if the block at `height`, or the backend's view of its contents, changes.
+        """Return the digest that a wallet stores to mark block `height` as scanned.
 
-        The result is empty for a height above the tip or below the backend's first block.
+        The digest changes after a reorg, or if the backend may now report other transactions for the block. The
+        block must then be rescanned. The result is b"" for a height above the tip or below `first`.
         """
 
     @property
@@ -142,7 +143,10 @@ class Source(Protocol):
         """Return the timestamp (Unix seconds) of the block at `height`."""
 
     def height_at(self, time_s: int) -> int:
-        """Return the first height whose block may have been mined after `time_s`, and at least `first`."""
+        """Return the height at which to start scanning for transactions made after the Unix time `time_s`.
+
+        The result is never below `first`, the lowest height that this backend can scan.
+        """
 
     def blocks(
         self, scripts: Sequence[bytes], first: int, last: int

@@ -17,7 +17,11 @@ _WAIT_S = 10.0
 
 
 class TextConnection:
-    """A line-based TCP or TLS connection. A certificate must hash to `pinned` (SHA-256) if set, else be CA-signed."""
+    """A TCP or TLS connection that exchanges newline-terminated messages, as the Electrum protocol does.
+
+    If `pinned` is set, it must be the SHA-256 of the server's TLS certificate. Otherwise a CA must have signed
+    the certificate.
+    """
 
     def __init__(
         self, host: str, port: int, *, secure: bool, pinned: bytes = b"", connector: Connector = DIRECT

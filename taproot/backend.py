@@ -12,13 +12,10 @@ class BackendMissing(RuntimeError):
 
 
 def require_c_backend() -> None:
-    """Make btclib use libsecp256k1 from here on, with no fallback, or refuse to run.
+    """Make btclib use the C library libsecp256k1 for the whole process, and never fall back to pure Python.
 
-    Process-wide and safe to repeat. Afterwards a call that the bindings decline raises instead of falling back.
-
-    Raises:
-        BackendMissing: the bindings are absent, refused by the environment, or give a wrong answer; or wally
-            cannot compute with secp256k1.
+    Raise BackendMissing if libsecp256k1 or wallycore is missing, disabled or gives a wrong result. Repeated
+    calls are harmless. Afterwards, btclib raises an error for any operation that libsecp256k1 cannot do.
     """
     # Import the PSBT parser now, so that the first request does not pay for it.
     from btclib_wallet import psbt as _psbt  # noqa: F401

@@ -149,16 +149,10 @@ def build_refund(
 def name_places(
     psbt: bytes, wallet: PublicWallet, *, next_receive: int = 0, next_change: int = 0, further: int = 0
 ) -> tuple[bytes, int]:
-    """Add the wallet's derivation path to each input that lacks one, since nodes search only a limited range.
+    """Add derivation paths to the PSBT inputs that lack one, so that nodes can recognise them as the wallet's.
 
-    Args:
-        further: number of addresses to search beyond the gap limit. Thousands take seconds.
-
-    Returns:
-        The PSBT (unchanged if nothing was added) and the number of inputs whose path was not found.
-
-    Raises:
-        PsbtRefused: the PSBT cannot be parsed.
+    Return the PSBT and the number of inputs whose path was not found. `further` is how many addresses to search
+    beyond the gap limit; thousands take seconds. Raise PsbtRefused if the PSBT cannot be parsed.
     """
     if all(any(key[:1] == _TAP_DERIVATION for key in fields) for fields in read_frame(psbt).inputs):
         return psbt, 0

@@ -1,4 +1,4 @@
-"""Coin selection, fees and change, sized so that the fee rate is met whichever quorum signs."""
+"""Selects coins and computes the fee and change. Fees assume the largest witness that the signers could produce."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class NotEnough(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Draft:
-    """An unsigned transaction, ready for signing. `vsize` is its largest possible size, whichever signers sign."""
+    """An unsigned PSBT with its selected coins, fee and change. `vsize` is an upper bound on its signed size."""
 
     psbt: bytes
     coins: tuple[Coin, ...]
@@ -192,7 +192,7 @@ def _select(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) ->
 
 
 def _largest_first(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Sequence[Coin]:
-    """Return the largest coins that together cover the payments and fee, or all coins worth spending if too few."""
+    """Select coins, largest first, until they cover the payments and fee. The result may still fall short."""
     selected: list[Coin] = []
     scripts = [item.script for item in payments]
     surplus_sats = -sum(item.amount_sats for item in payments)

@@ -1,8 +1,8 @@
-"""PSBT fields for external cosigners: script paths (BIP 371) and MuSig2 rounds (BIP 373).
+"""Reads and writes the PSBT fields that external signers use: script paths (BIP 371) and MuSig2 (BIP 373).
 
-As in Bitcoin Core, nonces and partial signatures are indexed by the signing key: the aggregate key after
-derivation and TapTweak, or the key as it appears in the leaf. The participant list is indexed by the underived
-aggregate key. Unknown fields written by other programs are preserved.
+MuSig2 fields are keyed as in Bitcoin Core. The participant list uses the aggregate key before derivation.
+Nonces and partial signatures use the key that finally signs: the tweaked output key, or the key in the leaf.
+Unknown fields are preserved.
 """
 
 from __future__ import annotations
@@ -100,7 +100,7 @@ def _participants(key: WalletKey) -> list[bytes]:
 def _derivations(
     key: WalletKey, path: WalletPath, hashes: list[bytes]
 ) -> dict[bytes, tuple[list[bytes], BIP32KeyOrigin]]:
-    """Return the TAP_BIP32_DERIVATION entries for `key` at `path`, and for its participants if it is an aggregate."""
+    """Return the BIP 371 key origin fields for the child of `key` at `path` and for any MuSig2 participants in it."""
     from btclib_wallet.bip32 import BIP32KeyOrigin
 
     fingerprint, prefix = key.key.origin
@@ -113,7 +113,7 @@ def _derivations(
 
 
 def signing_key(key: WalletKey, path: WalletPath, wallet: PublicWallet, leaf: Leaf | None) -> bytes:
-    """Return the derived aggregate key (33 bytes) under which BIP 373 fields for the address at `path` are stored."""
+    """Return the MuSig2 key (33 bytes) that signs for the address at `path`. BIP 373 fields are keyed by it."""
     return wallet.tweaked(path).plain() if leaf is None else key.child(path)[0].to_bytes()
 
 
@@ -138,7 +138,7 @@ def read_contributions(
 def read_ways(
     psbt: bytes, wallet: PublicWallet, spend: Spend, ways: Sequence[Way]
 ) -> tuple[tuple[Contribution, ...], ...]:
-    """Return the MuSig2 nonces and partial signatures in a PSBT for each spend path in `ways`, parsing it once."""
+    """Return the result of `read_contributions` for each (aggregate key, leaf) in `ways`, parsing the PSBT once."""
     document = _parse(psbt)
     if len(document.inputs) != len(spend.inputs):
         raise PsbtRefused("musig2-fields", "psbt", "the PSBT's inputs do not match the requested transaction")
@@ -167,7 +167,7 @@ def _has_contributions(document: Psbt, wallet: PublicWallet, spend: Spend, way: 
 
 
 def _suffix(wallet: PublicWallet, coin: SpendInput, key: WalletKey, leaf: Leaf | None) -> bytes:
-    """Return the bytes that follow the participant's key in a BIP 373 field key: the signing key and any leaf hash."""
+    """Return the end of an input's BIP 373 field keys: the aggregate signing key, then the leaf hash if any."""
     path = _path(coin)
     return signing_key(key, path, wallet, leaf) + (b"" if leaf is None else wallet.leaf_at(path, leaf).hash)
 
@@ -181,7 +181,7 @@ class _Round:
 
 
 def _collect(psbt_in: PsbtIn, index: int, key: WalletKey, suffix: bytes, collected: _Round) -> None:
-    """Collect one input's nonces and partial signatures. Refuse at the first missing nonce, to bound the work."""
+    """Add one input's MuSig2 nonces and partial signatures to `collected`. Raise PsbtRefused if a nonce is missing."""
     listed = psbt_in.musig2_participant_pub_keys.get(key.key.public_key)
     if listed is not None and list(listed) != _participants(key):
         raise PsbtRefused(
@@ -262,10 +262,9 @@ def write_contributions(
 def read_script_signatures(
     psbt: bytes, spend: Spend, tasks: Sequence[SigningTask]
 ) -> tuple[dict[bytes, bytes], ...]:
-    """Return each input's valid script-path signatures (64 bytes), by x-only key.
+    """Return {x-only key: 64-byte signature} for each PSBT input, keeping only valid script-path signatures.
 
-    Args:
-        tasks: the signing tasks for the leaf.
+    `tasks` gives each input's sighash and script leaf.
     """
     document = _parse(psbt)
     return tuple(
@@ -307,13 +306,11 @@ def write_script_signatures(
 
 
 def read_signatures(psbt: bytes, tasks: Sequence[SigningTask]) -> tuple[tuple[bytes, ...], ...] | None:
-    """Return every input's complete signatures in the form that `finish` takes, or None if any are missing.
+    """Extract each input's finished signatures from a PSBT, without verifying them. Return None if any are
+    missing.
 
-    The last signer may already have aggregated the signatures or finalised the witness. Nothing is verified
-    here.
-
-    Raises:
-        PsbtRefused: the PSBT cannot be parsed.
+    They are read from the signature fields or from a finalised witness. Pass the result to `finish`. Raise
+    PsbtRefused if the PSBT cannot be parsed.
     """
     inputs = _parse(psbt).inputs
     per_input = [_complete_signatures(item, task) for item, task in zip(inputs, tasks, strict=False)]

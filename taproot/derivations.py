@@ -18,10 +18,11 @@ if TYPE_CHECKING:
 
 
 def claimed_path(wallet: PublicWallet, origins: Origins, where: str) -> WalletPath | None:
-    """Return the wallet path that the derivation fields claim, after verifying it, or None if they claim none.
+    """Return the wallet address path that a PSBT input's or output's key origins name, or None if they name
+    none.
 
-    Raises:
-        PsbtRefused: an entry that refers to this wallet is wrong, or two entries disagree.
+    Raise PsbtRefused if an origin does not match the key that the wallet derives, or two name different
+    addresses.
     """
     paths: set[tuple[WalletPath, tuple[bytes, ...]]] = set()
     for key, (leaves, origin) in origins.items():
@@ -48,7 +49,7 @@ def claimed_path(wallet: PublicWallet, origins: Origins, where: str) -> WalletPa
 
 
 def claims_wallet(wallet: PublicWallet, origins: list[BIP32KeyOrigin]) -> bool:
-    """Return True if any of the key origins claims to be derived by the wallet."""
+    """Return True if any of a PSBT's key `origins` names one of this wallet's keys. The claim is not verified."""
     return any(
         path is not None or isinstance(known, WalletKey)
         for origin in origins
@@ -60,7 +61,7 @@ _Candidate = tuple[WalletKey | ExtendedKey, WalletPath | None]
 
 
 def _candidates(wallet: PublicWallet, fingerprint: bytes, path: tuple[int, ...]) -> list[_Candidate]:
-    """Return the wallet's keys that a PSBT key origin could mean, each with its address path or None if it has none."""
+    """Return (key, address path or None) for each wallet key that a PSBT's fingerprint and `path` could refer to."""
     candidates: list[_Candidate] = []
     for prefix, known in wallet.origins.get(fingerprint, ()):
         rest = path[len(prefix) :]

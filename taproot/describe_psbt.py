@@ -1,4 +1,4 @@
-"""Summarises any PSBT for display: amounts, wallet paths and signing progress. Only swap outputs are verified."""
+"""Summarises a PSBT for display. Apart from its Lightning swap outputs, the PSBT's claims are not verified."""
 
 from __future__ import annotations
 

@@ -28,13 +28,8 @@ _MAX_BRANCHES = 2
 def descriptor_scripts(text: str, first: int, last: int, network: Network) -> tuple[bytes, ...]:
     """Return a descriptor's output scripts for the indexes `first` to `last` inclusive.
 
-    Args:
-        text: a ranged (`/*`) descriptor with a checksum and public keys only.
-        network: the network that its keys must belong to.
-
-    Raises:
-        ValueError: the descriptor is malformed, not ranged or multipath, lacks a valid checksum, or contains a
-        private key.
+    Raise ValueError unless `text` is a valid ranged (`/*`) descriptor with a checksum, a single branch (no
+    `<0;1>`), and only public keys for `network`.
     """
     if len(text) > MAX_LIST_DESCRIPTOR_CHARS:
         raise ValueError("the descriptor is too long, or not plain text")
@@ -85,15 +80,12 @@ def _expanded(text: str, indexes: range, network: Network) -> tuple[bytes, ...]:
 
 
 def same_wallet(wallet: PublicWallet, text: str, count: int = 3) -> str | None:
-    """Return a sentence on how the descriptors in `text` differ from the wallet, or None if they match.
+    """Compare the descriptors in `text` with the wallet. Return None if they match, or else the difference in
+    words.
 
-    Args:
-        text: one multipath descriptor, or one per branch with receive first. Plain text and the exports of
-        Bitcoin Core (`listdescriptors`) and Sparrow are accepted.
-        count: the number of addresses to compare on each branch.
-
-    Raises:
-        ValueError: `text` has too few or too many descriptors, or `branch_scripts` rejects one.
+    The first `count` addresses of each branch are compared. `text` holds one multipath descriptor, or a receive
+    and then a change descriptor. It may be plain text, a Sparrow export or Bitcoin Core's `listdescriptors`
+    output. Raise ValueError if a descriptor is invalid, or if there are too few or too many.
     """
     listed = _extract_descriptors(text)
     multipath = [[descriptor] for descriptor in listed if "<" in descriptor]
@@ -118,7 +110,7 @@ def _difference(wallet: PublicWallet, descriptors: list[str], count: int) -> str
 
 
 def _extract_descriptors(text: str) -> list[str]:
-    """Return the descriptors in JSON, or in plain text with `#` comment lines as Sparrow exports it."""
+    """Return the descriptors found in `text`, which is JSON or plain text. Lines that start with `#` are skipped."""
     if text.lstrip().startswith("{"):
         return _descriptors_in_json(text)
     lines = (line.strip() for line in text.splitlines())
@@ -127,7 +119,7 @@ def _extract_descriptors(text: str) -> list[str]:
 
 
 def _descriptors_in_json(text: str) -> list[str]:
-    """Return the Taproot descriptors of `listdescriptors` output, receive first, or the descriptor of a backup."""
+    """Return the Taproot descriptors, receive first, in an Assent backup or Bitcoin Core's `listdescriptors` JSON."""
     try:
         document = json.loads(text)
         if "descriptor" in document:

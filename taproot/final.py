@@ -62,11 +62,9 @@ def finalise(
 def finish(
     psbt: bytes, spend: Spend, tasks: tuple[SigningTask, ...], signatures: Signatures
 ) -> FinalTransaction:
-    """Finalise a PSBT like `finalise`, reusing the results of parsing it.
+    """Add `signatures` to an already parsed PSBT, and return the verified transaction and the finalised PSBT.
 
-    Args:
-        spend: the result of `read_spend` for exactly these bytes.
-        tasks: the result of `signing_tasks` for them.
+    `spend` and `tasks` must be the results of `read_spend` and `signing_tasks` for exactly this `psbt`.
     """
     from btclib_wallet.psbt import Psbt
 
@@ -156,12 +154,9 @@ def _finalise_and_extract(psbt: Psbt, witnesses: tuple[tuple[bytes, ...], ...]) 
 
 
 def _verify(tx: bytes, spend: Spend, tasks: tuple[SigningTask, ...]) -> None:
-    """Verify the serialised transaction with both our parser and wally's.
+    """Raise PsbtRefused unless the signed transaction `tx` is the validated `spend` with valid signatures.
 
-    Without its witnesses, it must equal the bytes that btclib validated in `read_spend`.
-
-    Raises:
-        PsbtRefused: "wrong-final" or "wrong-signature".
+    `tx` is parsed twice, by our code and by libwally, so that one parser's bug cannot hide a difference.
     """
     stripped, stacks = _split_witnesses(tx, spend)
     second = wallycore.tx_from_bytes(tx, wallycore.WALLY_TX_FLAG_USE_WITNESS)

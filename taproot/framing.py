@@ -1,7 +1,7 @@
-"""Splits a PSBT into its key-value maps in bounded time, before any library parses it.
+"""A minimal PSBT parser that splits untrusted bytes into key-value maps before any library sees them.
 
-Every length is checked against the remaining bytes before anything is allocated, so a count of 2^40 costs
-nothing. The maps also serve as an independent parse that btclib's result must match.
+It checks each length before allocating, so a huge count cannot exhaust memory or time. Its result is also
+compared with btclib's, to catch a bug in either parser.
 """
 
 from collections.abc import Iterable
@@ -45,7 +45,7 @@ class Frame(Struct, frozen=True):
 
 
 class Cursor:
-    """Reads Bitcoin's encodings from bytes, never past the end and never in a non-canonical form."""
+    """A reader of Bitcoin-serialised bytes. It raises PsbtRefused for truncated data or a non-minimal integer."""
 
     def __init__(self, data: bytes, where: str) -> None:
         self._data = data

@@ -1,4 +1,4 @@
-"""Parses Lightning invoices (BOLT 11), rejecting any for which implementations could recover different payees."""
+"""Parses Lightning invoices (BOLT 11). An invoice is rejected if other software might read a different payee in it."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def _normalise(typed: str) -> str:
 
 
 def read_payee(text: str, network: Network) -> bytes:
-    """Return an address's script, or `NODE` + key for a Lightning `node:KEY`. Raise ValueError if it is invalid."""
+    """Encode a payee: an address as its script, or `node:KEY` as a marker byte and the key. Else raise ValueError."""
     if not text.startswith("node:"):
         return address_to_script(text, network)
     try:

@@ -137,10 +137,10 @@ class WalletKey:
     )
 
     def child(self, path: WalletPath) -> tuple[Point, tuple[Tweak, Tweak]]:
-        """Return the child key at `path` and the two plain tweaks (branch, index) that derive it.
+        """Return the child public key at `path`, and the two BIP 32 tweaks (branch, then index) that lead to
+        it.
 
-        Raises:
-            ValueError: the child is invalid under BIP 32 (probability 2^-127).
+        Raise ValueError if BIP 32 declares that child invalid, which has probability 2^-127.
         """
         branch = self._branch.get(path.branch)
         if branch is None:
@@ -150,7 +150,7 @@ class WalletKey:
         return point, (branch[0], index)
 
     def steps(self, path: WalletPath) -> tuple[int, int]:
-        """Return this key's two BIP 32 derivation steps for a wallet path."""
+        """Return the (branch, index) child numbers that derive this key's child for the wallet address at `path`."""
         return self.branches[path.branch], path.index
 
     def expression(self, network: Network, *, origin: bool = True, branch: int | None = None) -> str:

@@ -106,7 +106,7 @@ class Leaf:
 
 
 class LeafChild(Struct, frozen=True):
-    """A leaf derived at one address: its script, its child keys, and the tweaks (branch, index) for each key."""
+    """A script leaf as it appears in one address: the script, its derived keys, and each key's two BIP 32 tweaks."""
 
     leaf: Leaf
     script: bytes

@@ -16,10 +16,10 @@ _UNIT_S = 512
 
 
 class Locks(Struct, frozen=True):
-    """The timelocks of a transaction, each 0 if absent.
+    """The conditions for mining a transaction. Each field is 0 if it sets no condition.
 
-    The transaction can be mined after block `height` and Unix time `time_s`, once its inputs are `coin_blocks`
-    blocks and `coin_s` seconds old.
+    `height` and `time_s` (Unix time) come from nLockTime. `coin_blocks` and `coin_s` are the minimum age of the
+    inputs in blocks and seconds (BIP 68).
     """
 
     height: int = 0
@@ -41,10 +41,9 @@ class Locks(Struct, frozen=True):
 
 
 def check_lock_time(leaf: Leaf, version: int, locktime: int, sequences: Sequence[int]) -> None:
-    """Check that nLockTime and the sequences satisfy the leaf's timelock, whether or not it has expired yet.
+    """Raise PsbtRefused unless a transaction's nLockTime and sequences meet the timelock in the script `leaf`.
 
-    Raises:
-        PsbtRefused: "lock-time".
+    This does not check whether the chain has reached that time yet.
     """
     if leaf.older:
         if version < 2:

@@ -37,7 +37,7 @@ def without_previous(psbt: bytes) -> bytes:
 
 
 def _strip_previous(fields: Map, outpoint: bytes) -> Map:
-    """Return the input's map with a witness UTXO instead of the previous transaction, if the two agree."""
+    """Replace a PSBT input's full previous transaction by the output it spends. Keep it if the fields disagree."""
     utxo = _output(fields[_NON_WITNESS_UTXO], outpoint) if _NON_WITNESS_UTXO in fields else None
     if utxo is None or fields.get(_WITNESS_UTXO, utxo) != utxo:
         return fields

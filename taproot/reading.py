@@ -51,7 +51,7 @@ TAPROOT_SIGNATURES = frozenset({0x08, 0x13, 0x14})
 
 
 class Document(Struct, frozen=True):
-    """A PSBT as parsed by btclib and by our own parser, with its unsigned transaction. Not checked against a wallet."""
+    """A parsed PSBT not yet checked against a wallet: btclib's result (`psbt`) and our own parser's (`frame`)."""
 
     psbt: Psbt
     frame: Frame
@@ -67,7 +67,7 @@ limited because a spend advances the watched range, which could otherwise skip p
 
 
 class _Context(Struct, frozen=True):
-    """The wallet to validate against, the recovery leaf to spend by, and the next unused address indexes."""
+    """The wallet data against which a PSBT is validated, including the recovery leaf that it should use, if any."""
 
     wallet: PublicWallet
     leaf: Leaf | None
@@ -144,7 +144,7 @@ def _read_all(
 
 
 def _check_refund(inputs: tuple[SpendInput, ...], locktime: int, leaf: Leaf | None) -> None:
-    """Check that a swap refund spends only swap outputs and that its nLockTime reaches their timeouts (BIP 65)."""
+    """Raise PsbtRefused if a swap refund also spends other coins, or its nLockTime is before the swap's timeout."""
     timeouts = [coin.refund.timeout for coin in inputs if coin.refund is not None]
     if not timeouts:
         return
@@ -201,7 +201,7 @@ def double_sha256(data: bytes) -> bytes:
 
 
 def _check_fields(fields: Map, where: str, signatures: frozenset[int]) -> None:
-    """Check an input's raw fields before btclib parses them, so that each fault gets its own code."""
+    """Raise PsbtRefused if an input is already signed, lacks a valid witness UTXO or has a forbidden sighash type."""
     if {key[0] for key in fields} & _SIGNATURE_TYPES - signatures:
         raise PsbtRefused("already-signed", where, "the input carries a signature already")
     if _IN_WITNESS_UTXO not in fields:
@@ -371,7 +371,7 @@ def _check_claim(context: _Context, psbt_out: PsbtOut, script: bytes, where: str
 
 
 def _check_amount(raw: bytes, where: str) -> None:
-    """Refuse an amount field (8 bytes, signed) that is out of range. btclib checks the field's length."""
+    """Raise PsbtRefused if the 8-byte amount in `raw` is negative or above 21 million BTC."""
     _amount(int.from_bytes(raw[:8], "little", signed=True), where)
 
 

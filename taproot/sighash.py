@@ -48,7 +48,7 @@ def _path_of(index: int, coin: SpendInput) -> WalletPath:
 
 
 def _leaf_of(index: int, coin: SpendInput, wallet: PublicWallet, leaf: Leaf | None) -> TapLeaf | None:
-    """Return the leaf that an input spends by (None for the key path), verifying its control block (BIP 341)."""
+    """Return the script leaf that an input is spent through, or None. Raise PsbtRefused if the coin lacks that leaf."""
     if coin.refund is not None:
         tap_leaf = lockup_of(coin.refund, wallet).refund
     elif leaf is not None:

@@ -93,16 +93,17 @@ class Swap(Struct, frozen=True):
 
 
 class Unproven(Struct, frozen=True):
-    """The reason why a claimed Lightning swap output failed verification: a policy tag without `policy-`, and text."""
+    """Why a PSBT output failed verification as a Lightning swap: a `code` (like `swap-claim`) and a `text`."""
 
     code: str
     text: str
 
 
 class SpendInput(Struct, frozen=True):
-    """A transaction input. `path` is set if and only if the wallet can derive the key for `script_pubkey`.
+    """An input of a validated transaction. `path` is the wallet's derivation path for its key, or None if
+    foreign.
 
-    For a swap output being refunded, `refund` holds the swap and `path` is the path of the refund key.
+    `refund` is set if the input takes back coins from a Lightning submarine swap, and holds that swap's terms.
     """
 
     outpoint: OutPoint
@@ -143,7 +144,7 @@ class SpendOutput(Struct, frozen=True):
 
     @property
     def payee(self) -> bytes:
-        """The recipient: the output script or, for a Lightning swap, the prefix `NODE` plus the payee's node ID."""
+        """Who is paid: the output script or, for a Lightning swap, a marker byte and the invoice's node ID."""
         return self.script_pubkey if self.swap is None else NODE + self.swap.invoice.payee
 
 
@@ -163,12 +164,9 @@ class LeafFacts(Struct, frozen=True):
 class Spend(Struct, frozen=True, dict=True):
     """A validated unsigned transaction whose inputs all belong to the wallet.
 
-    `signed_vsize` is the exact size once signed, since every signature is 64 bytes (65 with an explicit
-    SIGHASH_ALL). In a quorum tree the size depends on who signs: `signed_vsize` is then the minimum (key path)
-    and `most_vsize` the maximum (costliest quorum leaf). Otherwise the two are equal.
-
-    `leaf` is set for a spend by a recovery leaf, and None for the key path or a quorum leaf. `has_annex` is
-    always False, and exists so that a policy rule can require that.
+    `signed_vsize` and `most_vsize` are its smallest and largest size once signed. They differ only in a t-of-n
+    MuSig2 wallet, where the witness depends on who signs. `leaf` is the recovery leaf used, or None for an
+    ordinary spend. `has_annex` is always False, and exists so that a policy rule can require that.
     """
 
     network: Network
@@ -244,11 +242,11 @@ class TapLeaf(Struct, frozen=True):
 
 
 class SigningTask(Struct, frozen=True):
-    """One input to sign: its sighash, and the tweaks that derive the signing key.
+    """Everything needed to sign one transaction input: its sighash, and the tweaks that derive its signing key.
 
-    Applying `tweaks` in order to the key-path key, or to the key of a single-key leaf, gives the key that the
-    signature verifies against. There are two plain tweaks (branch, index), then the TapTweak for the key path.
-    For a multi-key leaf `tweaks` is empty, and each key derives its own from `path`.
+    `tweaks` holds the two BIP 32 steps (branch, index), followed by the TapTweak for a key-path spend. Apply
+    them in order to the wallet's key, or to the leaf's key for a script spend. If the leaf has several keys,
+    `tweaks` is empty and each signer derives its key from `path`.
     """
 
     index: int
@@ -277,6 +275,6 @@ class SignedTransaction(Struct, frozen=True):
 
 
 class FinalTransaction(SignedTransaction, frozen=True):
-    """A signed transaction with its finalised PSBT, which is slower to build than the transaction alone."""
+    """A signed, verified transaction together with its finalised PSBT."""
 
     psbt: bytes

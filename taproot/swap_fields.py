@@ -1,4 +1,4 @@
-"""Proprietary PSBT fields with which a signer verifies an output that funds a swap, or an input that refunds one."""
+"""Custom PSBT fields that describe a Lightning submarine swap, so that a signer can verify its funding or refund."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def is_about_swap(fields: Map) -> bool:
 def with_proofs(
     psbt: bytes, wallet: PublicWallet, swaps: Mapping[int, Swap], height: int, receipts: Sequence[bytes] = ()
 ) -> bytes:
-    """Return the PSBT with the fields that let a signer verify each swap output. `height` is the chain tip's."""
+    """Add to each output in `swaps` the fields that prove it funds that swap. `height` is the current block height."""
     frame = read_frame(psbt)
     for index, swap in swaps.items():
         lockup = lockup_of(swap, wallet)
@@ -57,14 +57,14 @@ def with_proofs(
 
 
 def without_receipts(psbt: bytes) -> bytes:
-    """Return the PSBT with the Lightning preimages of earlier swaps removed from its outputs' swap fields."""
+    """Return the PSBT without the preimages that it carries as proof that earlier Lightning swaps were paid."""
     frame = read_frame(psbt)
     outputs = ({key: value for key, value in fields.items() if key != RECEIPTS} for fields in frame.outputs)
     return write_frame([frame.global_map, *frame.inputs, *outputs])
 
 
 def proven(output: SpendOutput, fields: Map, wallet: PublicWallet, *, by_recovery: bool) -> SpendOutput:
-    """Verify from its PSBT fields that an output funds a swap. Return it with `swap` set, or `unproven` on failure."""
+    """Verify that `output` funds a swap. Return a copy with the terms in `swap`, or the failure in `unproven`."""
     try:
         invoice = read_invoice(fields.get(INVOICE, b"").decode("ascii", errors="replace"), wallet.network)
         if by_recovery:
@@ -110,7 +110,7 @@ def with_terms(psbt: bytes, swap: Swap) -> bytes:
 
 
 def locked_in(fields: Map, script: bytes, wallet: PublicWallet, where: str) -> Swap:
-    """Return the swap that locks an input's `script`. Raise PsbtRefused unless this wallet can refund it."""
+    """Return the swap that a PSBT input refunds. Raise PsbtRefused unless its terms give `script` for this wallet."""
     try:
         swap = read_swap(fields.get(TERMS, b""))
         if lockup_of(swap, wallet).script == script:

@@ -35,7 +35,7 @@ _TERMS = struct.Struct(">33sII??")
 
 
 class Lockup(Struct, frozen=True):
-    """A swap's output script, its leaves with their control blocks, and the tweaks that derive the refund key."""
+    """The Taproot output that holds a swap's coins, with the data needed to spend it by its claim or refund leaf."""
 
     script: bytes
     internal_key: bytes
@@ -45,7 +45,7 @@ class Lockup(Struct, frozen=True):
 
 
 def index_for(invoice: Invoice) -> int:
-    """Return the refund key's index for an invoice. It depends only on the payment hash, so no counter is stored."""
+    """Return the derivation index of the key that can refund a swap for `invoice`, computed from its payment hash."""
     return int.from_bytes(invoice.payment_hash[:4]) % HARDENED
 
 
@@ -64,7 +64,7 @@ def _key(wallet: PublicWallet) -> WalletKey:
 
 
 def lockup_of(swap: Swap, wallet: PublicWallet) -> Lockup:
-    """Return the lockup output for a swap's terms. Raise NotProven if the terms are invalid."""
+    """Build the Taproot output that holds the coins of `swap`. Raise NotProven if the swap's terms are invalid."""
     from btclib.hashes import ripemd160
 
     if not 0 < swap.timeout < AFTER_IS_TIME or not 0 <= swap.index < HARDENED:
@@ -138,7 +138,7 @@ def prove(
 
 
 def write_swap(swap: Swap) -> bytes:
-    """Serialise everything that a refund needs: provider, index, timeout, the two flags and the invoice."""
+    """Serialise a swap's terms, including its invoice. The wallet needs these bytes to refund the swap later."""
     return (
         _TERMS.pack(swap.provider, swap.index, swap.timeout, swap.is_sized, swap.is_joint)
         + swap.invoice.text.encode()
@@ -146,9 +146,9 @@ def write_swap(swap: Swap) -> bytes:
 
 
 def read_swap(data: bytes) -> Swap:
-    """Parse the output of `write_swap`, or raise NotProven.
+    """Parse serialised swap terms, or raise NotProven.
 
-    The result is untrusted until `lockup_of` reproduces the script of the coin being spent.
+    Before trusting them, check that `lockup_of` turns them into the script of the coin being spent.
     """
     invoice = read_invoice(data[_TERMS.size :].decode("ascii", errors="replace"))
     return Swap(invoice, *_TERMS.unpack_from(data))

@@ -1,8 +1,8 @@
-"""The Taproot script tree (BIP 341): its merkle root and each leaf's merkle path.
+"""Builds a wallet's Taproot script tree (BIP 341), giving its merkle root and each leaf's merkle path.
 
-The shape depends only on the order of the leaves: the list is halved recursively, and the first half takes any
-odd leaf. The leaves for the signer sets of a t-of-n MuSig2 wallet (quorum leaves) form one subtree, and
-recovery leaves another. If a wallet has both subtrees, they are the two children of the root.
+A wallet has up to two subtrees under the root: one with a leaf per MuSig2 signer set, and one with the recovery
+leaves. Each subtree is built by halving its list of leaves recursively. If the count is odd, the first half
+gets the extra leaf.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ MAX_DEPTH = 128
 
 
 def folded(first: Sequence[T], second: Sequence[T], join: Callable[[T, T], T]) -> T:
-    """Combine two groups of leaves (not both empty) pairwise with `join`, in the shape of a wallet's script tree."""
+    """Reduce leaves to a tree's root with `join`. `first` and `second` form one subtree each; one may be empty."""
     if not first or not second:
         return _halved(first or second, join)
     return join(_halved(first, join), _halved(second, join))
@@ -50,7 +50,7 @@ class ScriptTree:
     __slots__ = ("_paths", "root")
 
     def __init__(self, first: Sequence[bytes], second: Sequence[bytes] = ()) -> None:
-        """Build the tree from the hashes of the quorum leaves (`first`) and the recovery leaves (`second`)."""
+        """Build the tree from leaf hashes: `first` for the MuSig2 signer sets, and `second` for the recovery leaves."""
         self._paths: dict[bytes, list[bytes]] = {leaf: [] for leaf in (*first, *second)}
         self.root = folded(_nodes(first), _nodes(second), self._join)[0]
 

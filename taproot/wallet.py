@@ -53,11 +53,11 @@ def output_script(output_key: bytes) -> bytes:
 
 
 class Child(Struct, frozen=True):
-    """The keys and tweaks of one wallet address.
+    """The derived keys of one wallet address. Both keys are x-only, and `parity` is 1 if the output key's y is
+    odd.
 
-    `internal_key` and `output_key` are x-only (32 bytes). `tweaks` holds two plain tweaks (BIP 32 branch and
-    index) and the x-only TapTweak. `merkle_root` is 32 bytes, or empty without leaves. `parity` is the output
-    key's.
+    `tweaks` lead from the wallet's key to the output key: BIP 32 branch, BIP 32 index, then the TapTweak.
+    `merkle_root` is empty if the wallet has no script leaves.
     """
 
     path: WalletPath
@@ -140,7 +140,7 @@ class _Derived:
         return by_name
 
     def find(self, script: bytes, spans: tuple[range, ...]) -> WalletPath | None:
-        """Return the path of `script` within `spans` (an index range per branch), or None. Spans may only advance."""
+        """Return the path of `script`, or None. `spans`, the index range to search per branch, must never go back."""
         for branch in BRANCHES:
             self._forget(branch, spans[branch].start)
         path = self._paths.get(script)
@@ -153,7 +153,7 @@ class _Derived:
         return path if path is not None and path.index in spans[path.branch] else None
 
     def use_cache(self, scripts: Mapping[tuple[int, int], bytes]) -> None:
-        """Discard all earlier search results, and let `find` look scripts up in `scripts`, by (branch, index)."""
+        """Restart address searches, taking scripts from the precomputed {(branch, index): script} where possible."""
         self._cached = scripts
         self._paths.clear()
         for branch in BRANCHES:
@@ -161,7 +161,7 @@ class _Derived:
             self._next[branch] = 0
 
     def _forget(self, branch: int, start: int) -> None:
-        """Drop the searched scripts of `branch` whose index is below `start`."""
+        """Free memory by dropping the lookup entries for the addresses on `branch` below index `start`."""
         searched = self._searched[branch]
         while searched and self._next[branch] - len(searched) < start:
             self._paths.pop(searched.popleft(), None)  # a damaged cache may repeat a script
@@ -263,10 +263,10 @@ class PublicWallet:
 
     @property
     def origins(self) -> Mapping[bytes, Sequence[tuple[tuple[int, ...], WalletKey | ExtendedKey]]]:
-        """The wallet's keys with their origin paths, by master fingerprint, for matching derivation fields.
+        """A lookup from master fingerprint to (origin path, key), used to match a PSBT's derivation fields.
 
-        A `WalletKey` still needs the branch and index steps to reach an address. An `ExtendedKey` is a MuSig2
-        participant's key, which is used without further derivation.
+        A `WalletKey` entry has a child key for each address. An `ExtendedKey` entry is a MuSig2 participant's
+        key, which is the same for every address.
         """
         return self._derived.origins
 
@@ -307,7 +307,7 @@ class PublicWallet:
         return self.child(path).tweaks
 
     def tweaked(self, path: WalletPath) -> TweakContext:
-        """Return the wallet key with the tweaks of `path` applied in order, as a signer applies them."""
+        """Return the output key of the address at `path`, with the accumulated tweak state that signing needs."""
         return tweaked_key(self._derived.point, self.tweaks(path))
 
     def address(self, path: WalletPath) -> str:
@@ -321,12 +321,11 @@ class PublicWallet:
         return (next_change if branch == CHANGE else next_receive) + self.gap_limit
 
     def find(self, script: bytes, *, next_receive: int = 0, next_change: int = 0) -> WalletPath | None:
-        """Return the path at which the wallet derives `script`, or None if it is not in the searched range.
+        """Return the derivation path of `script` if it is one of the wallet's addresses in the search range,
+        else None.
 
-        Args:
-            next_receive, next_change: the next unused index of each branch, which must never decrease. The
-            search ends `gap_limit` later and covers `MOST_SEARCHED` addresses, or `gap_limit` if that is
-            larger.
+        On each branch the range ends `gap_limit` past the next unused index (`next_receive`, `next_change`),
+        which must never decrease. It reaches back `MOST_SEARCHED` addresses, or `gap_limit` if that is larger.
         """
         if len(script) != 34 or script[:2] != b"\x51\x20":
             return None
@@ -379,7 +378,7 @@ class PublicWallet:
 
     @property
     def xpub(self) -> str:
-        """The extended public key on the key path (for an aggregate the synthetic one of BIP 328)."""
+        """The xpub from which the Taproot internal keys are derived. For MuSig2 it is the synthetic xpub of BIP 328."""
         return self.key.key.xpub(self.network)
 
     def descriptor(self, *, origin: bool = True, checksum: bool = True, branch: int | None = None) -> str:
@@ -406,7 +405,7 @@ class PublicWallet:
 
 @lru_cache(maxsize=64)
 def _checksummed(text: str) -> str:
-    """Append the checksum. Cached, because it takes milliseconds and every wallet acknowledgement needs it."""
+    """Return the descriptor `text` with its BIP 380 checksum. Cached, because computing it takes milliseconds."""
     return with_checksum(text)
 
 

@@ -1,4 +1,4 @@
-"""Wallet policies (BIP 388): a descriptor as hardware wallets register it, a template and a list of keys."""
+"""Exports a wallet as a BIP 388 wallet policy, the form of descriptor that hardware wallets register."""
 
 from __future__ import annotations
 
@@ -59,6 +59,6 @@ def wallet_policy(wallet: PublicWallet, name: str) -> WalletPolicy:
 
 
 def _identity(key: WalletKey) -> tuple[frozenset[bytes], tuple[int, int]]:
-    """Return a key's underlying public keys and branches, the pair that BIP 388 requires to be unique."""
+    """Return (public keys, branches) for a descriptor key. BIP 388 forbids two keys for which this is equal."""
     members = key.participants or (key.key,)
     return frozenset(member.public_key for member in members), key.branches

@@ -19,10 +19,9 @@ _BARE_INPUT = 41
 def signed_vsizes(
     unsigned_tx: bytes, inputs: Sequence[SpendInput], wallet: PublicWallet, leaf: Leaf | None
 ) -> tuple[int, int]:
-    """Return the minimum and maximum vsize (BIP 141) of the signed transaction.
+    """Return the minimum and maximum vsize (BIP 141) that the transaction can have once it is signed.
 
-    They are equal for a recovery leaf or a swap refund. Otherwise the minimum is for the key path and the
-    maximum for the costliest quorum leaf.
+    They differ only for an ordinary spend from a t-of-n MuSig2 wallet, whose witness depends on who signs.
     """
     types = [coin.sighash_type for coin in inputs]
     if refunds := [lockup_of(coin.refund, wallet).refund for coin in inputs if coin.refund is not None]:
@@ -43,7 +42,7 @@ def most_input_weight(wallet: PublicWallet) -> int:
 
 
 def most_witnesses(wallet: PublicWallet, sighash_types: Sequence[int]) -> Iterable[int]:
-    """Return each input's witness size in bytes for the costliest normal (non-recovery) spending path."""
+    """Return the largest witness size in bytes that each input can have, unless it is spent by a recovery leaf."""
     if not wallet.quorum_leaves:
         return key_witnesses(sighash_types)
     leaves = [wallet.leaf_at(_ANY, leaf) for leaf in wallet.quorum_leaves]

@@ -1,8 +1,8 @@
-"""Combine the nodes' policies into one table for the wallet: up to how much, to whom, and who must approve.
+"""Summarises all nodes' policies as one table that shows who must approve which payments.
 
-The first row that fits a payment applies. A row names the fewest approvals with which enough nodes could sign such a
-payment. Whatever the table cannot express (other conditions, delays, grants, deny rules) is assumed not to stop the
-payment, so the policies may be stricter than the table but are never looser.
+A payment uses the first row that matches it. A row lists the fewest approvals that could get it signed. Rules
+that the table cannot show (such as delays, pre-approvals and deny rules) are ignored, so the real policies may
+be stricter than the table, but never looser.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ Roles = tuple[tuple[str, int], ...]
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """The payments that an approval table row applies to, by amount, payee names and budgets. None means no limit."""
+    """A class of payments, limited by amount, payees and spending budgets. A field that is None sets no limit."""
 
     max_sats: int | None = None
     payees: frozenset[str] | None = None
@@ -40,7 +40,7 @@ class Scope:
 
 @dataclass(frozen=True, slots=True)
 class Approvers:
-    """One sufficient set of approvals: a number of approvers per role, plus the owners of any `owners` of `nodes`."""
+    """Who must approve a payment: `roles` counts approvers by role, and `owners` of the `nodes` must also approve."""
 
     roles: Roles = ()
     owners: int = 0
@@ -49,7 +49,7 @@ class Approvers:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """An approval table row: a class of payments, and the sets of approvals of which one is needed (empty: refused)."""
+    """A table row: payments in `scope` need any one of the approver sets in `alternatives`, or are refused if none."""
 
     scope: Scope
     alternatives: tuple[Approvers, ...]
@@ -64,10 +64,10 @@ class _Demand:
 
 
 def approval_table(policies: Mapping[str, Profile | None], threshold: int) -> tuple[Row, ...]:
-    """Return the table of who must approve which payments, if `threshold` nodes must sign. The last row fits any.
+    """Return a table of who must approve which payments for `threshold` nodes to sign.
 
-    A node whose policy is None is assumed to sign everything. Spending budgets are then left out of the table,
-    because such a node might not enforce its part of a budget.
+    The last row matches all remaining payments. A node with an unknown policy (None) is assumed to sign
+    everything. It might ignore spending budgets too, so the table then shows none.
     """
     has_budgets = all(policy is not None for policy in policies.values())
     tiers = [tier for policy in policies.values() if policy is not None for tier in _tiers(policy)]
@@ -110,9 +110,9 @@ def _narrowest_first(scope: Scope) -> tuple[float, float, int, str]:
 
 
 def _demand(policy: Profile, scope: Scope, earlier: Sequence[Scope], has_budgets: bool) -> _Demand | None:
-    """Return the fewest approvals that `policy` needs for a payment in `scope` but in no `earlier` scope.
+    """Return the fewest approvals that one node's `policy` needs for the payments of the table row `scope`.
 
-    Return None if the policy refuses all such payments.
+    Payments that match an `earlier` row are ignored. Return None if the policy refuses all the others.
     """
     shown = {"sent_up_to", "pays_only", "velocity"} if has_budgets else {"sent_up_to", "pays_only"}
     demands = []
@@ -134,7 +134,7 @@ def _demand(policy: Profile, scope: Scope, earlier: Sequence[Scope], has_budgets
 
 
 def _common(demands: Sequence[Roles]) -> Roles:
-    """Return, for each role, the lowest number of approvers that is required across all of `demands`."""
+    """Return the approver counts that every one of `demands` requires: the minimum count for each role."""
     counts = {role: min(dict(roles).get(role, 0) for roles in demands) for role, _ in demands[0]}
     return tuple(sorted((role, count) for role, count in counts.items() if count))
 
@@ -152,7 +152,7 @@ def _alternatives(demands: Mapping[str, _Demand | None], threshold: int) -> tupl
 
 
 def _approvers(demands: Mapping[str, _Demand], threshold: int, roles: Roles) -> Approvers | None:
-    """Return the approvals with which `threshold` of these nodes sign, or None if there are fewer nodes than that."""
+    """Return who must approve so that `threshold` nodes sign, or None if `demands` has too few nodes."""
     if len(demands) < threshold:
         return None
     asking = tuple(name for name, demand in demands.items() if demand.owner)

@@ -1,8 +1,8 @@
-"""The handshake between a phone and the gateway, and the link that tells a phone where the gateway is.
+"""Authenticates a phone to the gateway (the coordinator's WebSocket server), and parses links to the gateway.
 
-A browser can only use WebSocket, so TLS replaces ZeroMQ's CURVE encryption. The machine that terminates TLS,
-even a proxy, can read messages and see who sends them, but cannot forge them. That machine cannot read pairing
-traffic, which is encrypted under the invitation's secret.
+Browsers cannot use ZeroMQ, so phones use WebSocket over TLS. A proxy that terminates TLS can read messages and
+see their senders, but cannot forge them. Pairing messages stay hidden even from a proxy, because they are also
+encrypted under the invitation's secret.
 """
 
 from __future__ import annotations
@@ -104,10 +104,11 @@ class PairingSeal:
 
 @dataclass(frozen=True, slots=True)
 class GatewayLink:
-    """A link for a phone: the page's URL, with the gateway's address in the fragment, which no web server sees.
+    """A URL that opens the phone app and tells it the `host:port` (`where`) of the coordinator's WebSocket
+    gateway.
 
-    `where` is `host:port`. A link with an `invitation` pairs a new phone, and a link with a `ticket` fetches
-    the encrypted backup of a lost phone. A link with neither gives a paired phone the gateway's address.
+    The link may also carry an `invitation` to pair a new phone, or a `ticket` to fetch a lost phone's backup.
+    All of this is in the URL's fragment, which browsers never send to a web server.
     """
 
     page: str

@@ -1,8 +1,8 @@
-"""The pairing invitation: the address of the device that ran `assent start`, and a secret that keeps others out.
+"""The invitation that lets a device join a pairing (the set-up of a new wallet begun by `assent start`).
 
-In `192.168.1.20:7711/abcd-efgh-...` the address is plain text, so that the user can replace it. The rest
-encodes 128 bits and a checksum. A leaked invitation does not endanger funds, because the confirmation codes
-protect the pairing.
+It looks like `192.168.1.20:7711/abcd-efgh-...`: the pairing server's address, which the user may edit, then a
+128-bit secret and a checksum. A leaked invitation does not endanger funds, because the owners also compare
+confirmation codes between their devices.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class Invitation:
 
     @property
     def line_key(self) -> TransportKey:
-        """The pairing server's CURVE key, which is used for nothing else."""
+        """The key that encrypts ZeroMQ (CURVE) connections to the pairing server, derived from the secret."""
         return TransportKey(tagged_hash("assent/joining/line", self.secret))
 
     @property

@@ -1,7 +1,7 @@
-"""The state machine for a node's key generation after pairing: approve the wallet, confirm its backup, and wait.
+"""Guides a newly paired node through key generation: approve the wallet, back it up, and wait for the others.
 
-A node acknowledges a wallet only after reading the backup back from its own storage. So once the state machine
-finishes, every device has signed that it holds a copy, and an address can be shown.
+Each node confirms its backup only after reading it back from storage. An address is shown only when all nodes
+have confirmed, so that no funds arrive before every device has a backup.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ DECLINED = "keygen-declined"
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """The progress of each key generation attempt on one node, by charter digest. Unknown details may be omitted."""
+    """A node's view of its key generation attempts. Each attempt is identified by the hash of its charter."""
 
     proposed: frozenset[bytes]
     """The unexpired proposals that wait for the owner's approval."""
@@ -66,23 +66,23 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Approve:
-    """An action: approve, as the node's owner, the proposed wallet whose charter digest is `subject`."""
+    """An instruction to approve the proposed wallet on the owner's behalf. `subject` is the hash of its charter."""
 
     subject: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class ConfirmBackup:
-    """An action: store the wallet's backup, read it back, pass it to `check_backup`, and confirm it to the node."""
+    """An instruction to store the wallet's backup, verify it with `check_backup`, and tell the node it is stored."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finish:
-    """The last key generation action: store and check the backup that all members confirmed, and show an address."""
+    """An instruction to store and verify the final backup, now confirmed by all members, and show an address."""
 
 
 class Keygen:
-    """Follows the key generation of the wallet that the owner approved in a pairing, through all its retries."""
+    """A state machine that tells a newly paired device what to do next until the wallet's key is generated."""
 
     def __init__(self, plan: CheckedPlan) -> None:
         self.wallet_name = plan.charter.name
@@ -117,7 +117,7 @@ class Keygen:
         return self._wait(Awaited.KEY if self._has_approved else Awaited.PROPOSAL, now_ms)
 
     def check_backup(self, wallet: Wallet) -> Wallet:
-        """Return `wallet`, read from a backup. Raise Misbehaviour unless it has the approved charter or a retry's."""
+        """Return `wallet` if it is the one that the owner approved (or a retry of it), else raise Misbehaviour."""
         if wallet.charter not in self.attempts.values():
             raise Misbehaviour(
                 f"the wallet {self.wallet_name} on this node is not the one that you approved; do not send funds to it",
@@ -144,7 +144,7 @@ def first_address(wallet: Wallet) -> str:
 
 
 def wallet_declined(name: str) -> Refused:
-    """Return the error for a paired wallet that an owner rejected during key generation."""
+    """Return the error to raise when an owner rejects the wallet `name` during key generation."""
     return Refused(
         f"an owner rejected the wallet {name}; propose another with `assent keygen`", code="keygen-declined"
     )

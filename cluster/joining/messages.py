@@ -1,8 +1,8 @@
-"""The messages between a device and the pairing server.
+"""The messages that a device and the pairing server exchange while a new wallet is set up.
 
-Each message repeats all earlier state, so any message may be lost or resent. The server reports errors as
-codes, and devices display their own text from `TROUBLE`. If the server could send free text, it could make a
-device display the confirmation code that a second device expects, and so hide an attack.
+Each message repeats the sender's whole state, so losing or resending one is harmless. The server sends error
+codes, never free text. With free text, a malicious server could display a fake confirmation code on a device
+and so hide an attack.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ assert set(TROUBLE) == set(get_args(Trouble)) - {""}
 
 
 class DeviceMessage(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A device's message to the pairing server. Fields of steps that it has not reached are empty."""
+    """A device's progress report to the pairing server. Fields for later steps of the pairing are still empty."""
 
     version: int
     meeting: Bytes32
@@ -103,10 +103,10 @@ class Signed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class ServerReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The pairing server's reply: the devices present and expected, then the pairing plan and each one's progress.
+    """The pairing server's reply: who has joined and, once all have, the plan (roster, charter and policies).
 
-    `openings` (each device's revealed random bytes), `yes` (the approval signatures) and `kept` (True once a
-    device has stored the plan) are in the plan's device order.
+    Three fields have one entry per device, in the plan's order: `openings` (random bytes for the confirmation
+    codes), `yes` (its signature approving the plan) and `kept` (True if it has stored the plan).
     """
 
     version: int
@@ -141,7 +141,7 @@ def signed(said: DeviceMessage, identity: Identity) -> bytes:
 
 
 def read_device_message(message: bytes) -> tuple[DeviceMessage, PublicPart]:
-    """Decode a device's message and the public keys and name in it. Raise ValueError if malformed or badly signed."""
+    """Return a decoded pairing message and its sender's public keys. Raise ValueError if malformed or badly signed."""
     outer = decode(message, Signed)
     said = decode(outer.said, DeviceMessage)
     try:

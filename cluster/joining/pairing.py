@@ -65,7 +65,7 @@ class ApprovalsMissing:
 
 @dataclass(frozen=True, slots=True)
 class PlanNotStored:
-    """A notice that lists the devices yet to store the approved pairing plan. Shown where `assent start` runs."""
+    """A notice, shown by `assent start`, of the devices that have not yet saved the agreed roster and policies."""
 
     names: tuple[str, ...]
 
@@ -87,14 +87,17 @@ Notice = DevicesPresent | ApprovalsMissing | PlanNotStored | ServerSilent | Repe
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """An action: send `message` to the pairing server, then call `receive` with the reply, or `no_reply` if none."""
+    """An instruction to send `message` to the pairing server, then call `Pairing.receive` or `Pairing.no_reply`."""
 
     message: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class Compare:
-    """An action: show the pairing plan and codes, then call `enter_code` for each device in `asked`, or `reject`."""
+    """An instruction to have the owner review `plan` and type the confirmation codes of the devices in `asked`.
+
+    Pass each typed code to `Pairing.enter_code`, or call `Pairing.reject` if the owner declines.
+    """
 
     plan: CheckedPlan
     common_words: tuple[str, ...]
@@ -105,17 +108,17 @@ class Compare:
 
     @property
     def assumes_one_owner(self) -> bool:
-        """True if the user types the code of only one of several other devices, so must confirm owning them all.
+        """True if the user must confirm that they own all the devices, because only one code is typed here.
 
-        Without that confirmation, a malicious pairing server could falsely claim a single owner, so that the
-        real owners check too few codes to detect it.
+        With several owners, each must type two codes. A malicious pairing server could falsely claim that there
+        is one owner, so that too few codes are checked to detect an attack.
         """
         return len(self.asked) < min(2, len(self.plan.seats) - 1)
 
 
 @dataclass(frozen=True, slots=True)
 class Accept:
-    """An action: store the agreed roster and policy, then (or atomically) `progress`, and call `Pairing.accepted`."""
+    """An instruction to save the agreed roster and policy, then `progress`, and then call `Pairing.accepted`."""
 
     plan: CheckedPlan
     progress: Progress
@@ -123,7 +126,7 @@ class Accept:
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """The pairing is complete. Send `message` to tell the server, which may have shut down and need not reply."""
+    """The last action of a successful pairing: send `message` to the pairing server, without requiring a reply."""
 
     plan: CheckedPlan
     message: bytes
@@ -138,7 +141,7 @@ class Abort:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """The progress to store if it changed, the notices to show, and the action to carry out, in that order."""
+    """The caller's next tasks in a pairing: save `store` (if set), show `notices`, then carry out `action`."""
 
     store: Progress | None
     notices: tuple[Notice, ...]
@@ -146,10 +149,10 @@ class Step:
 
 
 class Pairing:
-    """One device's pairing, from its first message until it has stored the plan that all owners approved."""
+    """The state machine by which one device agrees with the others on a new wallet's roster, charter and policies."""
 
     def __init__(self, participant: Participant, progress: Progress, *, is_revealed: bool = False) -> None:
-        """Set up the state machine. Pass `is_revealed` if `progress` already counts this attempt as unapproved."""
+        """Start from `progress`. Pass `is_revealed` if this attempt is already counted in `progress.unanswered`."""
         self.participant = participant
         self.progress = progress
         participant.kept = progress.accepted
@@ -171,10 +174,10 @@ class Pairing:
         profile_of: ProfileOf,
         setup: PairingSetup | None = None,
     ) -> Pairing:
-        """Join the pairing of `progress.invitation`, or resume it if the owner has approved its plan.
+        """Join the pairing that `progress.invitation` names, or resume it if the owner has already approved.
 
-        `opening` is 32 fresh random bytes, from which the confirmation codes are derived. `setup` is the
-        requested wallet, given only on the device that ran `assent start`.
+        `opening` is 32 fresh random bytes, this device's input to the confirmation codes. Only the device that
+        ran `assent start` passes `setup`, the wallet settings that its user asked for.
         """
         pairing_id = Invitation.read(progress.invitation).meeting
         if progress.agreed is None:
@@ -186,9 +189,11 @@ class Pairing:
 
     @property
     def may_rename(self) -> bool:
-        """True if the device may still retry under another name, which is only until the pairing plan arrives.
+        """True if this device may still pick a new name, because the server has not yet sent the proposed
+        roster.
 
-        After that, a malicious server could fake a name clash to get another guess at the confirmation codes.
+        A later rename would restart the pairing and give a malicious server another guess at the confirmation
+        codes.
         """
         return self.participant.read is None
 
@@ -236,10 +241,9 @@ class Pairing:
             self._notices.append(ServerSilent())
 
     def enter_code(self, name: str, typed: str) -> bool:
-        """Return True if `typed` is the confirmation code of the device `name`.
+        """Return True if `typed` is the confirmation code that the device `name` displays.
 
-        The plan is approved once all required codes are right, and rejected at the second wrong code for one
-        device.
+        The last correct code approves the pairing. Two wrong codes for the same device reject it.
         """
         codes = dict(self.participant.asked)
         if self.is_rejected or self._error is not None:
@@ -255,7 +259,7 @@ class Pairing:
         return True
 
     def reject(self) -> None:
-        """Reject the pairing plan, aborting the pairing on all devices. Do nothing if the plan is already stored."""
+        """Abort the pairing on all devices, unless this device has already saved the agreed roster and policy."""
         if not self.progress.accepted:
             self.participant.refuses = True
 

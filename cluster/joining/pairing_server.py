@@ -61,7 +61,7 @@ class DeviceState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class PairingServerRecord(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The pairing server's stored state. After the first approval a device may rely on it, so it survives restarts."""
+    """The pairing server's saved state, with which it can resume after a restart once any owner has approved."""
 
     plan: bytes
     sitting: tuple[DeviceState, ...]
@@ -69,7 +69,7 @@ class PairingServerRecord(Struct, array_like=True, frozen=True, forbid_unknown_f
 
 @dataclass(slots=True)
 class PairingServer:
-    """The server side of one pairing. Once all devices have joined, `make` builds the roster, charter and policies."""
+    """The server through which devices agree on a new wallet. `make` builds its roster, charter and policies."""
 
     meeting: bytes
     wanted: ExpectedDevices
@@ -148,7 +148,7 @@ class PairingServer:
     def _admit(
         self, known: DeviceState | None, said: DeviceMessage, part: PublicPart, now_ms: int
     ) -> Trouble:
-        """Add or update a device, and build the pairing plan once all have joined. Return an error code or ""."""
+        """Register a joining device, and build the plan if it is the last. Return an error code, or "" on success."""
         error = self._admission_error(now_ms) if known is None else ""
         if not error and (known is None or known.file != said.part):
             error = self._conflict(part)
@@ -165,7 +165,7 @@ class PairingServer:
         return ""
 
     def _conflict(self, part: PublicPart) -> Trouble:
-        """Return the reason why this device cannot join the devices already present, or ""."""
+        """Return an error code if the device `part` cannot join (say, its name is taken), or "" if it can."""
         if part.identity != self.wanted.host and self.wanted.host not in self._parts:
             return "early"
         joined = [other for other in self._parts.values() if other.identity != part.identity]
@@ -184,7 +184,7 @@ class PairingServer:
         return ""
 
     def _merge(self, known: DeviceState, said: DeviceMessage, part: PublicPart) -> Trouble:
-        """Merge a message into the device's state. A replayed older message removes nothing."""
+        """Record the progress that a device reports, never undoing earlier progress. Return an error code or ""."""
         if said.opening and commitment(part.identity, said.opening) != known.commitment:
             return "unreadable"
         if said.yes and not is_approval(part.identity, plan_digest(self.plan), said.yes):
@@ -199,7 +199,7 @@ class PairingServer:
         return ""
 
     def _abort(self, trouble: Trouble, part: PublicPart) -> Trouble:
-        """Abort the pairing for all devices, unless every owner has approved, as the plan may then be in use."""
+        """Abort the pairing on all devices. Do nothing once all owners have approved, as the wallet may be in use."""
         if not self.is_agreed and not self.trouble:
             self.trouble, self.who = trouble, part.name
         return trouble

@@ -62,7 +62,7 @@ _ERRORS: dict[str, Callable[[str], Refused]] = {
 
 @dataclass(frozen=True, slots=True)
 class OwnIdentity:
-    """This device's public keys and name (`part`), their signed encoding (`file`), and its secret identity key."""
+    """A device's identity in a pairing. `part` is its public keys and name, and `file` is `part` signed and encoded."""
 
     part: PublicPart
     file: bytes
@@ -70,7 +70,7 @@ class OwnIdentity:
 
 
 class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An owner's signed approval and the pairing plan that it covers. Stored before sending, so a restart resumes."""
+    """The owner's signed approval (`yes`) of a pairing plan, saved before it is sent so that a restart can resume."""
 
     commitment: Bytes32
     wanted: int
@@ -80,7 +80,7 @@ class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 @dataclass(slots=True)
 class Participant:
-    """One device's state in a pairing. Its random bytes for the confirmation codes are single-use and never stored."""
+    """One device's in-memory state during pairing, from which it builds its messages to the pairing server."""
 
     meeting: bytes
     me: OwnIdentity
@@ -98,17 +98,17 @@ class Participant:
     """The requested wallet if this device ran `assent start`, else None."""
 
     def __post_init__(self) -> None:
-        """Compute `commitment` as the hash of this device's random `opening`, unless a commitment was given."""
+        """Unless a `commitment` was given, set it to the hash of the random bytes that this device reveals later."""
         self.commitment = self.commitment or commitment(self.me.part.identity, self.opening)
 
     @classmethod
     def again(cls, pairing: bytes, me: OwnIdentity, profile_of: ProfileOf, agreed: Agreed) -> Participant:
-        """Restore a participant from its owner's stored approval, so that it can wait for the other approvals."""
+        """Resume a pairing after a restart, from the approval (`agreed`) that this device's owner already gave."""
         read = read_plan(agreed.plan, me.part, agreed.commitment, agreed.wanted, profile_of)
         return cls(pairing, me, profile_of, b"", agreed.commitment, read, yes=agreed.yes)
 
     def send(self) -> bytes:
-        """Return the next signed message for the server. After the plan arrives, it includes our random bytes."""
+        """Return the next signed message for the pairing server, revealing our random bytes only after its plan."""
         plan, opening = (b"", b"") if self.read is None else (self.read.digest, self.opening)
         said = DeviceMessage(
             JOINING_VERSION,
@@ -151,7 +151,7 @@ class Participant:
 
     @property
     def own(self) -> tuple[str, ...]:
-        """The confirmation code that only this device displays."""
+        """This device's two-word confirmation code, which the owner types on another device to verify the pairing."""
         assert self.read is not None
         assert self.words is not None
         return self.words.own[self.read.place]
@@ -164,7 +164,7 @@ class Participant:
         return tuple((self.read.seats[index].name, self.words.own[index]) for index in self.read.asked)
 
     def agree(self) -> Agreed:
-        """Sign the owner's approval of the pairing plan, and return a record to store before the next `send`."""
+        """Sign the owner's approval of the proposed wallet set-up. Save the returned record before calling `send`."""
         assert self.read is not None
         assert self.heard is not None
         self.yes = self.me.identity.sign(approval_message(self.read.digest))

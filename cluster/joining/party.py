@@ -19,9 +19,11 @@ def part_of(
     listen: str = "",
     person: str = "",
 ) -> PublicPart:
-    """Return the public roster data (public keys, name and role) of the party with this seed.
+    """Derive the public keys of a node, approver, client or coordinator from `seed`, and return its roster
+    entry.
 
-    `roles` are the policy roles of a node or approver. `person` names the approver who owns a client.
+    `role` is the kind of party, and `roles` are its names in policy rules. `person` is a client's owner, if
+    any.
     """
     keys = seed.keys(network)
     indexes = range(HOST_KEYS if role == "node" else 0)

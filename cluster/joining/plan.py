@@ -1,9 +1,9 @@
-"""The pairing plan (roster, charter and policies), its validation, and the codes that prove all devices got the same.
+"""The pairing plan (a new wallet's roster, charter and policies), and the codes that owners compare to verify
+it.
 
-Each device commits to 32 random bytes (its opening), receives the plan, and then reveals the opening, once per
-command run. The codes are derived from the plan and all openings. A man in the middle must therefore choose
-each device's plan before the codes are known, and gets one guess per run. A guess succeeds with probability
-2^-33 if the owners also compare the three words shown on all devices, and 2^-22 if they only type the codes.
+Each device sends a hash of 32 random bytes, receives the plan, and only then reveals the bytes. The codes are
+derived from the plan and all revealed bytes. An attacker who gives devices different plans must therefore guess
+the codes, once per command run. The chance is 2^-22, or 2^-33 if owners also compare the three shared words.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ ProfileOf = Callable[[str], Profile]
 
 
 class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The pairing plan that owners approve: roster, charter, node policies, and hashes of the devices' random bytes."""
+    """The proposed set-up that all owners must approve during pairing: the roster, charter and each node's policy."""
 
     version: int
     set_up: Name
@@ -89,7 +89,7 @@ class CheckedPlan:
 
     @property
     def asked(self) -> tuple[int, ...]:
-        """The indexes of the devices whose confirmation codes are typed here: the next one, or two if owners differ."""
+        """The indexes of the devices whose codes the owner must type here: the next one, or two with several owners."""
         count = 1 if self.plan.set_up == ONE_OWNER or len(self.seats) == 2 else 2
         return tuple((self.place + step) % len(self.seats) for step in range(1, count + 1))
 
@@ -100,7 +100,7 @@ def devices_of(roster: Roster) -> tuple[Entry, ...]:
 
 
 def commitment(identity: bytes, opening: bytes) -> bytes:
-    """Return a device's commitment: the hash of its identity key and the 32 random bytes that it reveals later."""
+    """Return the hash with which a device commits to its random bytes (`opening`) before it sees the pairing plan."""
     return tagged_hash("assent/joining/commitment", identity + opening)
 
 
@@ -112,9 +112,10 @@ def plan_digest(exact: bytes) -> bytes:
 def read_plan(
     exact: bytes, part: PublicPart, own_commitment: bytes, wanted: int, profile_of: ProfileOf
 ) -> CheckedPlan:
-    """Decode and validate a pairing plan for the device `part`. Raise Misbehaviour if it is unacceptable.
+    """Decode and validate the proposed roster, charter and policies in `exact`. Raise Misbehaviour if invalid.
 
-    Call this before the device reveals the random bytes behind `own_commitment`.
+    `part` is this device's roster entry. Call this before revealing the random bytes hashed in
+    `own_commitment`.
     """
     try:
         plan = decode(exact, Plan)
@@ -135,7 +136,7 @@ def read_plan(
 
 
 def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> None:
-    """Raise ValueError if the pairing plan has settings that owners would not be shown, or that need manual set-up."""
+    """Raise ValueError unless the plan is a plain FROST wallet with no settings hidden from the owners' summary."""
     devices = len(roster.nodes) + len(roster.people)
     if plan.version != PLAN_VERSION:
         raise ValueError(f"the plan has version {plan.version}, expected {PLAN_VERSION}")
@@ -162,7 +163,7 @@ def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> N
 
 @dataclass(frozen=True, slots=True)
 class Words:
-    """The words to compare: `common` is displayed on all devices, and `own` has each device's confirmation code."""
+    """The words that verify a pairing: `common` appears on all devices, and `own[i]` is the code of device i."""
 
     common: tuple[str, ...]
     own: tuple[tuple[str, ...], ...]
@@ -179,9 +180,9 @@ def could_be_words(name: str) -> bool:
 
 
 def match_words(read: CheckedPlan, openings: Sequence[bytes]) -> Words:
-    """Derive the confirmation codes and common words from the plan and each device's revealed random bytes.
+    """Derive the words that owners compare to verify that all devices received the same pairing plan.
 
-    Raise Misbehaviour if a device's bytes are missing from `openings` or do not match its commitment.
+    `openings` holds each device's random bytes. Raise Misbehaviour if any are missing or fail their commitment.
     """
     if len(openings) != len(read.seats):
         raise Misbehaviour(

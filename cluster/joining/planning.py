@@ -59,10 +59,10 @@ class RequestedWallet:
 
 @dataclass(frozen=True, slots=True)
 class PairingSetup:
-    """The settings requested with `assent start`, against which that device checks the pairing plan it receives.
+    """The wallet settings that the user gave to `assent start`, kept to verify the pairing server's proposal.
 
-    Unauthenticated peers can reach the server process that builds the plan. If that process sent the same wrong
-    plan to all devices, the confirmation codes would match, and only this comparison would reveal it.
+    The server is exposed to unauthenticated peers. If it were compromised and sent all devices the same wrong
+    proposal, their confirmation codes would still match, so only this check would notice.
     """
 
     wish: RequestedWallet
@@ -124,7 +124,7 @@ def make_plan(
 def _policies(
     wish: RequestedWallet, latest: str, roster: Roster, profiles: Mapping[str, str]
 ) -> tuple[str, ...]:
-    """Return each node's policy text. Air-gapped signers (no clock) and the last node to join get special ones."""
+    """Return each node's policy text. Air-gapped nodes and the last to join (`latest`) may get a different policy."""
     each, last = SET_UPS[wish.set_up]
     has_last = len(roster.nodes) > 2 and not (wish.offline and last == _DRAWER)
     kinds = ({latest: last} if has_last else {}) | dict.fromkeys(wish.offline, _DRAWER)
@@ -134,7 +134,7 @@ def _policies(
 
 
 def _charter(wish: RequestedWallet, roster: Roster, wallet_id: bytes) -> Charter:
-    """Return the charter of a threshold wallet of all nodes, with no other way to spend."""
+    """Return the charter of a FROST wallet whose members are all the roster's nodes, without recovery leaves."""
     return Charter(
         version=ROSTER_VERSION,
         network=roster.network,
@@ -164,7 +164,7 @@ def ready_policy(profile: str, name: str, roster: Roster) -> str:
 def built_in_name(
     set_up: str, node: NodeEntry, text: str, roster: Roster, profiles: Mapping[str, str]
 ) -> str:
-    """Return the name of the built-in policy that `text` is, as filled in for `node`, or "" for a custom policy."""
+    """Return the name of the built-in policy from which `node`'s policy `text` was made, or "" if it is custom."""
     treasurers = sum(TREASURER in person.roles for person in roster.people)
     if set_up == COMPANY and treasurers < LEAST_TREASURERS:
         return ""  # there are too few treasurers to approve a payment

@@ -1,4 +1,4 @@
-"""The stored progress of a device in a pairing, from which an interrupted command or page resumes."""
+"""Saves how far a device has got in pairing, so that an interrupted command or phone app can resume."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ PROGRESS_VERSION = 1
 
 
 class Progress(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A device's invitation, and the steps that its owner has completed."""
+    """How far a device has got in pairing: the invitation that it uses, and what its owner has confirmed so far."""
 
     version: int
     invitation: str = ""

@@ -1,7 +1,7 @@
-"""The charters of a paired wallet: the approved one, and its replacements in case key generation fails.
+"""Derives the charters with which a newly paired cluster retries a failed key generation.
 
-A failed key generation may have used up the members' ChillDKG host keys, so each retry derives new ones at the
-next key index. No party chooses anything in a retry: every device derives its charter from the approved one.
+A ChillDKG host key may be unsafe to reuse after a failure, so each retry's charter uses the next key index.
+Every device computes these charters from the approved one, so no party can change the wallet in a retry.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Describes the policies in a pairing plan to an owner, in text that this program generates.
+"""Describes the nodes' proposed policies to an owner who is about to approve a pairing.
 
-Names were validated when the plan was decoded. A policy that is not built in is untrusted text, which a front
-end must mark on every line. Otherwise the policy's author could embed a fake confirmation code in it.
+Built-in policies are described in our own words, using only validated names. A custom policy is untrusted text
+that could contain a fake confirmation code, so a front end must mark each of its lines as such.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ __all__ = ["built_in_policies", "custom_policies", "policy_words"]
 
 
 def policy_words(profile: Profile) -> tuple[str, ...]:
-    """Describe each tier (rule) of a policy in words: which payments it matches, and if the node signs or asks."""
+    """Return one sentence for each rule of a policy, saying which payments it matches and what the node then does."""
     if profile.receive_only.value:
         return ("Shows addresses, and signs nothing.",)
     return tuple(tier_words(tier, profile.zone).partition(": ")[2] for tier in profile.tiers)

@@ -1,1 +1,1 @@
-"""A phone as a device of the cluster: pairing, its node or approver, and its storage."""
+"""The phone app's logic: pairing with a cluster, running as a signing node or an approver, and storing state."""

@@ -1,6 +1,6 @@
-"""Carries signing bundles from a phone to an air-gapped signer, and the signer's answers back.
+"""Relays a signing request to an air-gapped signer as a file or QR code, and brings its answer back.
 
-Both are stored, so they survive when the phone locks. This module is imported on first use, to save memory.
+The request and answer are stored, so locking the phone loses neither. To save memory, import this module late.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ Facts = dict[str, object]
 
 
 class RoundTripRecord(Struct, array_like=True, frozen=True):
-    """A bundle for the air-gapped signer, its answer once scanned, and the coordinator's last reply to that answer."""
+    """A stored exchange with an air-gapped signer: request file, answer, and the coordinator's reply (`told`)."""
 
     bundle: SignedMessage
     answer: SignedMessage | None = None
@@ -43,7 +43,7 @@ class RoundTripRecord(Struct, array_like=True, frozen=True):
 
 
 class Carrying:
-    """Carries signing requests from a phone to air-gapped signers, and their answers back. Request ids are hex."""
+    """The phone's actions for relaying a signing request to an air-gapped signer. `request` is always a hex id."""
 
     def __init__(self, node: PhoneNode, journal: Journal, world: PhoneHost) -> None:
         self._node, self._roster, self._journal, self._world = node, node.roster, journal, world
@@ -52,10 +52,10 @@ class Carrying:
         self._frames: dict[tuple[str, str, int], Series] = {}
 
     async def export(self, request: str, to: str) -> Facts:
-        """Fetch and store a request's bundle for the air-gapped signer named `to`.
+        """Fetch from the coordinator, and store, the file that asks the air-gapped signer `to` to sign
+        `request`.
 
-        If the coordinator cannot tell which signer is meant, return the candidates' names under the key
-        `which`.
+        Return {} on success, or {"which": [names]} if the user must first choose among several signers.
         """
         nodes = tuple(node.identity for node in self._roster.nodes if node.name == to)
         reply = await self._ask(BundleAsk(nodes, request))
@@ -78,7 +78,7 @@ class Carrying:
         return {}
 
     async def round_trip(self, request: str) -> Facts:
-        """Return a request's bundle for the air-gapped signer, and whether its answer was scanned or submitted."""
+        """Return what the page shows of an exchange with an air-gapped signer: the request file and its status."""
         record = self._stored(request)
         brought, reply = self._read(record.bundle), record.told
         header, name_of = brought.header, self._roster.name_of
@@ -95,7 +95,7 @@ class Carrying:
         }
 
     async def frame(self, request: str, form: str, version: int, step: int) -> Facts:
-        """Return frame `step` of the animated QR code for an air-gapped signer, and the frame count (0 if too many)."""
+        """Return frame `step` of the request's animated QR code, with a frame `count` that is 0 if it is too large."""
         key = request, form, version
         if key not in self._frames:
             with suppress(TooManyFrames):
@@ -110,7 +110,7 @@ class Carrying:
         return {"count": frames.count, "rows": ["".join(map(str, row)) for row in rows]}
 
     async def take(self, request: str, data: bytes, *, is_first: bool, is_all: bool) -> Facts:
-        """Add a file, pasted text or QR frame of the air-gapped signer's answer. Verify and store it once complete."""
+        """Read one piece (file, text or QR frame) of an air-gapped signer's answer. Store the answer once complete."""
         if is_first:
             self._collector = Collector()
         progress = self._collector.add(data)
@@ -130,7 +130,7 @@ class Carrying:
         return {}
 
     async def forget(self, request: str) -> Facts:
-        """Delete a request's bundle for the air-gapped signer and the answer. The request itself is not affected."""
+        """Delete the files stored for an exchange with an air-gapped signer, without cancelling the signing request."""
         await self._store(request, None)
         return {}
 

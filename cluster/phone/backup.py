@@ -1,4 +1,4 @@
-"""The encrypted backup that a phone stores at the coordinator's gateway. Its passkey or seed phrase restores it."""
+"""A phone's encrypted backup, kept on the coordinator's machine. The passkey or the seed phrase decrypts it."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ _CONTEXT = b"a phone's papers"
 
 
 class Papers(Struct, array_like=True, frozen=True):
-    """The data needed to restore a phone, except its seed: the roster, wallet backups and active policies.
+    """The contents of a phone's backup, apart from its seed: the roster, wallet backups and active policies.
 
-    Each policy is (wallet id, text, base policy text). `used` has each wallet's next receive and change index,
-    because a node recognises its coins only within a gap limit of those indexes.
+    `policies` holds (wallet id, policy text, parent policy text). `used` holds (wallet id, next receive index,
+    next change index), without which a restored node would miss coins beyond its gap limit.
     """
 
     roster: bytes
@@ -31,21 +31,21 @@ class Papers(Struct, array_like=True, frozen=True):
 
 
 class PhoneBackup(Struct, array_like=True, frozen=True):
-    """An encrypted phone backup: the seed encrypted under the passkey, and `Papers` encrypted under the seed."""
+    """A phone's encrypted backup. The passkey decrypts the seed in `device`, and the seed decrypts `papers`."""
 
     device: DeviceRecord
     papers: bytes
 
 
 def packed(device: DeviceRecord, papers: Papers, key: bytes) -> bytes:
-    """Encode a phone's backup. Equal content gives equal bytes, because the nonce is derived from key and content."""
+    """Encrypt and encode a phone's backup. The result is deterministic, so an unchanged backup can be recognised."""
     plain = encode(papers)
     nonce = tagged_hash("assent/phone/papers", key, plain)[:NONCE_BYTES]
     return encode(PhoneBackup(device, seal_with_key(key, plain, context=_CONTEXT, nonce=nonce)))
 
 
 def read_parcel(data: bytes) -> PhoneBackup:
-    """Decode a phone's backup, which is unauthenticated until it is decrypted. Raise ConfigError if it is malformed."""
+    """Decode a phone's encrypted backup without verifying or decrypting it. Raise ConfigError if it is malformed."""
     try:
         parcel = decode(data, PhoneBackup)
     except ValueError:

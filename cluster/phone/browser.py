@@ -32,7 +32,7 @@ def plain(value: Any) -> bytes:
 
 
 class BrowserHost:
-    """The implementation of `cluster.phone.host.World` that calls the JavaScript worker."""
+    """The browser's implementation of `PhoneHost`: storage and network access through the JavaScript worker."""
 
     def __init__(self, js: Any) -> None:
         self._js = js
@@ -91,7 +91,7 @@ class BrowserPhone:
     """A wrapper around `Phone` that converts arguments from JavaScript and results to JSON."""
 
     def __init__(self, js: Any, records: Iterable[Any], things: Iterable[Any]) -> None:
-        """Run the cryptographic self-test, as a browser may miscompute just after start-up, then load the phone."""
+        """Load the phone from storage, after a self-test that the browser computes cryptography correctly."""
         require_c_backend()
         check_answers()
         ready = {path.stem: path.read_text(encoding="utf-8") for path in sorted(READY.glob("*.yaml"))}
@@ -99,7 +99,7 @@ class BrowserPhone:
         self.phone = Phone(BrowserHost(js), rows, {str(name): plain(value) for name, value in things}, ready)
 
     def greet(self, challenge: Any) -> bytes:
-        """Return the response to the gateway's challenge."""
+        """Sign the random challenge with which the coordinator's WebSocket gateway authenticates this phone."""
         return self.phone.greet(plain(challenge))
 
     async def receive(self, message: Any) -> None:
@@ -162,7 +162,7 @@ class BrowserPhone:
 def round_trip_acts(
     carrying: Callable[[], Carrying], arguments: dict[str, Any]
 ) -> dict[str, Callable[[], Awaitable[dict[str, object]]]]:
-    """Return the page's handlers for exchanging data with an air-gapped signer. Each calls `carrying` lazily."""
+    """Return the page's actions for relaying requests to an air-gapped signer, by action name."""
     request = arguments.get("request", "")
     return {
         "export": lambda: carrying().export(request, arguments["to"]),

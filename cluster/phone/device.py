@@ -38,7 +38,7 @@ _CONTEXT = b"phone seed under a passkey"
 
 
 class DeviceRecord(Struct, array_like=True, frozen=True):
-    """The phone's stored identity. `sealed` is the encrypted seed, and `door` is the gateway's address."""
+    """A phone's stored identity: its name, role, encrypted seed (`sealed`) and coordinator gateway address (`door`)."""
 
     version: int
     role: Literal["node", "person"]
@@ -67,7 +67,7 @@ def device_of(journal: Journal) -> DeviceRecord | None:
 
 
 def keep_device(device: DeviceRecord) -> dict[str, bytes]:
-    """Return the key and value under which the phone's storage holds `device`."""
+    """Return `device` encoded as a one-entry dict, ready to be written to the phone's key-value storage."""
     return {_DEVICE: encode(device)}
 
 

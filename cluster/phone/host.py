@@ -1,4 +1,4 @@
-"""The interface to the phone's host, a browser or a test: storage, network, clocks and randomness."""
+"""The storage, network, clocks and randomness that the phone app needs from a browser (or from a test)."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ ROUND_TRIP = "trip/"
 
 
 class PhoneHost(Protocol):
-    """The phone app's storage, network, clocks and randomness. Messages sent before it connects are queued briefly."""
+    """The services that a browser provides to the phone app. `send` briefly queues messages until it is connected."""
 
     async def commit(self, records: Sequence[Record], things: Mapping[str, bytes]) -> None:
-        """Append `records` to the record log and store the key-value pairs `things`, atomically and durably."""
+        """Durably append `records` to the phone's log and save the key-value pairs `things`, in one transaction."""
 
     async def ask_table(self, where: str, message: bytes) -> bytes:
         """Send a message to the pairing server at the gateway `where` (`host:port`), and return its reply.
@@ -29,13 +29,16 @@ class PhoneHost(Protocol):
         """
 
     async def call(self, where: str, path: str, message: bytes, *, greets: bool) -> bytes:
-        """Send one request to the gateway, authenticating first if `greets`. Return the reply or raise PeerError."""
+        """Send a request to the coordinator's gateway and return its reply. With `greets`, authenticate first.
+
+        Raise PeerError if no reply arrives.
+        """
 
     def connect(self, where: str) -> None:
         """Open a connection for protocol messages to the gateway at `where`, and keep it open."""
 
     def send(self, message: bytes) -> None:
-        """Send a message, prefixed with its signature, over the connection that `connect` opened."""
+        """Send `message`, which already starts with its signature, over the connection that `connect` opened."""
 
     def tell(self, event: str, facts: Mapping[str, object]) -> None:
         """Notify the page of an event."""
@@ -51,7 +54,7 @@ class PhoneHost(Protocol):
 
 
 async def called(world: PhoneHost, where: str, path: str, message: bytes, *, greets: bool = True) -> bytes:
-    """Call the gateway and return the result. Raise PeerError with the gateway's reason if the call fails."""
+    """Send a request to the coordinator's WebSocket gateway and return the result. Raise PeerError if it fails."""
     reply = await world.call(where, path, message, greets=greets)
     if not reply.startswith(DONE):
         raise PeerError(f"the first device reports: {one_line(reply[1:300].decode(errors='replace'))}")
@@ -59,10 +62,9 @@ async def called(world: PhoneHost, where: str, path: str, message: bytes, *, gre
 
 
 class Journal:
-    """The phone's storage: an ordered list of records, and named values (`things`).
+    """The phone's persistent storage: an append-only log (`records`) and a key-value store (`things`).
 
-    After a failed write the stored state is unknown, so nothing more is written or sent until a restart has
-    read it again.
+    A failed write leaves the stored state unknown. All later writes and sends then fail until the app restarts.
     """
 
     def __init__(self, world: PhoneHost, records: Sequence[Record], things: Mapping[str, bytes]) -> None:

@@ -1,4 +1,4 @@
-"""The phone's driver for the key generation that follows a pairing."""
+"""Runs key generation for a new wallet on a phone that has just been paired with the other devices."""
 
 from __future__ import annotations
 
@@ -22,9 +22,10 @@ POLL_MS = 100
 async def generate_key(
     node: PhoneNode, plan: CheckedPlan, journal: Journal, world: PhoneHost
 ) -> dict[str, object]:
-    """Take part in generating the approved wallet's key, and return its name, first address and backup.
+    """Generate the new wallet's key with the other nodes. Return the wallet's name, first address and backup.
 
-    The node's seed must be unlocked. Raises the errors of `Keygen.step`; calling again after Waiting resumes.
+    Unlock the node's seed first. Errors are those of `Keygen.step`. After a timeout (Waiting), call again to
+    resume.
     """
     keygen = Keygen(plan)
     while True:

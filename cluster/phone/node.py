@@ -52,7 +52,7 @@ _MAKING = frozenset({Stage.AGREED, Stage.RUNNING, Stage.UNDECIDED})
 
 
 class AnchorRecord(Struct, array_like=True, frozen=True):
-    """The record log's last known height and hash, with which a restarted phone detects rollback without its peers."""
+    """A copy of the newest log record's number and hash, with which a phone detects that its log was rolled back."""
 
     lineage: int
     height: int
@@ -60,7 +60,7 @@ class AnchorRecord(Struct, array_like=True, frozen=True):
 
 
 def new_anchor() -> dict[str, bytes]:
-    """Return the storage entry that a new phone uses to detect rollback: the height and hash of an empty record log."""
+    """Return the initial rollback-detection entry for a new phone's storage. It describes an empty record log."""
     return {ANCHOR: encode(AnchorRecord(0, 0, GENESIS))}
 
 
@@ -73,7 +73,7 @@ def _anchored(journal: Journal) -> Anchored:
 
 
 class PhoneNode:
-    """A phone's running node. It holds the identity key while it runs, but the seed only during approvals."""
+    """A signing node that runs on a phone. Its seed and key shares are in memory only while the owner approves."""
 
     def __init__(
         self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: PhoneHost
@@ -119,10 +119,10 @@ class PhoneNode:
             await self.running.do(self.node.snapshot)
 
     async def ask(self, request: Mapping[str, object], seed: Seed | None = None) -> dict[str, object]:
-        """Handle an owner's request, in the format of the control socket.
+        """Handle a node control request from the page, such as `status`, and return the reply.
 
-        With `seed`, the request is signed as the owner and the key share is unlocked. The node wipes `seed`
-        later, so the caller must not use it again.
+        Pass `seed` to authenticate the request as the owner's and unlock the key share. The node takes
+        ownership of `seed` and wipes it.
         """
         if seed is None:
             if request.get("do") == "others":
@@ -151,10 +151,11 @@ class PhoneNode:
         await self._proven(Decide(subject, True).to_json())
 
     async def approve_typed(self, request_id: bytes) -> None:
-        """Approve a payment that was entered on this phone. The seed must be unlocked.
+        """Approve the signing request for a payment that the owner entered on this phone. Unlock the seed
+        first.
 
-        An owner normally types a number shown by the requesting device. That device is this phone, so the
-        number is filled in.
+        To approve another device's request, the owner must type a number that it displays. This phone made the
+        request itself, so it supplies that number.
         """
         await self._proven(Decide(request_id, True, request_number(request_id)).to_json())
 
@@ -187,9 +188,11 @@ class PhoneNode:
 
     @contextmanager
     def lent(self, seed: Seed) -> Iterator[None]:
-        """Unlock the key shares for a `with` block, and keep them unlocked until its approvals are signed or expire.
+        """Unlock the key shares with `seed` for a `with` block. Raise AuthenticationError if it is another
+        device's.
 
-        The node wipes `seed` afterwards. Raise AuthenticationError if the seed belongs to another device.
+        The shares stay unlocked until requests approved in the block are signed or time out. Then `seed` is
+        wiped.
         """
         if seed.keys(self.roster.network).identity().public != self.identity.public:
             seed.wipe()
@@ -216,7 +219,7 @@ class PhoneNode:
         await self.running.do(self.node.on_vault_locked)
 
     async def tick(self) -> int:
-        """Lock the share if it is not needed, run timers and derive addresses. Return the ms until the next call."""
+        """Do periodic work, such as locking an idle key share. Return the milliseconds until the next call is due."""
         if self._lent is not None and not self._needs_share():
             await self.take_back()
         again_ms = await self.running.tick()
@@ -251,7 +254,7 @@ class PhoneNode:
         return reply
 
     def _anchor(self) -> dict[str, bytes]:
-        """Return the storage entry with the record log's height and hash, or {} until a rollback is ruled out."""
+        """Return the storage entry for detecting log rollback, or {} while the log itself may be a rolled-back copy."""
         if not self.node.heads.settled:
             return {}
         head = self.node.head

@@ -12,7 +12,7 @@ MOST = 4_096
 
 
 def is_verdict(message: bytes) -> bool:
-    """Return True if `message` is a verdict. A phone's node receives verdicts only as copies for display."""
+    """Return True if `message` is another node's verdict on a request, which the phone only displays."""
     try:
         return header_of(message).kind is Kind.VERDICT
     except BadMessage:
@@ -27,7 +27,7 @@ class Others:
         self._verdicts: dict[tuple[str, str], Verdict] = {}
 
     def receive(self, signed: SignedMessage) -> bool:
-        """Record a verdict that a cluster node signed, unless outdated. Return True if that node's decision changed."""
+        """Store another node's verdict if it is validly signed and the newest. Return True if its decision changed."""
         try:
             message = open_inner(signed, Kind.VERDICT)
         except BadMessage:

@@ -63,7 +63,7 @@ def progress_of(journal: Journal) -> Progress:
 
 
 async def look(world: PhoneHost, invitation: Invitation) -> ServerReply:
-    """Return the state of a pairing without joining it. Raise ClusterError if it cannot be joined."""
+    """Ask the pairing server who has joined so far, without joining. Raise ClusterError if joining is impossible."""
     reply = read_server_reply(await _ask(world, invitation, b""))
     check_network(reply.network)
     return reply
@@ -79,7 +79,7 @@ async def _ask(world: PhoneHost, invitation: Invitation, message: bytes) -> byte
 
 
 class PhonePairing:
-    """One phone's part in a pairing."""
+    """Runs a phone's side of pairing, in which devices agree on a new wallet's roster, charter and policies."""
 
     def __init__(
         self,
@@ -95,7 +95,7 @@ class PhonePairing:
         self._machine = Pairing.begin(me, progress, world.random(32), profile_of_text)
 
     async def join(self) -> dict[str, object]:
-        """Wait for all devices. Return the pairing plan's summary, with the confirmation codes if not yet approved."""
+        """Wait for all devices to join, and return the proposed wallet and the confirmation codes to check."""
         plan = self._machine.participant.read
         if plan is not None and self._machine.progress.agreed is not None:
             return {"agreed": True, **self._describe(plan)}
@@ -176,7 +176,7 @@ class PhonePairing:
             await self._world.pause(POLL_MS)
 
     def _first_records(self, plan: CheckedPlan) -> Sequence[Record]:
-        """Return the first entries of this phone's record log: the agreed roster and, for a node, its policy."""
+        """Return the records that a newly paired phone stores first: the roster and, if it is a node, its policy."""
         now_ms = self._world.now().wall_ms
         records = [note(RosterRecord(now_ms, plan.plan.roster))]
         if self._machine.participant.me.part.role == "node":

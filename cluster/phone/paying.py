@@ -1,4 +1,4 @@
-"""Payments from a phone. The home device's wallet service drafts the PSBT, and the phone verifies it."""
+"""Payments from a phone. The computer that ran `assent start` builds the PSBT, and the phone verifies it."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ Facts = dict[str, object]
 
 
 class HoldingsRecord(Struct, array_like=True, frozen=True):
-    """The balance and history that the home device's wallet service reported, and when, by this phone's clock."""
+    """A wallet's cached balance and history (`said`), with the phone's time (`at_ms`) when they were fetched."""
 
     at_ms: int
     said: Holdings
@@ -62,7 +62,7 @@ class HoldingsRecord(Struct, array_like=True, frozen=True):
 
 @dataclass(slots=True)
 class Paying:
-    """A running phone's wallet operations. `carry` sends a request to the home device's wallet service."""
+    """A phone's balance and payment actions. `carry` sends a request to the computer that tracks the wallet's coins."""
 
     running: PhoneNode | PhonePerson
     journal: Journal
@@ -89,7 +89,7 @@ class Paying:
         }
 
     async def draft(self, name: str, to: str, amount: str, within: int) -> Facts:
-        """Have the home device's wallet service draft a payment, verify the draft, and return it for review."""
+        """Request a PSBT that pays `amount` to `to`, verify it, and return a summary for the owner to review."""
         self._shown = None
         wallet = called(name, self.running.wallets)
         typed = Typed.read(to, amount, wallet.public.network)
@@ -116,11 +116,12 @@ class Paying:
         }
 
     def _signed_s(self, paid: SpendOutput, spend: Spend) -> int:
-        """Return the Unix time when this phone last signed the payment `paid` with other inputs than `spend`, or 0.
+        """Return the Unix time when this phone last signed a duplicate of the payment `paid`, or 0 if it never
+        did.
 
-        A dishonest wallet service could report that earlier payment as failed, so that the owner pays twice.
-        Invoices are compared by payment hash, because the amount locked for an invoice depends on the swap
-        provider.
+        A duplicate has the same payee and amount (or invoice hash) but shares no input with `spend`, so both
+        could confirm. This exposes a server that falsely reports a payment as failed to make the owner pay
+        twice.
         """
         coins = {(coin.outpoint.txid, coin.outpoint.vout) for coin in spend.inputs}
         payment_hash = None if paid.swap is None else paid.swap.invoice.payment_hash
@@ -137,7 +138,10 @@ class Paying:
         return 0
 
     async def pay(self, draft_id: str, seed: Seed) -> Facts:
-        """Approve the displayed payment and wipe `seed`. Return the signing request's id, or "" on a timeout."""
+        """Approve the draft that the owner reviewed. Return its signing request's `id`, or "" on a timeout.
+
+        `seed` unlocks the key share and is wiped afterwards.
+        """
         node, shown, self._shown = self.running, self._shown, None
         if shown is None or shown[0].psbt_id.hex() != draft_id or not isinstance(node, PhoneNode):
             seed.wipe()
@@ -162,11 +166,11 @@ class Paying:
         return {"id": request_id.hex()}
 
     async def _request(self, node: PhoneNode, shown: Subject, since: int) -> bytes:
-        """Wait for the signing request with the PSBT and leaf that the owner saw. Return its id, or b"" on a timeout.
+        """Wait until the node is asked to sign the PSBT `shown`. Return that request's id, or b"" on a timeout.
 
-        A request counts if it is still open, was logged after the first `since` records, or was rejected by the
-        owner. A request for the same transaction in a different PSBT does not count, so the owner is prompted
-        for that one as usual.
+        The request must be open, rejected by the owner, or logged after record number `since`. Its PSBT and
+        leaf must match exactly. Any other PSBT, even of the same transaction, needs the owner's separate
+        approval.
         """
         end_ms, wanted = self.world.now().monotonic_ms + PATIENCE_MS, shown.psbt_id
         while self.world.now().monotonic_ms < end_ms:
@@ -196,7 +200,7 @@ class Paying:
 
 
 def _requests_in(records: Iterable[Record], shown: Subject) -> Iterator[bytes]:
-    """Yield the ids of the recorded requests for the displayed PSBT, including requests that have ended."""
+    """Yield the id of each signing request in `records`, open or ended, that is for the PSBT in `shown`."""
     for record in records:
         if record.kind == "request" and record.wallet_id == shown.wallet.wallet_id:
             entry = read(record)

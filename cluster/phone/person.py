@@ -35,7 +35,7 @@ _ENDED = frozenset({"final", "expired", "closed", "rejected", "refused"})
 
 
 class PhonePerson:
-    """The approver that runs on a phone. Approving a request requires the unlocked seed, but rejecting does not."""
+    """An approver on a phone: it holds no key share, and approves (with the seed unlocked) or rejects payments."""
 
     def __init__(
         self, seed: Seed, roster: Roster, roster_exact: bytes, journal: Journal, world: PhoneHost
@@ -105,7 +105,7 @@ class PhonePerson:
         """Do nothing, because an approver has no share to lock."""
 
     async def ask(self, request: Mapping[str, object], seed: Seed | None = None) -> dict[str, object]:
-        """Handle a control-socket request, such as `status` or `answer`. `seed` authorises an approval and is wiped."""
+        """Handle a request from the page, such as `status`. To approve a payment, pass `seed`, which is then wiped."""
         is_proven = seed is not None and self._is_mine(seed)
         match request.get("do"):
             case "status":
@@ -178,7 +178,7 @@ class PhonePerson:
         }
 
     def _describe(self, view: RequestView) -> dict[str, object]:
-        """Describe a request for the page as a node does, and add which nodes have stored this approver's reply."""
+        """Return a signing request's details for the page, including which nodes have stored this approver's reply."""
         subject, spend = view.subject, view.subject.spend
         unusual = Unusual.of(spend, approved_before(self._journal.records, self.person.wallets, spend))
         return {

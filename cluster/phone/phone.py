@@ -46,7 +46,7 @@ Facts = dict[str, object]
 
 
 class Phone:
-    """The phone app's state and actions. Calling `live` or `agree` starts the phone's node or approver."""
+    """The phone app behind the web page. Each public method is an action that the page or its worker can call."""
 
     def __init__(
         self,
@@ -88,7 +88,7 @@ class Phone:
         }
 
     async def look(self, link: str) -> Facts:
-        """Return the network and devices of the pairing that an invitation link refers to, without joining it."""
+        """Return the network and the devices that have joined so far for an invitation `link`, without joining."""
         heard = await look(self._world, _invitation_in(link))
         host = heard.names[0] if heard.names else ""
         return {"network": heard.network, "names": list(heard.names), "wanted": heard.wanted, "host": host}
@@ -108,16 +108,17 @@ class Phone:
         return {"words": list(words)}
 
     async def kept(self, link: str) -> Facts:
-        """Return the name and passkey id of the lost phone that a recovery link restores."""
+        """Fetch a lost phone's encrypted backup with a recovery `link`, and return that phone's name and passkey id."""
         device = (await self._parcel(GatewayLink.read(link))).device
         return {"name": device.name, "passkey": device.passkey}
 
     async def recover(self, link: str, file: str, words: str, passkey: bytes, secret: bytes) -> Facts:
-        """Restore a lost phone onto this one. The restored node's spending budgets start out exhausted.
+        """Restore a lost phone's identity and wallets here, from the backup `file` or else via the recovery
+        `link`.
 
-        The lost phone must not be used again, as only one device may use a share. The wallet data comes from
-        the backup `file`, or else from the gateway that `link` names. With `words` (the seed phrase), the seed
-        is encrypted under a new passkey. Without `words`, the passkey must be the original one.
+        Pass either the seed phrase (`words`) with a new passkey, or the original passkey alone. The restored
+        node treats its spending budgets as used up. Never use the lost phone again: only one device may use a
+        share.
         """
         if device_of(self.journal) is not None:
             raise StateError(
@@ -142,7 +143,7 @@ class Phone:
         return read_parcel(await called(self._world, link.where, "/kept", link.ticket, greets=False))
 
     async def sit(self, link: str, secret: bytes, name: str = "") -> Facts:
-        """Join the pairing, optionally under a new `name`, and return the plan and codes for the owner to compare."""
+        """Join the pairing that `link` invites to. Return the proposed wallet and the confirmation codes to compare."""
         device, progress = self._device(), progress_of(self.journal)
         invitation = _invitation_in(link) if link.strip("#") else Invitation.read(progress.invitation)
         seed = unsealed(device, secret)
@@ -164,7 +165,7 @@ class Phone:
         return await self._pairing.join()
 
     async def agree(self, typed: Mapping[str, str], secret: bytes) -> Facts:
-        """Approve the pairing plan if the typed codes are right, generate the wallet, and return its first address."""
+        """Finish pairing if the `typed` confirmation codes are right, and return the new wallet's first address."""
         if self._pairing is None:
             raise StateError("this phone is not in a pairing; continue joining first", code="not-pairing")
         seed = unsealed(self._device(), secret)  # approving requires the passkey, whatever was typed
@@ -189,7 +190,7 @@ class Phone:
         return result
 
     async def _upload_first_backup(self) -> None:
-        """Upload the encrypted phone backup before an address is shown, retrying while the gateway starts."""
+        """Upload the phone's encrypted backup after pairing, retrying for a minute while the coordinator starts."""
         self._world.tell("progress", {"what": "storing an encrypted backup on the first device"})
         for _ in range(60):
             try:
@@ -201,7 +202,7 @@ class Phone:
         await self.keep()
 
     async def differ(self) -> Facts:
-        """Reject the pairing plan, as when confirmation codes differ. This aborts the pairing on all devices."""
+        """Abort the pairing on all devices, because the owner declined or saw confirmation codes that differ."""
         if self._pairing is not None:
             await self._pairing.reject()
         self._pairing = None
@@ -210,7 +211,7 @@ class Phone:
     # After pairing.
 
     async def live(self, secret: bytes | None) -> Facts:
-        """Start the node or approver from storage. This needs the passkey once each time the app starts."""
+        """Start this phone's node or approver. If it is not running and no passkey `secret` is given, ask for one."""
         if self._running is not None:
             return {"needs_secret": False}
         if secret is None:
@@ -223,19 +224,19 @@ class Phone:
         return {"needs_secret": False}
 
     async def ask(self, request: Mapping[str, object], secret: bytes | None) -> Facts:
-        """Run a control request, such as `status`, on this phone. With the passkey's `secret`, sign it as the owner."""
+        """Run a node command such as `status`. Pass the passkey's `secret` if it needs the owner's authorisation."""
         return await self._need_running().ask(request, None if secret is None else self._unsealed(secret))
 
     @property
     def paying(self) -> Paying:
-        """The balance and payment operations, which the home device's wallet service carries out for this phone."""
+        """The phone's actions for fetching a balance and making a payment. They require the phone to be unlocked."""
         if self._paying is None:
             raise AuthenticationError("this phone is locked", code="phone-locked")
         return self._paying
 
     @property
     def carrying(self) -> Carrying:
-        """The object that carries bundles to air-gapped signers and their answers back."""
+        """The phone's actions for relaying a signing request to an air-gapped signer by QR code or file."""
         from cluster.phone.airgap import Carrying
 
         running = self._need_running()
@@ -263,12 +264,12 @@ class Phone:
         return {"key": (await self._call("/push", subscription.encode())).decode(errors="replace")}
 
     async def ready(self) -> Facts:
-        """Return the text of each built-in policy for this phone's network, for an owner who has yet to choose one."""
+        """Return the built-in policies that the owner can choose from, as text by name, set to this phone's network."""
         named = f"network: {self._device().network}"
         return {name: text.replace("network: regtest", named) for name, text in self._ready.items()}
 
     async def move(self, link: str, secret: bytes) -> Facts:
-        """Switch to the gateway in `link`. This needs the passkey, as the encrypted phone backup will be sent there."""
+        """Switch to the coordinator address in `link`. The passkey is required, as backups will be uploaded there."""
         self._unsealed(secret).wipe()
         self._uploaded = b""
         where = GatewayLink.read(link).where
@@ -288,7 +289,7 @@ class Phone:
     # The connection to the gateway.
 
     def greet(self, challenge: bytes) -> bytes:
-        """Return the response to the gateway's challenge."""
+        """Sign the random challenge with which the coordinator's WebSocket gateway authenticates this phone."""
         running = self._need_running()
         return answer_to(challenge, running.roster.coordinators[0].identity, running.identity)
 

@@ -25,7 +25,7 @@ GATEWAY_PORT = 7712
 
 
 def papers_of(file: str) -> Papers:
-    """Return the roster and wallet in a backup file, as data to restore a phone. Raise ConfigError if it is invalid."""
+    """Convert a wallet's backup file into the data that restores a phone. Raise ConfigError if the file is invalid."""
     try:
         return Papers(read_backup(file.encode())[0].roster, (file,))
     except BackupError as error:
@@ -35,7 +35,7 @@ def papers_of(file: str) -> Papers:
 def again(
     seed: Seed, papers: Papers, passkey: bytes, secret: bytes, gateway: str, world: PhoneHost
 ) -> tuple[DeviceRecord, list[Record]]:
-    """Return the identity and initial records that restore a phone. Raise ConfigError if it is not in the roster."""
+    """Rebuild a lost phone's identity and records from a backup. Raise ConfigError if `seed` is not in its roster."""
     roster, at_ms = decode(papers.roster, Roster), world.now().wall_ms
     keys = seed.keys(roster.network)
     identity = keys.identity().public

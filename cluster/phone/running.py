@@ -38,7 +38,7 @@ def _nothing() -> dict[str, bytes]:
 
 
 class Running:
-    """A state machine connected to the phone's journal and to one coordinator."""
+    """Runs a phone's node or approver: it saves each step's records, then sends its messages to the coordinator."""
 
     def __init__(
         self,
@@ -48,7 +48,7 @@ class Running:
         world: PhoneHost,
         beside: Callable[[], dict[str, bytes]] = _nothing,
     ) -> None:
-        """Wrap `machine`. `beside` returns extra key-value pairs to store whenever the machine's records are stored."""
+        """Wrap `machine`. The key-value pairs that `beside()` returns are saved along with every batch of records."""
         self._machine, self._coordinator = machine, coordinator
         self._journal, self._world, self._extra_values = journal, world, beside
         self._lock = asyncio.Lock()
@@ -64,7 +64,7 @@ class Running:
         return await self.answer(step)
 
     async def answer(self, act: Callable[[Now, bytes], tuple[Reply, Step | None]]) -> Reply:
-        """Call `act` for a (reply, step) pair. Store the step's records, send its messages, and return the reply."""
+        """Advance the state machine like `do`, for an `act` that returns (reply, step). Return the reply."""
         async with self._lock:
             self._journal.check()
             reply, step = act(self._world.now(), self._world.random(ENTROPY_BYTES))

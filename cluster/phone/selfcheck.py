@@ -24,7 +24,7 @@ KNOWN = "f6ba3cd33054315252eb4ba30ca9cdf05ce0ad9ace497c6b2f40f243ad2353e6"
 
 
 def answers(number: int) -> bytes:
-    """Derive keys, a parsed point, and Schnorr and Ed25519 signatures from `number`, and return their hash."""
+    """Run self-test round `number`: derive keys, sign with Schnorr and Ed25519, and return a hash of the results."""
     secret = sha256(b"assent/selfcheck" + number.to_bytes(2, "big")).digest()
     scalar = SecretScalar.from_bytes(secret)
     point = Point.from_bytes(scalar.point().to_bytes())

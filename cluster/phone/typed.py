@@ -61,7 +61,7 @@ class Typed:
         return (paid.script_pubkey, paid.amount_sats) == (self.script, self.sats)
 
     def check(self, spend: Spend) -> SpendOutput:
-        """Return the output that makes the entered payment. Raise Misbehaviour unless all other outputs are change."""
+        """Verify that `spend` makes only this payment, plus change, and return its output. Else raise Misbehaviour."""
         paid = [
             output
             for output in spend.outputs

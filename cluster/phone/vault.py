@@ -23,13 +23,13 @@ __all__ = ["AskingJudge", "LentVault", "locked"]
 
 
 def locked(index: int) -> Secrets:
-    """Always raise KeygenError. This replaces the secret key derivation function while the phone's seed is locked."""
+    """Raise KeygenError. The vault calls this stub instead of deriving secret keys while the phone is locked."""
     raise KeygenError("keygen-locked")
 
 
 @dataclass
 class LentVault(Vault):
-    """A vault that always knows its wallets, but holds their shares only while it is unlocked."""
+    """A phone's store of key shares. While it is locked, it holds only the wallets' public data."""
 
     _recovery_inputs: dict[bytes, tuple[Charter, bytes, Known]] = field(default_factory=dict, repr=False)
 
@@ -68,7 +68,7 @@ class AskingJudge(PolicyJudge):
     vault: LentVault
 
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
-        """Evaluate the policy, but turn "approve" into "ask" until the owner has approved and unlocked the share."""
+        """Evaluate the policy, but never approve a request until the owner has approved it and unlocked the share."""
         judgement = super().judge(subject, words, now)
         is_approved = words.owner is not None and words.owner.yes
         if not judgement.approves or (is_approved and self.vault.is_open):

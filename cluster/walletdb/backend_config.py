@@ -33,7 +33,7 @@ class NodeBackend:
 
 @dataclass(frozen=True, slots=True)
 class ElectrumBackend:
-    """An Electrum server. `certificate` optionally pins the SHA-256 of a certificate that no CA has signed."""
+    """An Electrum server. `certificate`, if set, is the SHA-256 that its TLS certificate must have (no CA needed)."""
 
     host: str
     port: int

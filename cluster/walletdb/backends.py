@@ -66,7 +66,7 @@ def _opened(file: Path, connect: _Connect) -> Source:
 def nodes_of(
     folder: Path, network: Network, places: Sequence[BackendConfig], connector: Connector
 ) -> Sequence[Address] | PublicPeers:
-    """Return the P2P nodes among these backends or, if no backend is given, public peers cached in `folder`."""
+    """Return the addresses of the configured P2P nodes. If no chain backend is configured, return public peers."""
     if places:
         try:
             return [

@@ -86,7 +86,7 @@ class Utxo:
 
 @dataclass(frozen=True, slots=True)
 class HistoryEntry:
-    """A wallet transaction. `change_sats` is its effect on the balance; `fee_sats` is None if any input is foreign."""
+    """A history row. `change_sats` is the net change in balance. `fee_sats` is None unless all inputs are ours."""
 
     txid: bytes
     change_sats: int
@@ -157,7 +157,7 @@ class WalletDb:
         return self._scalar("SELECT count(*) FROM script WHERE branch = ?", branch)
 
     def watch(self, ends: Sequence[int]) -> None:
-        """Watch all addresses below `ends[branch]` on each branch."""
+        """Start watching the first `ends[0]` receive addresses and the first `ends[1]` change addresses."""
         for branch, end in enumerate(ends):
             have = self.watched(branch)
             if have < end:
@@ -197,9 +197,9 @@ class WalletDb:
         return [script for (script,) in self._db.execute("SELECT script FROM script")]
 
     def prepare_payment(self, next_change: int) -> None:
-        """Load the stored output scripts into the wallet's cache, so that a payment need not derive them all again.
+        """Speed up building a payment by loading the stored output scripts into the wallet's derivation cache.
 
-        The next change script is checked first, because with a wrong one the wallet would not see its own change.
+        If the stored script at change index `next_change` is wrong, rebuild all stored scripts instead.
         """
         rows = self._db.execute("SELECT branch, place, script FROM script")
         stored = {(branch, index): script for branch, index, script in rows}
@@ -240,7 +240,7 @@ class WalletDb:
             db.execute("DELETE FROM block WHERE height > ?", (height,))
 
     def mark_scanned(self, hashes: Sequence[tuple[int, bytes]]) -> None:
-        """Record these (height, hash) pairs, marking all blocks up to the last as scanned."""
+        """Record that the scan has reached the last of `hashes`. These (height, hash) pairs later reveal a reorg."""
         with self.writing() as db:
             db.executemany("INSERT OR REPLACE INTO block VALUES (?, ?)", hashes[-_MAX_REORG_DEPTH:])
             db.execute("DELETE FROM block WHERE height <= ?", (hashes[-1][0] - _MAX_REORG_DEPTH,))
@@ -289,7 +289,7 @@ class WalletDb:
         return True
 
     def _after_conflicts(self, txid: bytes) -> int:
-        """Return a Unix time just after the newest transaction that shares an input with `txid`, or 0 if none does."""
+        """Return the first Unix time at which `txid` is newer than all conflicting transactions (0 if none)."""
         return self._scalar(
             "SELECT coalesce(max(t.at_s) + 1, 0) FROM spend s JOIN spend o USING (txid, vout)"
             " JOIN tx t ON t.txid = o.by WHERE s.by = ? AND o.by <> s.by",
@@ -325,7 +325,7 @@ class WalletDb:
         ]
 
     def totals(self) -> tuple[int, int]:
-        """Return the spendable and the pending (unconfirmed or immature) balance in satoshis, summed in SQL."""
+        """Return (spendable, pending) balances in satoshis. Pending coins are unconfirmed or immature."""
         [(ready, held)] = self.rows(
             "SELECT coalesce(sum(CASE WHEN CASE WHEN t.height IS NULL THEN NOT t.minted AND t.txid NOT IN loose"
             "  ELSE t.height <= ? - CASE WHEN t.minted THEN ? ELSE 0 END END THEN c.sats END), 0),"
@@ -370,7 +370,7 @@ class WalletDb:
         return {vout for (vout,) in self.rows("SELECT vout FROM coin WHERE txid = ?", txid)}
 
     def spenders_above(self, height: int) -> list[bytes]:
-        """Return the txids confirmed above `height` that spend this wallet's coins."""
+        """Return the txids of transactions that spend this wallet's coins and were confirmed after block `height`."""
         query = (
             "SELECT txid FROM tx WHERE height > ? AND EXISTS (SELECT 1 FROM spend WHERE by = tx.txid)"
             " ORDER BY height, txid"
@@ -386,7 +386,7 @@ class WalletDb:
         return {descendant for (descendant,) in self.rows(query, txid)}
 
     def spenders(self, points: Iterable[OutPoint]) -> dict[bytes, bool]:
-        """Return {txid: is confirmed} for the transactions that spend any of `points`, omitting replaced ones."""
+        """Return {txid: is confirmed} for each transaction that spends one of `points` and was not replaced."""
         query = (
             "SELECT t.txid, t.height IS NOT NULL FROM spend s JOIN tx t ON t.txid = s.by"
             " WHERE s.txid = ? AND s.vout = ? AND t.txid NOT IN dead"

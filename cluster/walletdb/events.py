@@ -27,14 +27,14 @@ SELECT txid FROM told WHERE depth = ? AND NOT EXISTS
 
 
 class Events:
-    """An event log of a wallet's transactions as they reach `depth` confirmations, kept separately for each `depth`."""
+    """A log of a wallet's transactions that have reached `depth` confirmations. Each `depth` has its own log."""
 
     def __init__(self, book: WalletDb, depth: int) -> None:
         self._database, self._depth = book, depth
         book.lay_out(_TABLES)
 
     def gather(self, height: int) -> None:
-        """Log newly confirmed and reorged-out transactions, provided that the wallet is synced to exactly `height`."""
+        """Log transactions confirmed or reorged out since the last call. Do nothing unless synced to block `height`."""
         with self._database.writing() as db:
             if self._database.height != height:  # another command is in the middle of a rescan
                 return

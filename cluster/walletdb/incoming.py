@@ -1,4 +1,4 @@
-"""Unconfirmed incoming payments that a Bitcoin node announces. They are unproven, so they are shown but not stored."""
+"""Watches the mempool for incoming payments. A peer could invent them, so they are displayed but never stored."""
 
 from __future__ import annotations
 

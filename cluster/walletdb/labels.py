@@ -33,7 +33,7 @@ class Labels:
         book.lay_out(_TABLES)
 
     def put(self, kind: str, ref: str, label: str, *, spendable: bool | None = None) -> None:
-        """Set the label or `spendable` flag of an address, output or transaction. With neither, remove its label."""
+        """Set the label or `spendable` flag of the address, output or transaction `ref`. Pass neither to unlabel it."""
         self._store([(kind, ref, label, spendable)])
 
     def _store(self, rows: Iterable[tuple[str, str, str, bool | None]]) -> None:
@@ -42,7 +42,7 @@ class Labels:
             db.execute("DELETE FROM label WHERE label = '' AND spendable IS NULL")
 
     def of(self, kind: str) -> dict[str, str]:
-        """Return the labels of one BIP 329 type (such as `addr` or `tx`), by address, outpoint or txid."""
+        """Return {address, outpoint or txid: label} for all labels of the BIP 329 type `kind`, such as `addr`."""
         return dict(self._database.rows("SELECT ref, label FROM label WHERE kind = ?", kind))
 
     def addresses_named(self, name: str) -> list[str]:

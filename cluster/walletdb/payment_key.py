@@ -1,7 +1,8 @@
-"""Payment keys: identifiers made of a payment's payees and amounts, by which a repeated command finds its payment.
+"""Identifies a payment by its payees and amounts, so that rerunning a command resumes it instead of paying
+twice.
 
-The wallet database stores a key as the text `KIND [TERM ...] [leaf:NAME]`, which only this module parses. The
-user chooses the leaf name, so never search the text for a substring.
+This identifier, the payment key, is stored as the text `KIND [TERM ...] [leaf:NAME]`. Always read it with
+`PaymentKey.parse`. A substring search is unsafe, because NAME is a recovery leaf's name, which the user chose.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _LEAF, _ALL = " leaf:", "all"
 
 
 class Purpose(StrEnum):
-    """The kind of a payment. A fee bump has the kind of the payment that it replaces, or BUMP if that is unknown."""
+    """Why a payment is made. A fee bump keeps the original payment's purpose, and is BUMP only if that is unknown."""
 
     PAY = "pay"
     INVOICE = "invoice"
@@ -30,9 +31,9 @@ class Purpose(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PaymentKey:
-    """An identifier that is equal for repeats of a payment: its kind, payees and amounts, and recovery leaf, if any.
+    """A lookup key (not a cryptographic one) that is the same for every attempt at the same payment.
 
-    `terms` holds `SCRIPT:SATS` or `SCRIPT:all` for each payee, an invoice's payment hash, or the replaced txid.
+    `terms` says what is paid: `SCRIPT:SATS` or `SCRIPT:all` per payee, an invoice's hash, or a replaced txid.
     """
 
     purpose: Purpose
@@ -47,12 +48,12 @@ class PaymentKey:
 
     @classmethod
     def to_pay_invoice(cls, invoice: Invoice) -> PaymentKey:
-        """Return the identifier of a Lightning invoice payment. It is the same for every swap provider."""
+        """Return the key that identifies all attempts to pay a Lightning invoice, whichever swap provider they use."""
         return cls(Purpose.INVOICE, (invoice.payment_hash.hex(),))
 
     @classmethod
     def parse(cls, stored: str) -> PaymentKey:
-        """Parse a stored key. Raise StateError if this release does not know its kind."""
+        """Parse a payment key's text from the database. Raise StateError if a newer release wrote an unknown kind."""
         head, _, leaf = stored.partition(_LEAF)
         kind, *terms = head.split(" ")
         try:

@@ -1,4 +1,4 @@
-"""Pending payments. Each is stored before any node sees it, so that it cannot be paid twice."""
+"""Tracks outgoing payments. Each is stored before it is sent for signing, so a retry cannot pay the payee twice."""
 
 from __future__ import annotations
 
@@ -58,16 +58,16 @@ def invoice_key(invoice: Invoice) -> str:
 
 
 def leaf_of(payment_key: str) -> str:
-    """Return the recovery leaf named in a stored payment identifier, or "" for the main spend path."""
+    """Return the name of the recovery leaf that a stored payment spends through, or "" for an ordinary payment."""
     return PaymentKey.parse(payment_key).leaf
 
 
 @dataclass(frozen=True, slots=True)
 class PendingPayment:
-    """A stored payment: the PSBT for the nodes to sign, its txid and its state.
+    """An outgoing payment as stored in the wallet database, with its PSBT, txid and state.
 
-    `replaces` is the txid that it replaces by RBF, or empty. `payment_key` identifies its payees and amounts as
-    text, for lookups only; `meant` is the parsed form.
+    `payment_key` encodes its payees and amounts for lookups; read them through `meant`. `replaces` is the txid
+    that this payment replaces by RBF, or empty.
     """
 
     number: int
@@ -110,7 +110,7 @@ class Payments:
     def begin(
         self, payment_key: str, psbt: bytes, txid: bytes, coins: Iterable[OutPoint], *, replaces: bytes = b""
     ) -> PendingPayment:
-        """Store a new payment. Raise StateError if another command stored one since this object last looked one up."""
+        """Store a new payment. Raise StateError if another process added one since our last `open` or `replacing`."""
         with self._database.writing() as db:
             if self._newest() != self._looked_at:
                 raise StateError(
@@ -124,7 +124,7 @@ class Payments:
             )
 
     def store(self, earlier: Iterable[tuple[str, bytes, bytes, Iterable[OutPoint]]]) -> None:
-        """Restore earlier payment attempts after a data loss, marked as failed. Do nothing if any payment is stored."""
+        """Refill an empty database with past payment attempts, marked as failed. Do nothing if it has payments."""
         with self._database.writing() as db:
             for payment_key, psbt, txid, coins in earlier if self.is_empty else ():
                 self._write(
@@ -154,7 +154,7 @@ class Payments:
         return replace(payment, number=number)
 
     def move(self, number: int, state: State, why: str = "") -> None:
-        """Set a payment's state and reason, and update its timestamp."""
+        """Set the state of payment `number`, with `why` as the explanation, and set its timestamp to now."""
         with self._database.writing() as db:
             db.execute(
                 "UPDATE payment SET state = ?, why = ?, made_s = ? WHERE number = ?",
@@ -162,16 +162,16 @@ class Payments:
             )
 
     def open(self, payment_key: str) -> PendingPayment | None:
-        """Return the unfinished payment with the payees and amounts that `payment_key` encodes, or None.
+        """Return an unfinished earlier attempt at the payment `payment_key`, for the caller to resume, or None.
 
-        The chain overrides the stored state: a Bitcoin node may report a rejection yet relay the transaction,
-        and a miner may confirm a transaction that was replaced.
+        A transaction's state on the chain takes priority over its stored state, because even a transaction that
+        was reported as rejected or replaced can still confirm.
         """
         self._looked_at = self._newest()
         return next(filter(self._is_alive, self._unconfirmed(payment_key)), None)
 
     def _is_alive(self, payment: PendingPayment) -> bool:
-        """Return True if the payment is broadcast and not replaced, or awaits signatures and its coins are unspent."""
+        """Return True if `payment` can still succeed, or has confirmed and its command has yet to report that."""
         chain_state = self._database.state(payment.txid)
         if chain_state is OnChain.CONFIRMED:  # stays open until its command has reported the confirmation
             return self.has_command(payment)
@@ -181,10 +181,10 @@ class Payments:
         return payment.state is State.ASKED and conflicts in ({}, {payment.replaces: False})
 
     def shared(self, payment_key: str, coins: Iterable[OutPoint]) -> list[set[OutPoint]]:
-        """Return, per earlier attempt at this payment that could still confirm, the `coins` that would double-spend it.
+        """Return sets of `coins` such that spending one coin from each set prevents paying the payee twice.
 
-        A new payment that spends a coin from each set cannot confirm together with any earlier attempt, so the
-        payee is paid only once.
+        There is one set for each earlier attempt at the payment `payment_key` that could still confirm.
+        Spending any coin in that set conflicts with that attempt.
         """
         conflict_sets, held = [], set(coins)
         for attempt in self._unconfirmed(payment_key):
@@ -212,7 +212,7 @@ class Payments:
             )
 
     def note_resumed(self, payment: PendingPayment) -> None:
-        """Record that a local command resumed the payment, so that rerunning the command finds the same payment."""
+        """Record that a command on this machine took over a payment begun on another device, so a rerun finds it."""
         with self._database.writing() as db:
             db.execute("REPLACE INTO followed VALUES (?)", (payment.number,))
 
@@ -236,14 +236,13 @@ class Payments:
 
     @property
     def looked_at(self) -> int:
-        """The newest payment's row number at the last `open` or `replacing` call, to detect concurrent payments."""
+        """The number of the newest payment when `open` or `replacing` last ran. `begin` fails if a newer one exists."""
         return self._looked_at
 
     def unfinished(self) -> list[PendingPayment]:
-        """Return the payments that are not yet broadcast and can still be completed, oldest first.
+        """Return the payments that are not yet broadcast and can be resumed, oldest first.
 
-        A payment that the user began to cancel is left out, so that it is broadcast only if its own command is
-        rerun.
+        Payments that the user began to cancel are omitted, so that they are never broadcast automatically.
         """
         query = (
             "SELECT * FROM payment WHERE state = ? OR (state = ? AND made_s > iif(number IN offline, ?, ?))"
@@ -263,9 +262,9 @@ class Payments:
         return next(self._select("SELECT * FROM payment WHERE txid = ? ORDER BY number DESC", txid), None)
 
     def replacing(self, txid: bytes, *, cancels: bool) -> PendingPayment | None:
-        """Return the stored RBF fee bump (or cancellation, if `cancels`) for `txid` that is not yet broadcast, or None.
+        """Return the RBF replacement of `txid` that is waiting to be signed or broadcast, or None.
 
-        `txid` is the transaction being replaced or, once the replacement is signed, the replacement itself.
+        `cancels` selects a cancellation instead of a fee bump. For a signed replacement, pass its own txid.
         """
         self._looked_at = self._newest()
         candidates = self._select(
@@ -314,5 +313,5 @@ class Payments:
 
 
 def _live_request_params() -> tuple[str, int, int]:
-    """Return the SQL parameters that select payments still awaiting signatures: the state and two expiry cutoffs."""
+    """Return SQL parameters for unexpired signing requests: (state, cutoff time if air-gapped, normal cutoff time)."""
     return State.ASKED.value, int(time.time()) - ROUND_TRIP_S, int(time.time()) - ASKED_FOR_S

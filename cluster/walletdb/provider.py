@@ -49,10 +49,10 @@ _ID = re.compile(r"[A-Za-z0-9_-]{1,128}")
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """A provider's id for a swap and its last reported status, which is unverified, escaped and truncated.
+    """A swap's status as claimed by its provider, unverified and safe to display. `id` is the provider's swap
+    id.
 
-    If the request at `asked_s` failed, `error` gives the cause, and `status` and `reason` are from an earlier
-    request.
+    `asked_s` is the Unix time of the last query. If that failed, `error` says why and `status` is older.
     """
 
     id: str = ""
@@ -103,9 +103,10 @@ class _ErrorReply(Struct):
 def ask_provider(
     url: str, invoice: Invoice, wallet: PublicWallet, height: int, connector: Connector
 ) -> tuple[Swap, int, str]:
-    """Request and verify an offer. Return the swap, the amount to lock, and the provider's id ("" if unusable).
+    """Ask the swap provider at `url` for an offer to pay `invoice`, and verify it against the chain tip
+    `height`.
 
-    `height` is the height of the chain tip.
+    Return (swap terms, sats to lock, the provider's id for the swap or "").
 
     Raises:
         PeerError: the provider is unreachable or its reply is malformed.
@@ -161,7 +162,7 @@ def ask_provider(
 
 
 def ask_status(url: str, last: Report, connector: Connector, timeout_s: float) -> Report:
-    """Query a swap's status, and return `last` updated with it, or with `error` set if the query failed."""
+    """Ask the provider for a swap's status, and return an updated copy of `last`. A failure is put in `error`."""
     try:
         with closing(_connection(url, connector, timeout_s)) as connection:
             code, body = connection.get(f"/v2/swap/{last.id}", MAX_STATUS_BYTES)

@@ -1,4 +1,4 @@
-"""A wallet's submarine swaps in its database: their terms and their lockup, claim and refund transactions."""
+"""Stores a wallet's submarine swaps (on-chain payments of Lightning invoices) and tracks them on the chain."""
 
 from __future__ import annotations
 
@@ -35,9 +35,11 @@ _SLACK = 144
 
 @dataclass(frozen=True, slots=True)
 class StoredSwap:
-    """A stored swap. `sats` is the amount to lock, and `refund` is the refund PSBT once a refund was requested.
+    """A submarine swap in the wallet database. `sats` is its on-chain amount, and `refund` its refund PSBT, if
+    any.
 
-    If only the terms were restored after a data loss, `provider` is empty and `offered_at` (a height) is 0.
+    `offered_at` is the block height of the offer. It is 0, and `provider` is empty, for a swap restored from
+    backup.
     """
 
     script: bytes
@@ -50,7 +52,7 @@ class StoredSwap:
 
     @property
     def id(self) -> str:
-        """The id shown to users: the first 8 bytes of the lockup's output key, in hex."""
+        """The swap's id as shown to users: in hex, the first 8 bytes of the Taproot key of the output that funds it."""
         return self.script[2:10].hex()
 
 
@@ -64,7 +66,7 @@ class Swaps:
     def keep(
         self, swap: Swap, sats: int, provider: str = "", offered_at: int = 0, provider_id: str = ""
     ) -> StoredSwap:
-        """Store a swap if it is new, and return it. Raise NotProven if its terms give no valid lockup script."""
+        """Store a swap unless it is known, and return the stored row. Raise NotProven if its terms are invalid."""
         script = lockup_of(swap, self._database.wallet).script
         row = (script, swap.invoice.payment_hash, write_swap(swap), sats, provider, offered_at)
         with self._database.writing() as db:
@@ -84,7 +86,7 @@ class Swaps:
         return self.at(script)[0]
 
     def take(self, encoded_terms: Iterable[bytes]) -> list[StoredSwap]:
-        """Import swap terms from a node or backup, skipping those of other wallets. Return the swaps that were new."""
+        """Import serialised swaps from a node or backup, skipping invalid ones. Return the newly stored swaps."""
         added, wallet = [], self._database.wallet
         for terms in encoded_terms:
             with suppress(NotProven):
@@ -98,7 +100,7 @@ class Swaps:
         return [terms for (terms,) in self._database.rows("SELECT terms FROM swap ORDER BY rowid DESC")]
 
     def receipts(self) -> list[bytes]:
-        """Return the Lightning preimages of the newest paid swaps, to prove to a signing node that they completed."""
+        """Return the preimages of recently paid invoices. They prove to a node that those swaps were completed."""
         query = "SELECT preimage FROM swap WHERE preimage <> x'' ORDER BY rowid DESC LIMIT ?"
         return [preimage for (preimage,) in self._database.rows(query, MOST_RECEIPTS)]
 
@@ -112,7 +114,7 @@ class Swaps:
         return self._select("SELECT * FROM swap ORDER BY rowid")
 
     def at(self, script: bytes) -> list[StoredSwap]:
-        """Return the swap with this lockup script, as a list of at most one."""
+        """Return a list holding the swap that is funded by paying to `script`, or an empty list if there is none."""
         return self._select("SELECT * FROM swap WHERE script = ?", script)
 
     def of(self, invoice: Invoice) -> list[StoredSwap]:
@@ -144,7 +146,7 @@ class Swaps:
         ]
 
     def report(self, offered: StoredSwap) -> Report:
-        """Return the provider's id for a swap and its last reported status. All fields are empty if no id is stored."""
+        """Return the status that the provider last reported for a swap, or an empty `Report` if there is none."""
         query = "SELECT id, status, reason, error, asked_s FROM swap_report WHERE script = ?"
         return next((Report(*row) for row in self._database.rows(query, offered.script)), Report())
 
@@ -159,7 +161,7 @@ class Swaps:
     # Tracking swaps on the chain.
 
     def follow(self, offered: StoredSwap, source: Source, tip: int) -> StoredSwap:
-        """Scan new blocks for a swap, or rescan after a reorg, and return the updated swap. May raise ChainFault."""
+        """Scan up to block `tip` for a swap's funding, claim or refund. Return it updated, or raise ChainFault."""
         [(read, block)] = self._database.rows("SELECT read, block FROM swap WHERE script = ?", offered.script)
         first, newest = read + 1, source.hash_at(tip)
         from_start = not block or block != source.hash_at(read)
@@ -192,7 +194,7 @@ class Swaps:
         return self.at(offered.script)[0]
 
     def _read_claims_again(self, offered: StoredSwap, source: Source, heights: range) -> None:
-        """Refetch claim transactions that arrived without their preimage, in case the backend now includes it."""
+        """Download the provider's claim transactions again if the backend first sent them without the preimage."""
         query = "SELECT height FROM swap_tx WHERE script = ? AND txid = ?"
         for txid in self.claims_without_receipt(offered):
             for (height,) in self._database.rows(query, offered.script, txid):
@@ -218,7 +220,7 @@ class Swaps:
             db.execute("UPDATE swap SET refund = ? WHERE script = ?", (psbt, offered.script))
 
     def spent(self, offered: StoredSwap) -> set[OutPoint]:
-        """Return the outpoints that the swap's confirmed transactions spend."""
+        """Return the outpoints spent by the confirmed transactions that fund, claim or refund the swap."""
         return {point for seen in self._transactions(offered) for point in seen.spends}
 
     def locked(self, offered: StoredSwap) -> dict[OutPoint, int]:
@@ -227,7 +229,7 @@ class Swaps:
         return {point: sats for point, sats in self.coins(offered).items() if point not in spent}
 
     def state(self, offered: StoredSwap) -> SwapState:
-        """Return the swap's state. A claimed swap stays LOCKED until its preimage is known."""
+        """Return the swap's state. It is PAID only once the preimage is known, even if the provider took the coins."""
         if offered.preimage:
             return SwapState.PAID
         if self.locked(offered) or self.claims_without_receipt(offered):
@@ -235,17 +237,18 @@ class Swaps:
         return SwapState.REFUNDED if self.coins(offered) else SwapState.OFFERED
 
     def claims_without_receipt(self, offered: StoredSwap) -> list[bytes]:
-        """Return the txids of the provider's claim transactions if the swap's preimage is still unknown.
+        """Return the txids of transactions in which the provider took the swap's coins but no preimage was
+        seen.
 
-        A valid claim has the preimage in its witness, so any result means that the chain backend removed or
-        altered that witness. The txid does not cover the witness, so it cannot reveal this.
+        The provider cannot take the coins without putting the preimage in the witness. So any result means that
+        the chain backend altered that witness, which it can do without changing the txid.
         """
         if offered.preimage:
             return []
         return [seen.txid for seen in self._spends(offered) if not self._is_refund(offered, seen)]
 
     def has_reorged_refund(self, offered: StoredSwap) -> bool:
-        """Return True if a stored refund is no longer confirmed, so that the provider could still claim the coins."""
+        """Return True if a reorg undid the swap's refund, so that the provider could claim the coins again."""
         refunds = (seen for seen in self._spends(offered) if self._is_refund(offered, seen))
         return any(self._database.state(seen.txid) is not OnChain.CONFIRMED for seen in refunds)
 
@@ -254,9 +257,10 @@ class Swaps:
         return [seen for seen in self._transactions(offered) if not coins.isdisjoint(seen.spends)]
 
     def _is_refund(self, offered: StoredSwap, seen: ChainTx) -> bool:
-        """Return True if `seen` refunds the swap: it pays only this wallet, and is our PSBT or returns over half.
+        """Return True if `seen`, which spends the swap's coins, is a refund rather than the provider's claim.
 
-        Only outputs are examined, because the txid covers them but not the witness.
+        A refund pays only this wallet, and returns over half or is our own PSBT. The witness is ignored as
+        forgeable.
         """
         if len(self._database.own_outputs(seen.txid)) != len(seen.pays):
             return False

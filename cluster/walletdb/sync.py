@@ -46,9 +46,9 @@ def follow(database: WalletDb, source: Source, used: Sequence[int], since_s: int
 
 
 def _scan_missed(database: WalletDb, source: Source, used: Sequence[int], since_s: int, tip: int) -> None:
-    """Rescan from the first block in which the backend lists a wallet transaction that the database lacks.
+    """Rescan to pick up wallet transactions that the chain backend reported only after their block was scanned.
 
-    An Electrum server announces a block before it reports which scripts it affects, so a scan can miss payments.
+    This happens with Electrum servers, which announce a block before they report the payments in it.
     """
     tried: set[int] = set()
     while listed := {
@@ -65,7 +65,7 @@ def _scan_missed(database: WalletDb, source: Source, used: Sequence[int], since_
 
 
 def _scan(database: WalletDb, source: Source, used: Sequence[int], first: int, last: int) -> None:
-    """Scan blocks `first` to `last` for the wallet's addresses, and again for more if finds extend the gap limit."""
+    """Scan blocks `first` to `last` for wallet transactions. Repeat whenever new addresses enter the gap limit."""
     asked: set[bytes] = set()
     while True:
         gap = database.wallet.gap_limit

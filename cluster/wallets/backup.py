@@ -70,14 +70,14 @@ class BackupError(ValueError):
 
 
 class OtherWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The charter and recovery data of a FROST wallet that a recovery leaf refers to."""
+    """A backup's copy of a second FROST wallet, whose key can spend the main wallet's coins through a recovery leaf."""
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]
     recovery_data: Annotated[bytes, Meta(max_length=64 * 1024)]
 
 
 class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The backup of one wallet. `acks` is empty until every owner has confirmed that they have a copy."""
+    """One wallet's backup. `acks` holds the members' signed receipts that they stored it, once all have done so."""
 
     version: int
     roster: Annotated[bytes, Meta(max_length=512 * 1024)]
@@ -117,7 +117,7 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
             raise BackupError(f"the recovery data is invalid ({error})") from None
 
     def read_others(self) -> dict[bytes, Wallet]:
-        """Return the wallets that the recovery leaves refer to, by wallet id. Raise BackupError if one is invalid."""
+        """Return, by id, the other wallets whose keys the recovery leaves use. Raise BackupError if one is invalid."""
         wallets: dict[bytes, Wallet] = {}
         try:
             for other in self.others:
@@ -129,7 +129,7 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return wallets
 
     def apart(self) -> tuple[tuple[Backup, Wallet], ...]:
-        """Return a (backup, wallet) pair for each wallet that the recovery leaves refer to, or raise BackupError."""
+        """Return a separate (backup, wallet) for each other wallet included in this backup, or raise BackupError."""
         wallets = self.read_others()
         backups = (
             replace(self, charter=other.charter, recovery_data=other.recovery_data, acks=())
@@ -139,7 +139,7 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class _Acks(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The members' signed backup confirmations. They get separate QR codes, as they arrive after the printout."""
+    """The members' signed receipts that they stored the backup. These come later, so they get their own QR codes."""
 
     acks: Annotated[tuple[Ack, ...], Meta(max_length=128)]
 
@@ -148,10 +148,10 @@ T = TypeVar("T")
 
 
 class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The JSON form of a backup. `wallet`, `network` and `descriptor` let a human reader identify the wallet.
+    """A backup as a JSON file. The `wallet`, `network` and `descriptor` fields are there for human readers.
 
-    `made` is the date of key generation, so no coin is older. Releases that predate `made` reject the file
-    until that field is deleted.
+    `made` is the wallet's creation date, before which no coins exist. Older releases reject a file that has
+    this field; delete the field to use the file with them.
     """
 
     format: str
@@ -182,13 +182,13 @@ def backup_of(
 
 
 def others_of(charter: Charter, known: Mapping[bytes, Wallet]) -> tuple[OtherWallet, ...]:
-    """Return the backup entries for the wallets that a charter's recovery leaves refer to."""
+    """Return backup entries for the other wallets whose keys appear in the recovery leaves of `charter`."""
     named = _named_by(charter, known)
     return tuple(OtherWallet(encode(other.charter), other.recovery_data) for other in named)
 
 
 def _named_by(charter: Charter, known: Mapping[bytes, Wallet]) -> list[Wallet]:
-    """Return the wallets that the recovery leaves refer to, transitively, with dependencies first."""
+    """Return the other wallets that `charter` depends on through recovery leaves, each after its own dependencies."""
     wallets: dict[bytes, Wallet] = {}
     for wallet_id in charter.named_wallets:
         if wallet_id in known:
@@ -198,10 +198,9 @@ def _named_by(charter: Charter, known: Mapping[bytes, Wallet]) -> list[Wallet]:
 
 
 def every_wallet(read: Sequence[tuple[Backup, Wallet]]) -> list[tuple[Backup, Wallet]]:
-    """Return each wallet in these backups once, after any wallets that its recovery leaves refer to.
+    """Return all distinct wallets in these backups, including other wallets that their recovery leaves use.
 
-    Raises:
-        BackupError: two backups disagree about a wallet.
+    Each wallet comes after those that it depends on. Raise BackupError if two backups disagree about a wallet.
     """
     by_id: dict[bytes, tuple[Backup, Wallet]] = {}
     named = [pair for backup, _ in read for pair in backup.apart()]
@@ -217,9 +216,9 @@ def every_wallet(read: Sequence[tuple[Backup, Wallet]]) -> list[tuple[Backup, Wa
 
 
 def in_order(wallets: Iterable[T], charter_of: Callable[[T], Charter]) -> list[T]:
-    """Sort wallets so that each comes after the wallets that its recovery leaves refer to.
+    """Sort wallets so that, if a recovery leaf of wallet A uses the key of wallet B, then B comes before A.
 
-    A wallet that refers to a wallet not in `wallets` comes last.
+    A wallet that depends on one missing from `wallets` comes last.
     """
     remaining, done, ordered = list(wallets), set[bytes](), list[T]()
     while remaining:
@@ -233,7 +232,7 @@ def in_order(wallets: Iterable[T], charter_of: Callable[[T], Charter]) -> list[T
 
 
 def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) -> bytes:
-    """Serialise a backup as JSON, with the wallet's creation date (unless `made_ms` is 0) and the latest swap terms."""
+    """Return a backup as a JSON file. It includes the creation time `made_ms` and Lightning `swaps`, if given."""
     wallet = backup.read_wallet()
     encoded = encode(backup)
     file = _File(
@@ -286,7 +285,7 @@ def made_ms_in(data: bytes) -> int:
 
 
 def validate_backup(backup: Backup) -> Wallet:
-    """Validate a backup and return its wallet, with the acknowledgements applied. Raise BackupError if invalid."""
+    """Return the wallet in a backup, noting which members confirmed storing it. Raise BackupError if it is invalid."""
     wallet = backup.read_wallet()
     acked = wallet.acknowledging(backup.acks)
     if len(acked) < len(backup.acks):
@@ -323,10 +322,10 @@ def _from_file(data: bytes) -> tuple[Backup, tuple[str, str, str]]:
 
 
 def qr_parts(backup: Backup) -> tuple[str, ...]:
-    """Return the texts of a backup's QR codes, using only characters of the compact alphanumeric QR mode.
+    """Split a backup into texts for QR codes (alphanumeric mode), of the form `ASSENT1/part/of/checksum/data`.
 
-    The main codes, `ASSENT1/part/of/checksum/data`, are the same before and after the acknowledgements arrive.
-    The acknowledgements add codes of the form `ASSENT1/ACKS/part/of/checksum/data`.
+    The members' signed receipts that they stored the backup go into extra `ASSENT1/ACKS/...` codes. The main
+    codes therefore stay valid if they were printed before the receipts arrived.
     """
     acks = _codes("ASSENT1/ACKS", encode(_Acks(backup.acks))) if backup.acks else ()
     return (*_codes("ASSENT1", encode(replace(backup, acks=()))), *acks)

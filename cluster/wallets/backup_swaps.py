@@ -1,4 +1,4 @@
-"""Swap terms in a backup file. The backup's checksum excludes them, so a new swap leaves older copies valid."""
+"""Stores Lightning swap terms in a backup file, outside its checksum so that new swaps do not outdate old copies."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class _Swaps(msgspec.Struct):
 
 
 def swap_lines(newest_first: Iterable[bytes]) -> tuple[str, ...]:
-    """Encode the newest swap terms that fit in a backup file: oldest first, as hex, each with a checksum."""
+    """Encode as many recent swaps as fit in a backup file. Return them oldest first, as checksummed hex strings."""
     lines, size = [], 0
     for terms in newest_first:
         size += len(terms)
@@ -28,7 +28,7 @@ def swap_lines(newest_first: Iterable[bytes]) -> tuple[str, ...]:
 
 
 def swaps_in(file: bytes) -> tuple[list[bytes], int]:
-    """Return the intact swap terms in a backup file and the number of damaged ones. QR codes carry no swaps."""
+    """Return (the serialised swaps in a backup file, the number skipped as damaged). QR backups contain no swaps."""
     try:
         lines = msgspec.json.decode(file, type=_Swaps).swaps
     except (msgspec.MsgspecError, ValueError, RecursionError):

@@ -58,11 +58,12 @@ class Outsider(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class LeafPlan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The definition of a recovery leaf: signers, threshold and timelock (`older` or `after`; 0 means unset).
+    """The definition of a recovery leaf: a Taproot script that lets other signers spend, often after a
+    timelock.
 
-    `keys` lists participant indexes in ascending order: one for `pk`, several for `multi` (`needed` of them
-    sign) and `musig` (all sign). A `frost` leaf instead refers to a finished FROST wallet of the same members,
-    by its id and threshold key.
+    `keys` lists participant indexes in ascending order. Kind `pk` has one key, `multi` needs `needed` of its
+    keys, and `musig` needs all. Kind `frost` uses the key `thresh_pk` of another `wallet` with the same
+    members. `older` and `after` are the relative and absolute timelock, or 0.
     """
 
     name: Name
@@ -76,11 +77,11 @@ class LeafPlan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
 
 
 class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A wallet's definition: network, scheme and spec version, ordered members, threshold `t`, keys and leaves.
+    """A wallet's definition: its members, threshold `t`, signature scheme and recovery leaves.
 
-    With scheme `frost`, any t members can sign. With `musig2`, any t of the members and cosigning outsiders
-    can. If t is less than their number, the wallet is a quorum tree: the `favourite` quorum (ascending
-    participant indexes) signs by the key path, and every other quorum has a script leaf.
+    With scheme `frost`, any t members can sign. With `musig2`, cosigning keys that are not nodes (`outsiders`)
+    count towards t too. If not all MuSig2 signers are needed, the set `favourite` (ascending participant
+    indexes) signs by the key path, and every other set of t signers has its own script leaf.
     """
 
     version: Count
@@ -104,7 +105,7 @@ class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def cosigners(self) -> tuple[int, ...]:
-        """The participant indexes on the main spend path: all member nodes, and the outside keys that cosign."""
+        """The indexes of the participants that can sign ordinary payments: all nodes, and external keys that cosign."""
         outside = (self.n + i for i, outsider in enumerate(self.outsiders) if outsider.cosigns)
         return (*range(self.n), *outside)
 
@@ -115,7 +116,7 @@ class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def named_wallets(self) -> tuple[bytes, ...]:
-        """The ids of the FROST wallets that the recovery leaves refer to."""
+        """The ids of the other FROST wallets whose keys can spend this wallet's coins through a recovery leaf."""
         return tuple(leaf.wallet for leaf in self.leaves if leaf.kind == "frost")
 
     def participant(self, identity: bytes) -> int | None:
@@ -132,7 +133,7 @@ class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 def check_charter(charter: Charter, roster: Roster) -> None:
-    """Raise RosterError unless the members and their keys match the roster and the scheme and leaves are valid."""
+    """Raise RosterError if the charter is invalid, or if its members or their keys differ from the roster's."""
     if charter.version != ROSTER_VERSION:
         raise RosterError(
             f"unsupported charter version {charter.version}; this program reads version {ROSTER_VERSION}"
@@ -162,7 +163,7 @@ def check_charter(charter: Charter, roster: Roster) -> None:
 
 
 def _descriptor_chars(charter: Charter) -> int:
-    """Return an upper bound on the length of the descriptor, which is a MuSig2 wallet's recovery data."""
+    """Return an upper bound on the length of a MuSig2 wallet's descriptor, which must fit in the wallet's backup."""
     outside = (
         len(out.key) + 1 + (0 if out.key.startswith("[") else _ORIGIN_CHARS) for out in charter.outsiders
     )

@@ -25,9 +25,9 @@ def participant_names(charter: Charter, roster: Roster) -> tuple[str, ...]:
 def charter_lines(
     charter: Charter, roster: Roster, thresholds: Mapping[bytes, int] = NONE_KNOWN
 ) -> tuple[str, ...]:
-    """Describe a wallet's non-node keys, key-path signers and recovery leaves, for an owner to review.
+    """Return lines that tell an owner who can spend from a wallet: external keys, key-path signers and leaves.
 
-    `thresholds` maps the ids of known wallets, which a leaf may refer to, to their thresholds.
+    `thresholds` gives, by wallet id, the threshold of each other wallet whose key a recovery leaf may use.
     """
     names = participant_names(charter, roster)
     lines = [
@@ -44,10 +44,10 @@ def charter_lines(
 
 
 def leaf_warning(charter: Charter, leaf: LeafPlan, thresholds: Mapping[bytes, int]) -> str:
-    """Return a warning if a recovery leaf needs fewer signers than the wallet's threshold, or else "".
+    """Return a warning if a recovery leaf lets fewer signers spend than the wallet's threshold, or else "".
 
-    A timelocked leaf gets no warning, unless it is spent by another FROST wallet's key: the owner cannot see
-    that wallet's threshold in this charter.
+    A timelock makes a lower threshold acceptable, so there is no warning. The exception is a leaf that uses
+    another FROST wallet's key, because the charter does not show the owner that wallet's threshold.
     """
     if leaf.kind == "frost":
         needed = thresholds.get(leaf.wallet, charter.t)

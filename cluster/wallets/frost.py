@@ -69,7 +69,7 @@ class FrostNonces:
         self.pubnonces = tuple(session.pubnonce for session in self._sessions)
 
     def sign(self, signers: Sequence[Signer], tasks: Sequence[SigningTask]) -> tuple[bytes, ...]:
-        """Return one partial signature per input, each verified to catch fault attacks, and wipe the nonces."""
+        """Return one partial signature per input and wipe the nonces. Each is verified first, against fault attacks."""
         try:
             if tuple(tasks) != self._tasks:
                 raise ValueError("the nonces were generated for different signing tasks")
@@ -107,13 +107,13 @@ class FrostShare:
     def nonces(
         self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes
     ) -> FrostNonces:
-        """Generate one nonce per transaction input, each from its own 32 bytes derived from `entropy`."""
+        """Generate a secret nonce for each transaction input in `tasks`. `entropy` must be fresh random bytes."""
         if tasks is None or len(tasks) != count:
             raise ValueError("FROST needs all signing tasks before it generates nonces")
         return FrostNonces(self._share, self._ids, tasks, extra, entropy)
 
     def ahead(self, seed: bytes) -> PregeneratedNonce:
-        """Derive a nonce from `seed` and this share alone, for use before the message to sign is known."""
+        """Pregenerate a nonce from `seed`, so that its public part can be shared before the transaction is known."""
         return PregeneratedNonce(self._share, self._ids, seed)
 
     def sign_last(
@@ -123,7 +123,7 @@ class FrostShare:
         return sign_last(self._share, self._ids, others, tasks, entropy)
 
     def under(self, ids: Mapping[int, int]) -> FrostShare:
-        """Return this share for use in a wallet that numbers its participants differently."""
+        """Return this share for signing another wallet's leaf. `ids` maps that wallet's signer indexes to FROST ids."""
         return FrostShare(self._share, ids)
 
 
@@ -138,7 +138,7 @@ class FrostKeygenParticipant:
         self._error: UnknownFaultyParticipantOrCoordinatorError | None = None
 
     def second(self, message: bytes, entropy: bytes) -> bytes:
-        """Run ChillDKG `participant_step2` and return its message. Once that is sent, others can finish without us."""
+        """Return this participant's second ChillDKG message. Once it is sent, the key may come into use without us."""
         try:
             self._state2, answer = participant_step2(self._host_key, self._state1, message, entropy)
         except UnknownFaultyParticipantOrCoordinatorError as error:
@@ -236,7 +236,7 @@ class FrostGroup:
         return self._key.thresh_pk
 
     def nonces_valid(self, pubnonces: Sequence[bytes]) -> bool:
-        """Return True if every public nonce is two valid points. Their sum is not checked."""
+        """Return True if each public nonce parses as two curve points. The aggregate nonce is not checked."""
         try:
             for pubnonce in pubnonces:
                 _points(pubnonce)
@@ -322,11 +322,11 @@ class FrostKey:
         return self._key
 
     def group(self, ids: Mapping[int, int]) -> FrostGroup:
-        """Return the signing group for this key. `ids` maps participant indexes to FROST ids."""
+        """Return an object that verifies and combines partial signatures. `ids` maps signer indexes to FROST ids."""
         return FrostGroup(self._key, ids)
 
     def check(self, public: PublicWallet) -> None:
-        """Do nothing. Unlike MuSig2's, FROST recovery data has no descriptor to compare with the derived wallet."""
+        """Do nothing. Only a MuSig2 key's backup contains a descriptor that must be compared with `public`."""
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
         """Return True if `ack` is the participant's valid ChillDKG recovery acknowledgement."""
@@ -340,7 +340,7 @@ class Frost:
     spec = SPEC
 
     def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> FrostKeygenCoordinator:
-        """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
+        """Start coordinating key generation from each participant's first message, or raise KeygenError."""
         del known
         return FrostKeygenCoordinator(charter, messages)
 
@@ -382,7 +382,7 @@ def _params(charter: Charter) -> SessionParams:
 
 
 def _keygen_error(code: str, error: ProtocolError | ValueError) -> KeygenError:
-    """Convert an error to KeygenError. The code ends in `-or-coordinator` if the coordinator may be at fault."""
+    """Wrap a ChillDKG error as KeygenError `code`, adding `-or-coordinator` if the coordinator may be the culprit."""
     if not isinstance(error, ProtocolError):
         return KeygenError(code)
     return KeygenError(f"{code}-or-coordinator" if error.unsure else code, error.culprits)

@@ -1,4 +1,4 @@
-"""FROST signing on an air-gapped signer, which either signs last or uses a pregenerated nonce."""
+"""FROST signing in one exchange with an air-gapped signer, which signs last or shared its nonce in advance."""
 
 from __future__ import annotations
 

@@ -42,7 +42,7 @@ class Musig2Keys:
         return self.of([Signer(participant, ()) for participant in self._pubkeys])[0]
 
     def of(self, signers: Sequence[Signer]) -> tuple[AggregateKey, tuple[int, ...]]:
-        """Return the signers' aggregate key and their key order. Raise ValueError for an unknown or repeated signer."""
+        """Return (aggregate key, signer indexes in key order). Raise ValueError for unknown or repeated signers."""
         chosen = frozenset(signer.participant for signer in signers)
         if chosen not in self._known:
             unknown = chosen - self._pubkeys.keys()
@@ -61,11 +61,10 @@ def ordered_nonces(signers: Sequence[Signer], order: Sequence[int], i: int) -> l
 
 
 class Musig2Nonces:
-    """One signer's secret MuSig2 nonces for a transaction, held as one `SignerSession` per input.
+    """One signer's secret MuSig2 nonces, one for each input of a transaction.
 
-    If all participants must sign, the aggregate key and message are known in advance and the nonces are bound
-    to them. In a t-of-n script tree, the key and message depend on who signs, so the nonces are not bound to
-    either.
+    In an n-of-n wallet, nonce generation also mixes in the aggregate key and sighash. A t-of-n wallet cannot do
+    that, because both depend on which signers take part, and that is not yet known.
     """
 
     def __init__(
@@ -124,17 +123,17 @@ class Musig2Share:
     def nonces(
         self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes
     ) -> Musig2Nonces:
-        """Generate `count` nonces, each from its own 32 bytes derived from `entropy`."""
+        """Generate secret nonces for `count` transaction inputs. `entropy` must be fresh random bytes."""
         return Musig2Nonces(self._share, self._keys, count, tasks, extra, entropy)
 
     def ahead(self, seed: bytes) -> Musig2Nonces:
-        """Derive a nonce from `seed` and this key alone, for use before the message to sign is known."""
+        """Pregenerate a nonce from `seed`, so that its public part can be shared before the transaction is known."""
         return self.nonces(1, None, b"ahead", seed)
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
-        """Generate fresh nonces and sign with them in one call, because libsecp256k1 has no DeterministicSign."""
+        """Sign as the last signer, using nonces that are generated for this call and never stored."""
         return sign_at_once(
             self.nonces(len(tasks), None, session_binding(others, tasks), entropy), me, others, tasks
         )
@@ -242,7 +241,7 @@ class Musig2KeygenParticipant:
             raise KeygenError("keygen-descriptor-or-coordinator", others)
 
     def investigate(self, message: bytes) -> KeygenError:
-        """Return a "nothing to investigate" error, as a wrong descriptor hash already identifies the faulty member."""
+        """Return a "nothing to investigate" error. MuSig2 set-up identifies a faulty member without an extra round."""
         del message
         return KeygenError("keygen-nothing-to-investigate")
 
@@ -274,7 +273,7 @@ class Musig2KeygenCoordinator:
         return self._join(messages), self._descriptor
 
     def investigation(self, participant: int) -> bytes:
-        """Return b"". Only FROST key generation needs an extra message to identify a faulty party."""
+        """Return b"", because MuSig2 set-up needs no extra round to find out which participant caused a failure."""
         del participant
         return b""
 
@@ -290,7 +289,7 @@ class Musig2Key:
         self.threshold = charter.t
 
     def group(self, ids: Mapping[int, int]) -> Musig2Group:
-        """Return the partial signature verifier and aggregator. `ids` maps signer indexes to this wallet's indexes."""
+        """Return an object that verifies and combines partial signatures. `ids` maps signers to charter indexes."""
         keys = participant_keys(self._charter)
         return Musig2Group({participant: keys[own].public_key for participant, own in ids.items()})
 
@@ -300,7 +299,7 @@ class Musig2Key:
             raise KeygenError("recovery-data")
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
-        """Return True if `ack` is empty, because MuSig2 adds no scheme-specific part to a backup acknowledgement."""
+        """Return True if `ack`, the scheme's part of a member's backup receipt, is empty, as it must be for MuSig2."""
         del participant
         return not ack
 
@@ -312,7 +311,7 @@ class Musig2:
     spec = SPEC
 
     def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> Musig2KeygenCoordinator:
-        """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
+        """Start coordinating wallet set-up, given each member's descriptor hash. Raise KeygenError if one differs."""
         return Musig2KeygenCoordinator(_descriptor(charter, known), messages)
 
     def read_key(self, charter: Charter, recovery_data: bytes) -> Musig2Key:
@@ -336,7 +335,7 @@ class Musig2:
         return share
 
     def acknowledge(self, charter: Charter, secrets: Secrets, recovery_data: bytes, entropy: bytes) -> bytes:
-        """Return b"", because MuSig2 adds no scheme-specific part to a backup acknowledgement."""
+        """Return b"". A member's signed receipt that it stored the backup has extra data only in FROST wallets."""
         del charter, secrets, recovery_data, entropy
         return b""
 
@@ -346,7 +345,7 @@ MUSIG2 = Musig2()
 
 
 def main_key(charter: Charter) -> WalletKey:
-    """Return the key-path key: the aggregate of all cosigners or, for t-of-n, of the charter's preferred t signers."""
+    """Return a MuSig2 wallet's Taproot internal key: the aggregate key of the signers that use the key path."""
     keys = participant_keys(charter)
     return aggregate_key(tuple(keys[i] for i in sorted(quorums(charter)[0])))
 

@@ -1,6 +1,6 @@
-"""Derives a wallet's Taproot outputs from its charter and key: the key path, quorum tree and recovery leaves.
+"""Builds a watch-only wallet (its Taproot key and script leaves) from a charter and the wallet's public key.
 
-All inputs are public, so each party computes the result independently.
+No secrets are needed, so each party derives the addresses for itself.
 """
 
 from __future__ import annotations
@@ -39,14 +39,14 @@ def aggregate_key(keys: tuple[ExtendedKey, ...]) -> WalletKey:
 
 
 def quorums(charter: Charter) -> tuple[frozenset[int], ...]:
-    """Return a MuSig2 wallet's signer sets: the key-path set first, then those with the fewest non-node signers."""
+    """Return every set of participants that can sign for a MuSig2 wallet, key-path set first, then most nodes first."""
     sets = [frozenset(chosen) for chosen in combinations(charter.cosigners, charter.t)]
     favourite = frozenset(charter.favourite)
     return tuple(sorted(sets, key=lambda chosen: (chosen != favourite, _count_outsiders(charter, chosen))))
 
 
 def leaf_quorums(charter: Charter, plan: LeafPlan) -> tuple[frozenset[int], ...]:
-    """Return the signer sets that can spend by a recovery leaf, those with the fewest non-node signers first."""
+    """Return every set of participants that can spend through a recovery leaf. Sets with more nodes come first."""
     sets = [frozenset(chosen) for chosen in combinations(plan.keys, plan.needed)]
     return tuple(sorted(sets, key=lambda chosen: _count_outsiders(charter, chosen)))
 

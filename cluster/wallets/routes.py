@@ -42,7 +42,7 @@ class Route:
 
     @property
     def approvals(self) -> int:
-        """The minimum number of nodes that must approve, which is the fewest nodes in any quorum."""
+        """The fewest nodes that must approve a spend by this path. Signers that are not nodes are not counted."""
         if self.quorums is None:
             return self.least
         return min(len(quorum & self.nodes) for quorum in self.quorums)
@@ -56,7 +56,7 @@ class Route:
 
     @property
     def is_fixed(self) -> bool:
-        """True if the messages to sign are the same for every signer set."""
+        """True if the sighashes can be computed before the signers are chosen, because all sets use the same path."""
         return not self.tree
 
     @property
@@ -115,7 +115,7 @@ def _other_wallet(charter: Charter, name: str, leaf: Leaf, other: Key) -> Route:
 
 
 def other_ids(charter: Charter, other: Key) -> dict[int, int]:
-    """Map each member's index to its index in another wallet. Raise ValueError if the wallets' members differ."""
+    """Map each member's index in `charter` to its index in the key `other`. Raise ValueError if members differ."""
     identities = [member.identity for member in charter.members]
     if sorted(identities) != sorted(other.members):
         raise ValueError("a leaf refers to a wallet with different members")

@@ -1,8 +1,7 @@
-"""The interface of a signature scheme, implemented by FROST, MuSig2 and the single keys of script leaves.
+"""The interfaces that FROST, MuSig2 and plain single-key signing implement, so that callers treat them alike.
 
-`Scheme` is the public side, which coordinators and clients use too. The secret side exists only in the vault:
-`KeygenParticipant` during key generation and `Share` afterwards. `cluster.wallets.routes` decides who may sign
-together, and by which leaf.
+`Scheme` needs no secrets, so coordinators and clients use it too. `KeygenParticipant` and `Share` hold secrets
+and exist only in a node's key vault. For who may sign together, see `cluster.wallets.routes`.
 """
 
 from __future__ import annotations
@@ -27,10 +26,9 @@ class Blame(Exception):
 
 
 class KeygenError(Exception):
-    """A key generation step failed.
+    """A key generation step failed. `culprits` holds the indexes of the participants at fault, if known.
 
-    `culprits` holds the blamed participants. `investigate` is True if an investigation can identify the faulty
-    party.
+    `investigate` is True if an extra message from the coordinator can reveal who is at fault.
     """
 
     def __init__(self, code: str, culprits: tuple[int, ...] = (), *, investigate: bool = False) -> None:
@@ -86,12 +84,12 @@ class Share(Protocol):
         """
 
     def ahead(self, seed: bytes) -> Nonces:
-        """Derive a nonce before the message is known. Never sign twice with one `seed`, as that reuses the nonce."""
+        """Pregenerate a nonce before the transaction is known. Each `seed` must sign only once, or the share leaks."""
 
     def sign_last(
         self, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask], entropy: bytes
     ) -> Part:
-        """Sign last, given the others' public nonces, storing no nonce. Raise ValueError if the session is invalid."""
+        """Sign in one step, given the public nonces of all `others`. Raise ValueError for an invalid session."""
 
 
 def sign_at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Sequence[SigningTask]) -> Part:
@@ -100,7 +98,7 @@ def sign_at_once(nonces: Nonces, me: int, others: Sequence[Signer], tasks: Seque
 
 
 def session_binding(others: Sequence[Signer], tasks: Sequence[SigningTask]) -> bytes:
-    """Hash the others' nonces and the sighashes. Mixed into the last signer's nonce, this guards against a bad RNG."""
+    """Return a hash of the signing session to mix into the last signer's nonce, in case its randomness repeats."""
     committed = (item.participant.to_bytes(4) + b"".join(item.pubnonces) for item in others)
     signed = (task.sighash + b"".join(item.tweak for item in task.tweaks) for task in tasks)
     return tagged_hash("assent/last", *(len(part).to_bytes(4) + part for part in (*committed, *signed)))
@@ -133,7 +131,7 @@ class KeygenCoordinator(Protocol):
         """Return the coordinator's first message for one participant."""
 
     def finish(self, messages: Sequence[bytes]) -> tuple[bytes, bytes]:
-        """Return the final message and the recovery data, given all second messages, or raise KeygenError."""
+        """Return (final message, data to back up) from the participants' second messages, or raise KeygenError."""
 
     def investigation(self, participant: int) -> bytes:
         """Return the message that lets a participant identify the faulty party."""
@@ -160,7 +158,7 @@ class Group(Protocol):
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """Combine partial signatures into each input's verified signatures. Raise Blame if a signer's is invalid."""
+        """Combine `psigs` into the final signatures for each input. Raise Blame if a partial signature is invalid."""
 
 
 class Key(Protocol):
@@ -168,7 +166,7 @@ class Key(Protocol):
 
     @property
     def wallet_key(self) -> WalletKey:
-        """The Taproot key-path key."""
+        """The wallet's extended public key, from which each address's Taproot internal key is derived."""
 
     @property
     def members(self) -> tuple[bytes, ...]:
@@ -179,13 +177,13 @@ class Key(Protocol):
         """The minimum number of signers."""
 
     def group(self, ids: Mapping[int, int]) -> Group:
-        """Return the partial signature verifier and aggregator. `ids` maps signer indexes to this key's indexes."""
+        """Return an object that verifies and combines partial signatures. `ids` maps signers to this key's members."""
 
     def check(self, public: PublicWallet) -> None:
-        """Raise KeygenError if this key's recovery data contradicts the descriptor of the derived wallet `public`."""
+        """Raise KeygenError if the descriptor stored in this key's backup, if any, differs from that of `public`."""
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
-        """Return True if `ack` is the participant's scheme-specific acknowledgement of this key's recovery data."""
+        """Return True if `ack` is valid as the FROST or MuSig2 part of a member's receipt that it stored the backup."""
 
 
 class Scheme(Protocol):
@@ -197,10 +195,10 @@ class Scheme(Protocol):
 
     @property
     def spec(self) -> str:
-        """The implemented versions of the scheme's standards, such as BIP 445. A session's parties must all match."""
+        """The versions of the standards that this scheme implements, such as BIP 445. All signers must use the same."""
 
     def gathering(self, charter: Charter, messages: Sequence[bytes], known: Known) -> KeygenCoordinator:
-        """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
+        """Start coordinating key generation from each participant's first message, or raise KeygenError."""
 
     def read_key(self, charter: Charter, recovery_data: bytes) -> Key:
         """Validate recovery data against the charter and return the public key, or raise KeygenError."""
@@ -216,7 +214,7 @@ class SecretScheme(Protocol):
         """Derive this participant's share from its keys and the recovery data, or raise KeygenError."""
 
     def acknowledge(self, charter: Charter, secrets: Secrets, recovery_data: bytes, entropy: bytes) -> bytes:
-        """Return the scheme-specific acknowledgement that the recovery data is backed up. It may be empty."""
+        """Return the scheme's part of a member's receipt that it stored the backup. It is empty in MuSig2."""
 
 
 Known = Mapping[bytes, Key]

@@ -37,7 +37,7 @@ def scheme_of(charter: Charter) -> Scheme:
 
 
 def secret_scheme_of(charter: Charter) -> SecretScheme:
-    """Return a charter's scheme for operations on secrets, in the vault only. Raise ValueError if unsupported."""
+    """Return the secret-handling side of a charter's signature scheme. Raise ValueError if it is unsupported."""
     return _implementation(charter)
 
 
@@ -50,7 +50,7 @@ def check_new(charter: Charter) -> None:
 
 
 def gather(charter: Charter, messages: Sequence[bytes], known: Known) -> KeygenCoordinator:
-    """Start the coordinator's side of key generation from all first messages, or raise KeygenError."""
+    """Start coordinating key generation, given each participant's first message. Raise KeygenError if one is bad."""
     return scheme_of(charter).gathering(charter, messages, known)
 
 

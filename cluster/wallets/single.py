@@ -10,7 +10,7 @@ from taproot import ExtendedKey, SigningTask, TapLeaf, WalletKey
 
 
 class SingleNonces:
-    """The stand-in for nonces when one key signs alone: single-use BIP 340 auxiliary randomness, nothing public."""
+    """Signs once with a plain BIP 340 key. It implements `Nonces`, although such signers exchange no nonces."""
 
     pubnonces: tuple[bytes, ...] = ()
 
@@ -56,12 +56,12 @@ class SingleShare:
     def nonces(
         self, count: int, tasks: Sequence[SigningTask] | None, extra: bytes, entropy: bytes
     ) -> SingleNonces:
-        """Derive the BIP 340 auxiliary randomness for one batch of signatures. Plain keys exchange no nonces."""
+        """Return a single-use signer for one transaction. A plain key has no nonces to exchange, unlike FROST."""
         del count, tasks
         return SingleNonces(self._secret, self._key, tagged_hash("assent/single", extra, entropy))
 
     def ahead(self, seed: bytes) -> SingleNonces:
-        """Derive the auxiliary randomness from `seed`. A plain key needs no pregenerated nonce."""
+        """Return a single-use signer seeded with `seed`. Unlike FROST, a plain key has no nonce to share in advance."""
         return self.nonces(1, None, b"ahead", seed)
 
     def sign_last(
@@ -72,7 +72,7 @@ class SingleShare:
 
 
 class SingleGroup:
-    """The plain keys of one leaf, by participant index."""
+    """Verifies signatures for a script leaf in which each participant signs separately with its own key."""
 
     uses_nonces = False
 
@@ -111,7 +111,7 @@ class SingleGroup:
     def aggregate(
         self, signers: Sequence[Signer], psigs: Mapping[int, Sequence[bytes]], tasks: Sequence[SigningTask]
     ) -> tuple[tuple[bytes, ...], ...]:
-        """Return each input's signatures in the leaf's key order (b"" if absent). Raise Blame if any is invalid."""
+        """Return each input's signatures in script order, with b"" for non-signers. Raise Blame if one is bad."""
         self.check(signers, psigs, tasks)
         return tuple(self._in_key_order(psigs, task, i) for i, task in enumerate(tasks))
 

@@ -11,10 +11,10 @@ from cluster.wallets.charter import Charter
 def vouched_indexes(
     charter: Charter, reports: Mapping[bytes, Mapping[bytes, HeldWalletId]]
 ) -> tuple[int, int] | None:
-    """Return the next unused (receive, change) address indexes, or None if fewer than t (threshold) members reported.
+    """Return a wallet's next unused (receive, change) address indexes, according to its member nodes.
 
-    Each index is the t-th highest that was reported. At most t-1 nodes lie, so some honest node reported at
-    least that much. `reports` holds the latest reports, by node identity key and then by wallet id.
+    With threshold t, each index is the t-th highest reported, so up to t-1 lying nodes cannot inflate it.
+    Return None if fewer than t members reported. `reports` is keyed by node identity key, then by wallet id.
     """
     needed = min(charter.t, charter.n)
     latest = [reports.get(member.identity, {}).get(charter.wallet_id) for member in charter.members]

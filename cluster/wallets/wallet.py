@@ -1,4 +1,4 @@
-"""The public state of a generated wallet: its charter, its key and its members' acknowledgements."""
+"""A wallet's public state after key generation: its charter, its key, and which members confirmed their backup."""
 
 from __future__ import annotations
 
@@ -54,10 +54,10 @@ class Wallet:
 
     @property
     def may_sign(self) -> bool:
-        """True if the wallet may be spent from, because at least one backup acknowledgement has been recorded.
+        """True if this party has seen enough backup confirmations from the members to allow spending.
 
-        A node records a confirmation when its own owner has a backup, a coordinator when enough members to sign
-        have one, and a client when all members do.
+        A node needs its own owner's confirmation, a coordinator needs a signing quorum's, and a client needs
+        every member's. `acked` stays empty until then.
         """
         return bool(self.acked)
 
@@ -67,7 +67,7 @@ class Wallet:
         return len(self.acked) == self.charter.n
 
     def with_acks(self, *participants: int) -> Wallet:
-        """Return a copy with these participants' backup acknowledgements added, or all members' if none is given."""
+        """Return a copy in which `participants` (by default all members) have confirmed that they hold a backup."""
         return replace(self, acked=self.acked.union(participants or range(self.charter.n)))
 
     @property
@@ -86,7 +86,7 @@ class Wallet:
         )
 
     def with_claimed_use(self, next_receive: int, next_change: int) -> Wallet:
-        """Return a copy with the next unused address indexes that a user gave. Raise ValueError if implausibly high."""
+        """Return a copy with the address counts that a user claims are in use. Raise ValueError if implausibly high."""
         for known, claimed in zip(self.next_indexes, (next_receive, next_change), strict=True):
             if claimed > known + FURTHER:
                 raise ValueError(
@@ -117,7 +117,7 @@ class Wallet:
 
     @property
     def acknowledgement(self) -> bytes:
-        """The hash of charter, recovery data, descriptor and addresses that a member signs to confirm its backup."""
+        """The digest of this wallet that a member signs to confirm that it has stored and verified the backup."""
         paths = [WalletPath(branch, i) for branch in (0, 1) for i in range(FIRST_ADDRESSES)]
         return tagged_hash(
             "assent/wallet-ack",
@@ -128,9 +128,11 @@ class Wallet:
         )
 
     def acknowledged_by(self, participant: int, ack: bytes) -> bool:
-        """Return True if `ack` is the participant's valid signed confirmation that it has backed up this wallet.
+        """Return True if `ack` is a valid receipt by which `participant` confirms that it has backed up this
+        wallet.
 
-        An ack is the scheme-specific part followed by the host key's BIP 340 signature of `acknowledgement`.
+        A receipt is scheme-specific data, followed by the member's BIP 340 host key signature of
+        `acknowledgement`.
         """
         own, signature = ack[:-_ACK_BYTES], ack[-_ACK_BYTES:]
         host_pubkey = self.charter.members[participant].host_pubkey
@@ -141,7 +143,7 @@ class Wallet:
         )
 
     def acknowledging(self, acks: Sequence[bytes]) -> frozenset[int]:
-        """Return the members who signed the backup confirmations `acks`, or none if any is invalid or out of order."""
+        """Return the indexes of the members that signed the backup receipts `acks` (none if bad or misordered)."""
         remaining, signers = iter(range(self.charter.n)), []
         for ack in acks:
             signers += [next((i for i in remaining if self.acknowledged_by(i, ack)), -1)]
@@ -153,7 +155,7 @@ class Wallet:
 
 
 def known_keys(wallets: Mapping[bytes, Wallet]) -> Known:
-    """Return the keys of the FROST wallets, which are those that a recovery leaf may refer to."""
+    """Return the public keys of the FROST wallets, by wallet id. Another wallet's recovery leaf may use these keys."""
     return {key: wallet.key for key, wallet in wallets.items() if wallet.charter.scheme == FROST.name}
 
 
@@ -163,9 +165,10 @@ def finished(wallets: Mapping[bytes, Wallet]) -> dict[bytes, Wallet]:
 
 
 def check_named_wallets(charter: Charter, known: Known) -> None:
-    """Raise RosterError unless every `frost` leaf matches a known FROST wallet's key and members.
+    """Raise RosterError if a recovery leaf uses another wallet that is unknown, or has other members or another
+    key.
 
-    This runs before any owner is asked, because key generation could never finish for such a charter.
+    Key generation would fail for such a charter, so check this before asking any owner to approve it.
     """
     members = sorted(member.identity for member in charter.members)
     for leaf in charter.leaves:
@@ -181,7 +184,7 @@ def check_named_wallets(charter: Charter, known: Known) -> None:
 
 
 def read_wallet(charter: Charter, recovery_data: bytes, known: Known) -> Wallet:
-    """Validate recovery data against the charter and build the wallet, or raise KeygenError."""
+    """Build a wallet from its charter and `recovery_data` (key generation's public output), or raise KeygenError."""
     key = scheme_of(charter).read_key(charter, recovery_data)
     others = {wallet_id: other.wallet_key for wallet_id, other in known.items()}
     try:
