@@ -41,7 +41,7 @@ class Process:
         return self._call(requests.GetBackup(wallet))
 
     def evidence(self) -> list[EvidenceShown]:
-        """Return the collected evidence that other members broke the protocol, based on messages they signed."""
+        """Return the evidence of misbehaviour that this process holds: signed messages that break the protocol."""
         return self._call(requests.ListEvidence()).evidence
 
     def evidence_file(self, prefix: str) -> EvidenceFile:
@@ -74,7 +74,7 @@ def _not_running(datadir: DataDir, role: str) -> StateError:
 
 
 def _is_paired_device(datadir: DataDir) -> bool:
-    """Return True if `assent start` or `assent join` made the directory, judging by the files beside it."""
+    """Guess from the neighbouring files whether `assent start` or `assent join` created this data directory."""
     if datadir.root.name == "coordinator":
         return DataDir(datadir.root.parent, datadir.network).config_file.exists()
     anchor = datadir.root / f"{datadir.network}.anchor"

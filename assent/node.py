@@ -1,8 +1,11 @@
-"""Typed calls to a running node or coordinator over its control socket.
+"""A Python API for controlling a running node or coordinator through its control socket. No call prompts.
 
-No call prompts. A call that only the owner may make takes a `Signer`, which proves that the caller can open the node's
-seed. Ids are hex strings, as the replies give them. `wallet` is a name, and may be empty if only one wallet exists; in
-calls about policies, an empty name selects the default policy, which covers the wallets without their own.
+Calls reserved for the node's owner take a `Signer`: a function that signs with the node's identity key, and so
+proves that the caller can decrypt the seed.
+
+Ids are hex strings. `wallet` is a wallet's name, and may be empty if there is only one wallet. In calls about
+policies, an empty `wallet` selects the default policy, which applies to every wallet that has no policy of its
+own.
 """
 
 from __future__ import annotations
@@ -65,7 +68,10 @@ class Node(Process):
         return self._call(requests.ListWallets()).wallets
 
     def confirm_copy(self, wallet_id: bytes, acknowledgement: bytes) -> replies.Copied:
-        """Tell the node that its owner has an intact copy of a wallet's backup. Read both arguments from that copy."""
+        """Tell the node that its owner has verified a backup of a wallet.
+
+        As proof, read the backup file and pass the `wallet_id` and `acknowledgement` of the wallet in it.
+        """
         return self._call(requests.ConfirmCopy(wallet_id, acknowledgement))
 
     def address(self, wallet: str = "", index: int | None = None) -> replies.AddressShown:
@@ -75,8 +81,9 @@ class Node(Process):
     def use_addresses(
         self, wallet: str, next_receive: int, next_change: int, signer: Signer
     ) -> replies.AddressWindow:
-        """Mark the receive and change addresses below these indexes as used, so that the gap limit counts from
-        there.
+        """Mark all receive addresses below `next_receive` and all change addresses below `next_change` as used.
+
+        The node then applies its gap limit from these indexes on.
         """
         return self._call_as_owner(requests.UseAddresses(wallet, next_receive, next_change), signer)
 
@@ -92,15 +99,25 @@ class Node(Process):
         return self._call(requests.FreezeWallet(wallet, everywhere_ms))
 
     def thaw(self, wallet: str, signer: Signer) -> replies.FreezeState:
-        """Allow spending again after this node's own `freeze`. Freezes by other members remain until they expire."""
+        """Undo `freeze`, so that this node signs for the wallet again.
+
+        A freeze that another node or an approver requested is not lifted, and lasts until it expires.
+        """
         return self._call_as_owner(requests.ThawWallet(wallet), signer)
 
     def confirm_clock(self, signer: Signer) -> replies.ClockConfirmation:
-        """Confirm that the system clock is correct. While the node distrusts it, spending budgets do not refill."""
+        """Tell the node that the system clock is correct, after the node has stopped trusting it.
+
+        Time-based spending limits do not refill while the clock is untrusted.
+        """
         return self._call_as_owner(requests.ConfirmClock(), signer)
 
     def end_quarantine(self, signer: Signer, *, peer: str = "") -> replies.QuarantineEnd:
-        """Let this node sign again after a detected rollback. With `peer`, let it sign with that node again instead."""
+        """Let the node sign again after it stopped because its data seemed to be restored from an old copy.
+
+        If the suspect data is another node's, pass that node's name as `peer`. This node then signs together
+        with it again.
+        """
         return self._call_as_owner(requests.EndQuarantine(peer), signer)
 
     # Approvals and grants.
@@ -125,8 +142,9 @@ class Node(Process):
         return self._call_as_owner(requests.Decide(_id(subject_id), True, number), signer)
 
     def approve_unlocked(self, request_id: str, token: bytes, *, number: str = "") -> DecisionResult:
-        """Approve a request with a token from `unlock`. Raise AuthenticationError if the passphrase is needed
-        instead.
+        """Approve a signing request without the passphrase, using a `token` that was registered with `unlock`.
+
+        Raise AuthenticationError if the token is not accepted for this request.
         """
         return self._call(requests.Decide(_id(request_id), True, number, token))
 
@@ -139,7 +157,10 @@ class Node(Process):
         return self._call(requests.ListGrants()).grants
 
     def give_grant(self, grant: bytes, signature: bytes, signer: Signer) -> replies.GrantShown:
-        """Store a grant (pre-approval of payments). Pass the encoded grant and signature that `sign_grant` returns."""
+        """Store a grant: the owner's signed pre-approval of payments to one payee.
+
+        Get `grant` and `signature` from `sign_grant`.
+        """
         return self._call_as_owner(requests.GiveGrant(grant, signature), signer)
 
     def revoke_grant(self, grant_id: str) -> replies.GrantEnd:
@@ -167,7 +188,11 @@ class Node(Process):
         return self._call(requests.WeighPolicy(texts.text, texts.base, wallet))
 
     def set_policy(self, texts: Texts, signer: Signer, *, wallet: str = "") -> PolicySet:
-        """Propose a profile. If stricter, it applies at once; if looser, after the required consents and a delay."""
+        """Change the node's policy to the profile `texts`.
+
+        A stricter profile applies at once. A looser profile applies only after a delay and any consents that
+        the active policy requires.
+        """
         return self._call_as_owner(requests.SetPolicy(texts.text, texts.base, wallet, _payees(texts)), signer)
 
     def changes(self) -> list[ChangeShown]:
@@ -197,15 +222,16 @@ class Node(Process):
         )
 
     def set_shadow(self, draft: Texts, signer: Signer, *, wallet: str = "") -> reports.ShadowSet:
-        """Evaluate a draft profile beside the active policy on each request, without enforcing the draft.
+        """Try out a `draft` profile on future signing requests, without enforcing it.
 
-        Pass a draft with empty text to stop the evaluation.
+        The node records where the draft disagrees with the active policy, and `shadow_report` returns the
+        results. Pass a draft with empty text to stop.
         """
         return self._call_as_owner(requests.SetShadow(draft.text, draft.base, wallet, _payees(draft)), signer)
 
     def shadow_report(self) -> list[reports.DraftShown]:
-        """Return the draft profiles from `set_shadow`, and the requests on which each disagreed with the active
-        policy.
+        """Return each draft profile being tried out, with the requests that it judged differently from the
+        active policy.
         """
         return self._call(requests.GetShadowReport()).drafts
 
@@ -219,17 +245,20 @@ class Node(Process):
         return decode(bytes.fromhex(self._call(requests.GetRoster()).roster), Roster)
 
     def start_bundle_job(self, ask: BundleAsk) -> replies.BundleJobStatus:
-        """Have the node ask the coordinators for an air-gapped signer's bundle, or submit that signer's answer.
+        """Have the node contact the coordinators in the background, on behalf of an air-gapped signer.
 
-        Poll the returned job with `bundle_job`. It replaces any earlier job.
+        `ask` either requests a bundle (file of messages for the signer) or submits the signer's answer. Poll
+        the returned job with `bundle_job`. Starting a job discards the previous job.
         """
         from cluster.messages.codec import encode
 
         return self._call(requests.StartBundleJob(encode(ask)))
 
     def bundle_job(self, job: replies.BundleJobStatus) -> replies.BundleJobStatus:
-        """Return the current status of a job from `start_bundle_job`. Raise StateError if a newer job has
-        replaced it.
+        """Poll a background job that `start_bundle_job` started for an air-gapped signer, and return its
+        status.
+
+        Raise StateError if a newer job has been started since.
         """
         return self._call(requests.GetBundleJob(job.errand))
 

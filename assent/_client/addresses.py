@@ -1,4 +1,7 @@
-"""Hand out receiving addresses, and record addresses used elsewhere so that the wallet scans beyond them."""
+"""Hand out receiving addresses.
+
+Also record which addresses other software has used, so that the wallet looks for payments beyond them.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +21,10 @@ __all__ = ["client_address", "mark_used", "process_address"]
 
 
 def client_address(datadir: DataDir, name: str, *, new: bool, index: int | None) -> tuple[str, int]:
-    """Return a receiving address of a client's wallet with its index, and record it as handed out.
+    """Hand out a receiving address of a client's wallet, and return `(address, index)`.
 
-    Without `index`, this is a fresh address if `new` is set, and otherwise the address handed out last.
+    `index` selects a specific address. Otherwise `new` selects a fresh address, and the default is to repeat
+    the last address handed out. The client records which addresses it has handed out.
     """
     with opened(datadir, "client") as party:
         entry = wallet_of(wallets_of_client(party), name)
@@ -46,7 +50,10 @@ def process_address(datadir: DataDir, name: str, index: int | None) -> tuple[str
 
 
 def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) -> AddressWindow:
-    """Record in a client's data directory that the addresses below these indexes are used."""
+    """Mark all receive addresses below `next_receive` and all change addresses below `next_change` as used.
+
+    Return the range of addresses that the client's wallet `name` now scans.
+    """
     with opened(datadir, "client") as party:
         wallet = require_complete(wallet_of(wallets_of_client(party), name).wallet)
         try:

@@ -1,7 +1,9 @@
-"""List the open signing requests on an approver's device, and sign an approval or a rejection.
+"""Let an approver (a person who approves payments but holds no share) list, approve and reject signing
+requests.
 
-Each request is parsed here from the client's signed message and the wallet's public data. Only a request's note
-and state are unverified: the client writes the note, and a coordinator reports the state.
+The approver's device does not trust the coordinator's description of a payment. It parses the client's signed
+request itself, using the wallet's public data. Two things stay unverified: the note that the client attached,
+and the request's state as a coordinator reports it.
 """
 
 from __future__ import annotations
@@ -67,7 +69,7 @@ class WalletFirstSeen(Event, frozen=True):
     fingerprint: tuple[str, ...]
 
     def describe(self) -> str:
-        """Return a request to compare the new wallet's fingerprint with a node owner's."""
+        """Return a message that asks the user to check that a node's owner sees the same wallet fingerprint."""
         return f"{self.title} is new on this device. Compare its fingerprint with a node owner's:"
 
 
@@ -100,7 +102,10 @@ class ClocksDiffer(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class OpenRequest:
-    """A parsed signing request, and the already signed transactions that spend some of the same coins."""
+    """A signing request that an approver can review.
+
+    `replaces` lists the transactions that were signed earlier and spend some of the same coins.
+    """
 
     view: RequestView
     replaces: tuple[Earlier, ...]
@@ -108,14 +113,18 @@ class OpenRequest:
 
 @dataclass(frozen=True, slots=True)
 class OpenRequests:
-    """The requests that the coordinators list. `unreadable` maps the id of each invalid request to an error code."""
+    """The signing requests that an approver's device fetched from the coordinators.
+
+    `readable` holds the requests that could be parsed. `unreadable` maps the id of every other request to an
+    error code.
+    """
 
     readable: tuple[OpenRequest, ...]
     unreadable: Mapping[bytes, str]
 
 
 class Listing(Protocol[View_co]):
-    """The signing requests or policy changes that an approver's device has fetched from the coordinators."""
+    """The interface shared by an approver's two downloaded lists: signing requests, and proposed policy changes."""
 
     @property
     def views(self) -> Mapping[bytes, View_co]:
@@ -130,10 +139,10 @@ class Listing(Protocol[View_co]):
 def approver_connection(
     datadir: DataDir, unlock: Callable[[DataDir], Seed], progress: Progress, rescuer: str = ""
 ) -> Iterator[tuple[PersonConnection, Roster]]:
-    """Open an approver's data directory and connect to the coordinators.
+    """Open an approver's data directory, connect to the coordinators, and yield the connection and the roster.
 
-    If `rescuer` (`NAME=tcp://HOST:PORT`) is given, connect instead to that node or client, which stands in for
-    the coordinators during a rescue (an emergency sweep of the wallet).
+    `rescuer` is for an emergency sweep of the wallet when no coordinator is available. It has the form
+    `NAME=tcp://HOST:PORT`, and names a node or client to connect to instead.
     """
     with opened(datadir, "person") as party:
         roster = party.need_roster()
@@ -176,10 +185,12 @@ def list_requests(connection: PersonConnection, progress: Progress, *, include_e
 
 
 def find_request(connection: PersonConnection, prefix: str, progress: Progress) -> RequestView:
-    """Fetch the request whose id starts with the hex `prefix`, from the first coordinator that sends it.
+    """Download and return the signing request whose id starts with the hex digits `prefix`.
+
+    The coordinators are tried in turn until one supplies the request.
 
     Raises:
-        UsageError: the prefix is invalid, or matches no request or several.
+        UsageError: the prefix is invalid, or does not match exactly one request.
         Refused: the request cannot be parsed.
         PeerError: no coordinator replies.
     """
@@ -211,13 +222,16 @@ def find_shown(
     fetch: Callable[[set[bytes]], Iterable[bytes]],
     listing: Listing[View_co],
 ) -> tuple[View_co | None, list[str]]:
-    """Fetch the request or policy change whose id starts with the hex `prefix`, trying each coordinator.
+    """Look up a signing request or a policy change by the hex `prefix` of its id, trying each coordinator in
+    turn.
 
-    `fetch(ids)` downloads the entries with those ids from the current coordinator into `listing`, and returns the ids
-    of all entries that the coordinator lists.
+    Args:
+        fetch: downloads the given ids from the current coordinator, and returns every id that it has.
+        listing: where `fetch` puts the downloaded entries.
 
-    Returns `(entry, [])` if exactly one entry matches and can be parsed. Otherwise returns `(None, codes)`, with an
-    error code for each id that matched.
+    Returns:
+        `(entry, [])` if exactly one id matches and its entry is valid.
+        `(None, codes)` otherwise, with one error code for each matching id.
     """
     codes: dict[bytes, str] = {}
     for _ in connection.rounds():
@@ -234,7 +248,10 @@ def find_shown(
 
 
 def send_reply(connection: PersonConnection, view: RequestView, progress: Progress, *, approve: bool) -> None:
-    """Sign and send an approval or a rejection, and wait briefly for the reachable nodes to acknowledge it."""
+    """Sign the approver's approval or rejection of the request `view`, and send it to the nodes.
+
+    Then wait briefly for the reachable nodes to acknowledge the reply.
+    """
     try:
         connection.send(connection.person.says(view.subject.request_id, approve, now(), os.urandom(32)))
     except ValueError as error:
@@ -247,9 +264,10 @@ def send_reply(connection: PersonConnection, view: RequestView, progress: Progre
 
 
 def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None:
-    """Raise an error unless enough nodes stored the approver's reply for it to take effect.
+    """Raise Refused or Waiting unless the approver's approval or rejection has reached enough nodes.
 
-    An approval must reach one node. A rejection must reach so many nodes that the rest are too few to sign.
+    One node is enough for an approval. A rejection needs n - t + 1 nodes, so that the remaining nodes cannot
+    reach the threshold t.
     """
     if view.fault:
         default = f"the coordinator did not accept the reply ({view.fault})"
@@ -275,7 +293,7 @@ def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None
 
 
 def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progress) -> None:
-    """Ask the current coordinator for its list and for the requests with these ids (None: all)."""
+    """Download the current coordinator's list of request ids, and the full requests in `ids` (None: all)."""
     connection.send(connection.person.look(ids, now(), os.urandom(32)))
     if not connection.wait(lambda: connection.person.is_loaded, LOOK_S):
         progress(ListIncomplete(connection.person.trouble))

@@ -44,9 +44,10 @@ def check_backend(progress: Progress, datadir: DataDir, config: Config) -> Backe
 
 
 def use_backend(progress: Progress, datadir: DataDir, config: Config) -> BackendReport | None:
-    """Test the backend and proxy of `config`, and save both if they work.
+    """Test the chain backend and proxy given in `config`, and save them in config.yaml if they work.
 
-    Return None if `config` names no backend and there is no default to test, as on a signing node or on regtest.
+    Return the test's result, or None if there was no backend to test. That happens when `config` names no
+    backend on a signing node or on regtest, because neither has a default backend.
     """
     report = None
     if config.chain or (config.role != "node" and config.network != "regtest"):

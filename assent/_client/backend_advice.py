@@ -26,7 +26,7 @@ def uses_private_chain(datadir: DataDir, config: Config) -> bool:
 
 
 def explain_fault(datadir: DataDir, config: Config, fault: ChainFault) -> str:
-    """Return why the backend failed, and what to do about that on regtest, which has no public backend."""
+    """Return the error text for a failed chain backend. On regtest, add advice on how to get a working backend."""
     if uses_private_chain(datadir, config):
         return f"{fault}; start the test chain with `assent regtest`, and leave it running"
     if config.role == "node" and config.network == "regtest" and not config.chain:

@@ -1,4 +1,4 @@
-"""Track which wallets have a verified backup on a disk other than the node's. `assent doctor` warns if not."""
+"""Track whether each wallet's backup has been copied off the node's disk, so that `assent doctor` can warn."""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Copy the terms of Lightning swaps to and from wallet backups. A swap cannot be refunded without its terms."""
+"""Save Lightning swaps in wallet backups, and restore them.
+
+A swap locks coins for a provider who pays a Lightning invoice. Refunding those coins requires the swap's terms
+(its invoice, keys and timeout), so backups include them.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +50,11 @@ def swaps_of_file(progress: Progress, path: Path) -> list[bytes]:
 
 
 def records_of_swaps(swaps: list[bytes], wallet: Wallet, at_ms: int) -> Iterator[Record]:
-    """Yield the records that restore these swaps on a recovered node, skipping invalid terms."""
+    """Yield a database record for each encoded Lightning swap from a backup, so that a restored node can refund
+    it.
+
+    Swaps that fail verification are skipped.
+    """
     for terms in swaps:
         with suppress(NotProven):
             swap = read_swap(terms)
@@ -54,7 +62,7 @@ def records_of_swaps(swaps: list[bytes], wallet: Wallet, at_ms: int) -> Iterator
 
 
 def give_client(swaps: list[bytes], wallet: Wallet, datadir: DataDir) -> None:
-    """Store the terms of these swaps in a client's wallet database."""
+    """Add encoded Lightning swaps from a backup to a client's wallet database, so that the client can refund them."""
     from cluster.walletdb.database import WalletDb
     from cluster.walletdb.swaps import Swaps
 

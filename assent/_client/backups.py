@@ -49,7 +49,7 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class ExportedBackup:
-    """The content of a wallet's backup file, with the wallet's name and key generation stage."""
+    """A wallet's backup, ready to write to a file. `stage` says how far the wallet's creation has got."""
 
     name: str
     stage: str
@@ -58,12 +58,14 @@ class ExportedBackup:
 
 @dataclass(frozen=True, slots=True)
 class VerifiedCopy:
-    """A copy of a wallet's backup that passed verification.
+    """The result of successfully verifying a wallet's backup file.
 
-    `local_name` is the wallet's name on this device, which differs from the name in the charter if another wallet here
-    already had that name. On a node, `stage` is how far key generation has got, and `is_confirmed` is True: the node
-    has signed a statement that its owner has a backup. On any other device, `stage` is `verified` and `is_confirmed` is
-    False.
+    Attributes:
+        local_name: the wallet's name on this device. It differs from the charter's if that name was
+            taken.
+        stage: on a node, how far the wallet's creation has got. Elsewhere it is always `verified`.
+        is_confirmed: True on a node, which signs a statement that its owner has a backup. False
+            elsewhere.
     """
 
     wallet: Wallet
@@ -92,10 +94,12 @@ def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
 
 
 def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCopy:
-    """Verify a copy of a backup against this device's data. Raise ConfigError if it is damaged or differs.
+    """Check that the backup file at `path` matches the wallet on this device.
 
-    A running node then confirms to its peers that its owner has a backup. A client imports the Lightning swaps
-    in the file, and also the wallet if the client does not have it yet.
+    On a node, success also tells the other nodes that this node's owner has a backup. On a client, success also
+    imports the file's Lightning swaps, and the wallet itself if it is new there.
+
+    Raises ConfigError if the file is damaged or does not match.
     """
     copy, wallet = read_backup_file(path)
     swaps = swaps_of_file(progress, path)
@@ -120,7 +124,10 @@ def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
 
 
 def birthdays(paths: Sequence[Path], wallets: Sequence[Wallet], at_ms: int) -> list[Record]:
-    """Return a record of each wallet's creation time, for the backup files in `paths` that state one."""
+    """Read each wallet's creation time from its backup file, and return those times as database records.
+
+    `paths[i]` is the backup of `wallets[i]`. A file that has no creation time is skipped.
+    """
     created = [made_ms_in(read_user_file(path, max_bytes=MAX_FILE_BYTES)) for path in paths]
     return [
         note(WalletCreationTime(at_ms, created_ms), wallet.wallet_id)
@@ -136,10 +143,10 @@ def clients_backup(party: Party, book: ClientWallets, entry: Proposed) -> Backup
 
 
 def check_copy(path: Path, copy: Backup, original: Backup) -> None:
-    """Raise ConfigError unless the backup `copy` equals `original`.
+    """Raise ConfigError unless `copy`, a wallet backup read from `path`, matches this device's `original`.
 
-    The nodes' backup acknowledgements are not compared, because nodes sign them only after a copy has been
-    made.
+    A backup can include the nodes' signed statements that they verified their own backups. These are ignored,
+    because a valid copy may have been made before they were signed.
     """
     charter = copy.read_charter()
     if charter.wallet_id != original.read_charter().wallet_id:

@@ -15,9 +15,10 @@ __all__ = ["broadcast", "broadcast_leftovers"]
 
 
 def broadcast_leftovers(wallet: SyncedWallet) -> None:
-    """Broadcast the payments of the last 24 hours that an interrupted command left signed but unsent.
+    """Broadcast payments that were signed but never sent, because the command that made them was interrupted.
 
-    Older payments are left alone, because the payee may have been paid by other means since.
+    Only payments from the last 24 hours are sent. The payee of an older payment may have been paid another way
+    by now.
     """
     for pending in wallet.payments.unfinished():
         is_recent = pending.made_s > time.time() - ASKED_FOR_S
@@ -83,9 +84,10 @@ def _submit(wallet: SyncedWallet, pending: PendingPayment, had_evidence: bool) -
 
 
 def _check_invoices(wallet: SyncedWallet, raw: bytes) -> None:
-    """Raise NotTaken if the transaction funds a swap whose Lightning invoice has expired.
+    """Raise NotTaken if the transaction `raw` would pay a swap provider for a Lightning invoice that has
+    expired.
 
-    The provider could not pay that invoice, so the coins would stay locked until the swap's refund timeout.
+    The provider cannot pay an expired invoice, so the coins would be locked until the swap times out.
     """
     funded = [offer for script, _ in ChainTx.read(raw).pays for offer in wallet.swaps.at(script)]
     if any(offer.swap.invoice.expires_s <= time.time() for offer in funded):
@@ -93,10 +95,11 @@ def _check_invoices(wallet: SyncedWallet, raw: bytes) -> None:
 
 
 def _failed_broadcast(wallet: SyncedWallet, pending: PendingPayment, fault: Exception) -> ChainError:
-    """Return the error for a failed broadcast. If the first broadcast was rejected, mark the payment as failed.
+    """Return the error to show when a payment could not be broadcast.
 
-    That is safe even if the backend lied and relayed the transaction: a retry shares an input with it, so only
-    one of the two can confirm.
+    If the chain backend rejected the very first attempt, also mark the payment as failed, so that the user can
+    retry. A backend that lied and relayed the transaction cannot cause a double payment, because the retry
+    spends one of the same coins.
     """
     if isinstance(fault, NoEvidence) or not _is_first_attempt(pending):
         return _uncertain(pending, "is signed, but may not have reached the network", fault)

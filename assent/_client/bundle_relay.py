@@ -1,4 +1,7 @@
-"""Exchange an air-gapped signer's bundles and answers with the coordinators, via a running node or a client."""
+"""Talk to the coordinators on behalf of an air-gapped signer, from an online node or client.
+
+The online device fetches bundles (files of messages for the signer) and submits the signer's answers.
+"""
 
 from __future__ import annotations
 
@@ -28,10 +31,12 @@ _POLL_S = 0.05
 
 @dataclass(frozen=True, slots=True)
 class Relay:
-    """An online device's means of exchanging an air-gapped signer's bundles and answers with the coordinators.
+    """An online node's or client's link to the coordinators, used on behalf of an air-gapped signer.
 
-    `ask` sends a request and returns the most useful of the coordinators' replies, or raises PeerError if none
-    replies. `wallets` returns this device's finished wallets.
+    Attributes:
+        ask: requests a bundle (file of messages for the signer), or submits the signer's answer. It
+            returns the most useful reply of any coordinator, and raises PeerError if none replies.
+        wallets: returns the fully created wallets on the online device.
     """
 
     datadir: DataDir
@@ -41,13 +46,15 @@ class Relay:
 
     @classmethod
     def through_node(cls, datadir: DataDir) -> Relay:
-        """Return a relay that uses the running node's connections, and so needs no passphrase."""
+        """Return a relay that reaches the coordinators through the node running in `datadir`. No passphrase is
+        needed.
+        """
         node = Node(datadir)
         return cls(datadir, node.roster(), partial(_ask_through_node, node), partial(_wallets_of_node, node))
 
     @classmethod
     def through_client(cls, client: ClientSession) -> Relay:
-        """Return a relay that connects to the coordinators as this client."""
+        """Return a relay that opens its own connection to the coordinators, using the keys of `client`."""
         party = client.party
         return cls(
             party.datadir,

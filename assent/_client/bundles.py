@@ -1,4 +1,8 @@
-"""On an online device, export a bundle of messages for an air-gapped signer, and import the signer's answer."""
+"""The online half of air-gapped signing.
+
+Export a bundle (a file of messages to carry to the air-gapped signer), and import the answer that is carried
+back.
+"""
 
 from __future__ import annotations
 
@@ -54,12 +58,12 @@ class DrillChecked(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class ExportedBundle:
-    """A verified bundle for the air-gapped signer named `signer`.
+    """A bundle (file of messages) that is verified and ready to carry to the air-gapped signer `signer`.
 
     Attributes:
-        request_id: the signing request in the bundle, or None if it has none.
-        keygen_waits_for: the comma-separated names of the nodes that a key generation is waiting for.
-        open_requests: the ids of open requests that the bundle does not include.
+        request_id: the id of the signing request in the bundle, or None if there is none.
+        keygen_waits_for: during key generation, the nodes that have yet to act, as comma-separated names.
+        open_requests: the ids of other open signing requests, which are not in this bundle.
     """
 
     content: bytes
@@ -72,7 +76,10 @@ class ExportedBundle:
 
 @dataclass(frozen=True, slots=True)
 class SignedByOffline:
-    """A transaction that an air-gapped signer completed, as the coordinator reports it (not verified here)."""
+    """The final transaction that a coordinator returned after receiving an air-gapped signer's answer.
+
+    Its signatures have not been verified on this device.
+    """
 
     wallet_id: bytes
     request_id: bytes
@@ -82,9 +89,10 @@ class SignedByOffline:
 
 @dataclass(frozen=True, slots=True)
 class ImportedAnswer:
-    """An air-gapped signer's answer that the coordinator accepted.
+    """The result of delivering an air-gapped signer's answer to a coordinator.
 
-    `drill` maps the name of each wallet in a drill (test signature) to True if the signer passed.
+    `signed` is the final transaction, if the answer completed one. If the answer held test signatures, `drill`
+    says for each wallet name whether the signature was valid.
     """
 
     signer: str
@@ -104,11 +112,14 @@ class ImportedAnswer:
 def export_bundle(
     relay: Relay, signers: Sequence[str], request_prefix: str, *, drill: bool
 ) -> ExportedBundle:
-    """Fetch a bundle for the first air-gapped signer in `signers` (default: the only air-gapped signer).
+    """Fetch a bundle (file of messages) from the coordinators, to carry to an air-gapped signer.
 
-    With a hex `request_prefix`, the bundle holds the signing request with that id. Without one, it holds the
-    pending messages other than signing requests. With `drill`, it also holds a new challenge for a test
-    signature, and answers to earlier challenges no longer count.
+    Args:
+        signers: names of air-gapped signers. The bundle is for the first. May be empty if the cluster has
+            only one.
+        request_prefix: the first hex digits of the id of the signing request to include. If it is empty,
+            the bundle holds the signer's other pending messages instead.
+        drill: also ask for a test signature over a new challenge. Earlier challenges become invalid.
     """
     identities = tuple(_identity(name, relay.roster) for name in signers)
     challenge = os.urandom(32) if drill else None
@@ -121,9 +132,10 @@ def export_bundle(
 def import_answer(
     relay: Relay, message: SignedMessage, progress: Progress
 ) -> ImportedAnswer | ExportedBundle:
-    """Verify an air-gapped signer's answer and pass it to the coordinators. Importing it twice is harmless.
+    """Verify the answer carried back from an air-gapped signer, and deliver it to the coordinators.
 
-    During a key generation, return the signer's next bundle.
+    If the answer is part of a key generation, return the next bundle (file of messages) to carry to the signer.
+    Otherwise return the outcome. Importing the same answer twice is harmless.
     """
     with rejecting_bad_messages("answer"):
         header, answer, messages = read_answer(message, relay.roster)
@@ -146,7 +158,10 @@ def import_answer(
 
 
 def next_keygen_bundle(relay: Relay, signer: bytes) -> ExportedBundle:
-    """Return the signer's next bundle of a key generation. Raise Waiting if other nodes must act first."""
+    """Fetch the next file of key generation messages to carry to the air-gapped `signer`.
+
+    Raise Waiting if it is not ready, because other nodes have yet to send their messages.
+    """
     request, deadline = BundleAsk((signer,)), time.monotonic() + _ONLINE_KEYGEN_S
     while (reply := relay.ask(request)).nodes and signer not in reply.nodes:
         if time.monotonic() > deadline:
@@ -170,7 +185,10 @@ def _identity(name: str, roster: Roster) -> bytes:
 
 
 def _verified_bundle(request: BundleAsk, reply: BundleReply, roster: Roster) -> ExportedBundle:
-    """Return the verified bundle in the coordinator's reply, or raise the error that explains why there is none."""
+    """Verify and return the bundle (file for an air-gapped signer) that a coordinator sent in `reply`.
+
+    Raise a ClusterError that gives the reason if the reply has no bundle, or not the requested bundle.
+    """
     if reply.outcome is Outcome.FINAL:
         raise UsageError(
             "the online nodes have just signed this request, so no round trip is needed",
@@ -212,7 +230,10 @@ def _signed(header: Header, transaction: bytes) -> SignedByOffline:
 def _check_drill(
     relay: Relay, signer: bytes, proofs: Sequence[Drilled], progress: Progress
 ) -> dict[str, bool]:
-    """Verify the signer's test signature for each of its wallets, against the last challenge exported here."""
+    """Verify an air-gapped signer's test signatures, and return pass or fail for each wallet name.
+
+    Each signature must cover the random challenge that this device exported most recently.
+    """
     file = relay.datadir.path / _CHALLENGE_FILE
     challenge = read_private(file) if file.exists() else os.urandom(32)
     results = {}

@@ -1,4 +1,4 @@
-"""Find out, on a signing node, which device has the wallet's client."""
+"""Tell a user who runs a client's command on a signing node which device to use instead."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _UNNAMED = "the device that has the wallet's client"
 
 
 def reject_node(datadir: DataDir) -> None:
-    """Raise ConfigError, naming the client's device, if this is a node's data directory."""
+    """Raise ConfigError if `datadir` belongs to a node. The error says on which device to run the command instead."""
     if read_config(datadir).role == "node":
         raise ConfigError(
             f"{datadir.path}: this device is a signing node without a client; "
@@ -25,9 +25,9 @@ def reject_node(datadir: DataDir) -> None:
 
 
 def client_device(datadir: DataDir) -> str:
-    """Return the names of the devices that have a client, such as "home or laptop", for an error message.
+    """Return text for an error message that names the devices with a client, such as "home or laptop".
 
-    The names come from the roster of the node in `datadir`. If that is unreadable, a generic phrase is returned.
+    If the roster in the node's `datadir` cannot be read, return "the device that has the wallet's client".
     """
     try:
         roster = _roster(datadir)

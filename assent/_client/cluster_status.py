@@ -21,7 +21,11 @@ WALLETS_TIMEOUT_S = 2.0
 
 
 class NodeReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A node as a client sees it. The fields that default to None come from the node's signed heartbeat."""
+    """One node's entry in a client's status report.
+
+    The optional fields come from the node's heartbeat (periodic signed status message), and are None without
+    one.
+    """
 
     name: str
     reach: str
@@ -51,7 +55,10 @@ class ClientWallet(Struct, frozen=True):
 
 
 class ClusterStatus(Struct, frozen=True):
-    """The cluster as a client sees it. `wallets_to_take` counts the wallets that the client has not imported."""
+    """A client's status report on the coordinators, nodes and wallets.
+
+    `wallets_to_take` is the number of the cluster's wallets that this client has not imported yet.
+    """
 
     role: str
     name: str
@@ -103,9 +110,10 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
 
 
 def node_report(name: str, view: NodeView, wall_ms: int) -> NodeReport:
-    """Summarize a node's state from its last signed heartbeat.
+    """Build a node's status entry from its latest heartbeat (periodic signed status message).
 
-    An old heartbeat means either that the node is off or that the coordinator is withholding newer heartbeats.
+    The entry is marked `hidden` if the heartbeat is old or missing. Either the node is off, or the coordinator
+    is not forwarding its heartbeats.
     """
     if view.beat is None:
         return NodeReport(name=name, reach=view.reach, heartbeat_s=None, hidden=True)

@@ -1,4 +1,7 @@
-"""Select the UTXOs of a payment. A retry shares an input with each earlier attempt, so it cannot pay twice."""
+"""Choose the UTXOs that a payment spends.
+
+A retried payment reuses a UTXO from each earlier attempt, so at most one attempt can confirm.
+"""
 
 from __future__ import annotations
 
@@ -28,13 +31,14 @@ def draft_payment(
     coins: Collection[OutPoint] = (),
     everything: bool = False,
 ) -> Draft:
-    """Build the unsigned transaction of a payment. Nothing is stored.
+    """Choose the coins and build an unsigned transaction that pays `outputs`. Nothing is stored.
 
     Args:
-        payment_key: identifies earlier attempts at this payment. The draft shares an input with each attempt that
-            could still confirm, so only one of them can. Pass "" to pay a second time on purpose.
-        coins: spend exactly these UTXOs. By default they are selected.
-        everything: send all funds to the first output, whose amount is ignored.
+        payment_key: the string under which earlier attempts at this payment are stored. The new
+            transaction conflicts with every attempt that could still confirm, which prevents paying
+            twice. Pass "" to pay again on purpose.
+        coins: the exact UTXOs to spend. If empty, they are chosen automatically.
+        everything: send all funds to the first output, ignoring its amount.
     """
     available = {coin.outpoint: coin for coin in _unlocked_coins(wallet, terms.leaf)}
     required = set(coins)
@@ -63,7 +67,10 @@ def draft_payment(
 
 @contextmanager
 def explaining_shortfall(wallet: SyncedWallet, coins: Sequence[Coin]) -> Iterator[None]:
-    """Turn NotEnough into a ChainError that gives the value of `coins` and the missing amount."""
+    """Catch NotEnough in the `with` block, and raise an "insufficient funds" ChainError instead.
+
+    The message states the total value of `coins` and how much more is needed.
+    """
     try:
         yield
     except NotEnough as shortfall:
@@ -77,7 +84,10 @@ def explaining_shortfall(wallet: SyncedWallet, coins: Sequence[Coin]) -> Iterato
 
 
 def _unlocked_coins(wallet: SyncedWallet, leaf: Leaf | None) -> list[Coin]:
-    """Return the spendable coins whose timelock in `leaf` has expired. Raise ChainError if all are still locked."""
+    """Return the coins that can be spent now through `leaf`, a timelocked script path (None: the key path).
+
+    Raise ChainError if the wallet has coins but the timelock blocks all of them.
+    """
     coins = wallet.spendable()
     if leaf is None or not coins:
         return [held.coin for held in coins]

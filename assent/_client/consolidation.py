@@ -19,7 +19,12 @@ __all__ = ["begin_consolidation"]
 def begin_consolidation(
     client: ClientSession, wallet: SyncedWallet, fee: Fee, max_coins: int
 ) -> PendingPayment:
-    """Store or resume a transaction that merges the `max_coins` smallest UTXOs. Pass the result to `settle`."""
+    """Prepare a transaction that merges up to `max_coins` of the smallest UTXOs, and store it as a pending
+    payment.
+
+    An unfinished earlier merge is returned instead, if there is one. Call `settle` to sign and broadcast the
+    result.
+    """
     key = str(PaymentKey(Purpose.CONSOLIDATE))
     return begin(client, wallet, key, resume_or_draft(wallet, key, lambda: _draft(wallet, fee, max_coins)))
 

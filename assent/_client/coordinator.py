@@ -1,4 +1,8 @@
-"""Connect a client to the coordinators, and fail early if this device's own is stopped and no other is up."""
+"""Connect a client to the coordinators.
+
+If the coordinator on the client's own device is stopped and no other is reachable, fail without waiting for a
+timeout.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,10 @@ _PROBE_S = 1.0
 
 
 def connect(party: Party, keys: ConnectionKeys, book: ClientWallets) -> ClientConnection:
-    """Start connecting to the roster's coordinators. Raise PeerError if it is already certain that none is up."""
+    """Return a client connection to the coordinators, without waiting for it to be established.
+
+    Raise PeerError at once if this device's coordinator is stopped and no coordinator accepts TCP connections.
+    """
     if not is_hosted_coordinator_stopped(party):
         return ClientConnection(party, keys, book)
     require_coordinator(party)
@@ -28,9 +35,10 @@ def connect(party: Party, keys: ConnectionKeys, book: ClientWallets) -> ClientCo
 
 
 def require_coordinator(party: Party) -> None:
-    """Raise PeerError if the coordinator on this device is stopped and every coordinator refuses connections.
+    """Raise PeerError if this device's coordinator is stopped and no coordinator accepts TCP connections.
 
-    The stopped coordinator's address is probed too, because it may have moved to another machine or container.
+    Even the stopped coordinator's address is tried, because that coordinator may now run on another machine or
+    in a container.
     """
     if not is_hosted_coordinator_stopped(party):
         return
@@ -69,7 +77,7 @@ def _not_running() -> PeerError:
 
 
 class _FallbackConnection(ClientConnection):
-    """A connection that depends on other devices' coordinators, because the one on this device is stopped."""
+    """A client connection for when this device's coordinator is stopped. On failure, it says to start that process."""
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
         """Wait until `until()` is True. If no coordinator connects, raise PeerError naming the stopped one."""

@@ -1,6 +1,8 @@
-"""Exchange PSBTs with external co-signers (such as hardware wallets), which add nonces first and sign last.
+"""Exchange PSBTs with an external co-signer, such as a hardware wallet.
 
-Every function raises PsbtRefused for a PSBT that is malformed or does not spend the wallet's coins.
+The co-signer first adds its nonces to the PSBT. The nodes then sign, and the co-signer signs last.
+
+Every function raises PsbtRefused if the PSBT is malformed or does not spend the wallet's coins.
 """
 
 from __future__ import annotations
@@ -60,10 +62,14 @@ class ImportedPsbt:
 def export_psbt(
     datadir: DataDir, wallet_name: str, psbt: bytes, leaf: str, signers: Sequence[str], progress: Progress
 ) -> ExportedPsbt:
-    """Add the fields that an external co-signer needs to a PSBT, and remove stale nonces and signatures.
+    """Prepare a PSBT for an external co-signer, such as a hardware wallet.
 
-    `leaf` names the recovery leaf to spend by, or is empty for a normal spend. `signers` names the participants
-    who will sign. By default, they are the first valid set of signers that includes an external co-signer.
+    The fields that the co-signer needs are added, and old nonces and signatures are removed.
+
+    Args:
+        leaf: the name of the recovery script path to spend through, or "" for a normal spend.
+        signers: the names of everyone who will sign. If empty, the first valid set with a co-signer is
+            used.
     """
     wallet, roster = _load_wallet(datadir, wallet_name)
     route, names = _route(wallet, leaf), participant_names(wallet.charter, roster)
@@ -76,7 +82,10 @@ def export_psbt(
 def import_on_node(
     datadir: DataDir, wallet_name: str, psbt: bytes, leaf: str, progress: Progress
 ) -> ImportedPsbt:
-    """Finish a fully signed PSBT with the wallet of a running node or coordinator. No node is notified."""
+    """Turn a fully signed PSBT into a final transaction, on a node's or coordinator's device.
+
+    The running process only supplies the wallet's public data. No node is told about the transaction.
+    """
     wallet, roster = _load_wallet(datadir, wallet_name)
     route = _route(wallet, leaf)
     spend = _spend(with_derivations(progress, wallet, strip(psbt)), wallet, route)
@@ -84,9 +93,10 @@ def import_on_node(
 
 
 def import_on_client(client: ClientSession, wallet_name: str, psbt: bytes, leaf: str) -> ImportedPsbt:
-    """Finalize a PSBT that an external co-signer has signed.
+    """Turn a PSBT that an external co-signer has signed into a final transaction, on a client.
 
-    If this client requested the nodes' signatures for it, also store the transaction and notify the nodes.
+    If the nodes signed this transaction at this client's request, store it and tell the nodes that it is
+    complete.
     """
     wallet = wallet_of(client.book, wallet_name).wallet
     assert wallet is not None  # wallet_of returns only finished wallets
@@ -126,7 +136,10 @@ def _route(wallet: Wallet, leaf: str) -> Route:
 
 
 def _quorum(wallet: Wallet, route: Route, names: tuple[str, ...], signers: Sequence[str]) -> frozenset[int]:
-    """Return the participant indexes of the names in `signers`, or of the default quorum if `signers` is empty."""
+    """Convert the names in `signers` to participant indexes. Raise UsageError if they cannot sign together.
+
+    If `signers` is empty, choose the first valid set, preferring a set with an external co-signer.
+    """
     quorums = route.quorums or (frozenset(range(wallet.charter.t)),)
     if not signers:
         with_external = [quorum for quorum in quorums if quorum - route.nodes]
@@ -155,7 +168,10 @@ def _spend(psbt: bytes, wallet: Wallet, route: Route) -> Spend:
 def _finish_from_psbt(
     wallet: Wallet, roster: Roster, route: Route, spend: Spend, psbt: bytes
 ) -> FinalTransaction:
-    """Aggregate the signatures in the PSBT itself, for a spend that this device did not request from the nodes."""
+    """Build the final transaction using only the signatures in `psbt`.
+
+    This is used when this device has no stored signing request for the transaction.
+    """
     if not route.approvals and not route.group.uses_nonces:
         tasks = signing_tasks(strip(psbt), spend, wallet.public, route.leaf)
         signatures = {
@@ -192,7 +208,11 @@ def _invalid_signature(wallet: Wallet, roster: Roster, blame: Blame) -> Refused:
 def _finish_request(
     client: ClientSession, requests: Sequence[ClientRequest], psbt: bytes
 ) -> FinalTransaction:
-    """Finish the newest request that the PSBT completes, store the result, and then notify the coordinator."""
+    """Combine the co-signer's signatures in `psbt` with the nodes' partial signatures into a final transaction.
+
+    The nodes' signatures come from the stored `requests`, which are tried newest first. The transaction is
+    stored, and then the coordinator is notified.
+    """
     failure = Refused(
         "cannot finish the transaction: the co-signer has not signed it yet", code="signatures-missing"
     )
@@ -224,7 +244,11 @@ def _store(client: ClientSession, request: ClientRequest, signed: Signed, final:
 
 
 def _notify_coordinator(client: ClientSession, request: ClientRequest, cosigned: Cosigned) -> None:
-    """Send the co-signer's signatures so that the nodes close the request. The transaction is valid regardless."""
+    """Send an external co-signer's signatures to the coordinator, so that the nodes can close the signing
+    request.
+
+    A failure only causes a warning, because the transaction is already valid.
+    """
     request_id = request.subject.request_id
     try:
         with client.line() as connection:

@@ -13,7 +13,7 @@ __all__ = ["with_derivations"]
 
 
 def with_derivations(progress: Progress, wallet: Wallet, psbt: bytes) -> bytes:
-    """Return the PSBT with the derivation path of each coin of the wallet. An invalid PSBT is returned unchanged."""
+    """Add the derivation paths of the wallet's own coins to a PSBT. An invalid PSBT is returned unchanged."""
     next_indexes = {"next_receive": wallet.next_receive, "next_change": wallet.next_change}
     with suppress(PsbtRefused):
         psbt, missing = name_places(psbt, wallet.public, **next_indexes)

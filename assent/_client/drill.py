@@ -31,10 +31,10 @@ class CopyIntact(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class NodeOutcome:
-    """One node's result in a drill (test signature). `outcome` is `signs` or a failure code.
+    """One node's result in a drill (test signature).
 
-    `clock_off_ms` is the error of the node's clock if that is so large that its messages are ignored, and
-    otherwise 0.
+    `outcome` is `signs` on success, and otherwise a failure code. `clock_off_ms` is normally 0. If the node's
+    clock is so wrong that its messages are ignored, it is the clock's offset in milliseconds.
     """
 
     node: str
@@ -57,12 +57,14 @@ class DrillResult:
 
 
 def run_drill(client: ClientSession, wallet_name: str, backup: Path | None, timeout_s: int) -> DrillResult:
-    """Verify the `backup` file if there is one, then have every node sign a challenge.
+    """Test that every node of a wallet can still sign, by having each sign a random challenge.
+
+    If `backup` is given, first check that this backup file matches the wallet.
 
     Raises:
-        ConfigError: the backup is damaged or differs.
-        Refused: the coordinator rejected the drill.
-        PeerError: the drill did not end within `timeout_s` seconds.
+        ConfigError: the backup file is damaged or does not match.
+        Refused: the coordinator rejected the test.
+        PeerError: the test took longer than `timeout_s` seconds.
     """
     entry = wallet_of(client.book, wallet_name)
     wallet = entry.wallet

@@ -23,9 +23,10 @@ _ANSWER_S = 3.0
 
 
 class Forecast(Struct, frozen=True):
-    """The verdict that one node would give in a dry run of a payment. `decision` is None if it did not answer.
+    """One node's answer to a dry run: the verdict that it would give if the payment were real.
 
-    `room_for_another` is True if the node would judge a second, equal payment no more strictly than this one.
+    `decision` is None if the node did not answer. `room_for_another` is True if making the same payment a
+    second time would not get a stricter verdict, for example by exceeding a spending limit.
     """
 
     node: str
@@ -35,9 +36,9 @@ class Forecast(Struct, frozen=True):
 
 
 class Preview(Struct, frozen=True):
-    """The result of a dry run: the unsigned payment's coins and fee, and the verdict that each node would give.
+    """The result of a payment's dry run: its coins, its fee, and each node's expected verdict.
 
-    If no node could be asked, `trouble` gives the reason.
+    `trouble` is the error message if the nodes could not be asked, and is otherwise empty.
     """
 
     coins: tuple[str, ...]
@@ -67,7 +68,7 @@ def preview_draft(client: ClientSession, wallet: SyncedWallet, draft: Draft, lea
 
 
 def _all_answered(connection: ClientConnection, trial: DryRunVerdicts) -> bool:
-    """Return True once every node has answered, except those that the coordinator reports as not online."""
+    """Return True once all nodes have answered the dry run, not counting nodes that are reported to be offline."""
     reported = connection.client.cluster.nodes
     expected = {node for node in trial.nodes if node not in reported or reported[node].reach == "online"}
     return trial.said.keys() >= expected

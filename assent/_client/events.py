@@ -60,7 +60,7 @@ class BackendLost(Event, frozen=True):
 
 
 class SearchingAddresses(Event, frozen=True):
-    """Some inputs of a PSBT match no address derived so far, so `count` more addresses are being searched."""
+    """Event: the wallet is deriving `count` more addresses, because it does not recognise some inputs of a PSBT."""
 
     count: int
 
@@ -83,7 +83,7 @@ class FeeRateChosen(Event, frozen=True):
 
 
 class SpendPrepared(Event, frozen=True):
-    """The transaction that is about to be signed, with the earlier signed ones that it conflicts with."""
+    """Event: a transaction is ready for signing. `replaces` lists signed transactions that spend the same coins."""
 
     spend: Spend
     replaces: tuple[Earlier, ...] = ()
@@ -117,7 +117,7 @@ class PaymentPrepared(Event, frozen=True):
 
 
 class PaymentTotals(Event, frozen=True):
-    """A payment's change amount, and the total that leaves the wallet including the fee."""
+    """Event: shows a payment's totals. `total_sats` is the amount paid to others plus the fee."""
 
     level: ClassVar[Level] = Level.DETAIL
     change_sats: int
@@ -162,7 +162,7 @@ class PaymentResumed(Event, frozen=True):
 
 
 class ConfirmationAwaited(Event, frozen=True):
-    """The payment is on the network, and only a miner has to act now."""
+    """Event: a payment has been broadcast, and the command is waiting for it to be mined."""
 
     def describe(self) -> str:
         """Return a message that it is safe to stop waiting for the confirmation, and how to raise the fee."""
@@ -182,7 +182,7 @@ class Broadcast(Event, frozen=True):
 
 
 class BroadcastFailed(Event, frozen=True):
-    """A transaction that an interrupted command left signed could not be broadcast."""
+    """Event: sending a payment failed. The payment was signed earlier, by a command that was then interrupted."""
 
     level: ClassVar[Level] = Level.WARNING
     txid: str

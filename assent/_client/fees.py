@@ -43,13 +43,16 @@ def check_dust(outputs: Sequence[Payment]) -> None:
 
 
 def terms_of(wallet: SyncedWallet, rate_kvb: int, leaf: str = "", *, offline: bool = False) -> Terms:
-    """Return the parameters for building a transaction, with change to the next unused address.
+    """Return the settings for building a transaction: its fee rate, change address, spend path and nLockTime.
 
-    With `offline`, nLockTime is set to the current block height, which is how an air-gapped signer learns that
-    height.
+    Args:
+        leaf: the name of the recovery script path to spend through, or "" for a normal spend.
+        offline: an air-gapped signer will sign. Set nLockTime to the current block height, so that the
+            signer learns the height.
 
-    Raises ChainError if the backend is unreachable, since the stored coins may already be spent, and UsageError
-    if the wallet has no recovery leaf named `leaf`.
+    Raises:
+        ChainError: the chain backend is unreachable, so the stored coins may be out of date.
+        UsageError: the wallet has no script path named `leaf`.
     """
     wallet.online()
     public = wallet.known.wallet.public

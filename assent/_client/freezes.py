@@ -26,10 +26,14 @@ _POLL_S = 0.2
 
 
 class ApproverFreeze(Struct, frozen=True):
-    """The result of an approver's request that all nodes freeze a wallet.
+    """The result of an approver asking all nodes to freeze a wallet (stop signing for it).
 
-    `stopped` is True if fewer than `threshold` nodes remain unfrozen, so nothing can be signed. A dishonest node could
-    confirm the freeze and sign anyway. If `stopped`, `liars` is how many such nodes it would take to spend.
+    Attributes:
+        taken: each node's reply, by node name.
+        not_heard_of: the nodes that did not reply.
+        stopped: True if fewer than `threshold` nodes are still unfrozen, so that nothing can be signed.
+        liars: if `stopped`, how many of the frozen nodes would have to cheat and sign for a spend to
+            succeed.
     """
 
     wallet: str
@@ -54,9 +58,10 @@ class ApproverFreeze(Struct, frozen=True):
 
 
 def freeze_everywhere(node: Node, wallet: str, duration_ms: int) -> FreezeState:
-    """Freeze a wallet at a running node, ask its peers to do the same, and wait briefly for them to confirm.
+    """Stop all nodes from signing for a wallet, at the request of the owner of `node`.
 
-    After this function returns, the node keeps asking the peers that have not replied.
+    `node` freezes the wallet itself, and asks its peers to freeze it for `duration_ms`. This function waits
+    briefly for their confirmations. Afterwards, `node` keeps asking any peer that has not replied.
     """
     reply = node.freeze(wallet, everywhere_ms=duration_ms)
     deadline = time.monotonic() + RECEIPTS_S

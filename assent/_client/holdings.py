@@ -23,12 +23,12 @@ __all__ = [
 
 
 class Freshness(Struct, frozen=True):
-    """How current a wallet's data is.
+    """How far a wallet is synced with the chain.
 
     Attributes:
-        height: the last block that was scanned, or None before the first sync.
-        tip_time: the Unix time of the newest block, or None if the backend is unreachable.
-        trouble: why the backend is unreachable.
+        height: the height of the last scanned block, or None before the first sync.
+        tip_time: the Unix time of the newest block, or None if the chain backend is unreachable.
+        trouble: the error message if the chain backend is unreachable, and otherwise "".
     """
 
     height: int | None
@@ -37,7 +37,7 @@ class Freshness(Struct, frozen=True):
 
 
 class Balance(Struct, frozen=True):
-    """A wallet's funds. `waiting_sats` need more confirmations before they can be spent."""
+    """A wallet's balance, split into spendable funds (`ready_sats`) and funds that need more confirmations."""
 
     wallet: str
     ready_sats: int
@@ -45,7 +45,11 @@ class Balance(Struct, frozen=True):
 
 
 class Utxo(Struct, frozen=True):
-    """An unspent output. `coin` is its outpoint, and `promised` is True while a pending payment reserves it."""
+    """One of a wallet's unspent outputs.
+
+    `coin` is the outpoint. `ready` is True if it has enough confirmations to spend. `promised` is True if an
+    unfinished payment is going to spend it.
+    """
 
     coin: str
     sats: int
@@ -69,14 +73,17 @@ class HistoryEntry(Struct, frozen=True):
 
 
 class UnfinishedPayment(Struct, frozen=True):
-    """A payment that has not reached the network. `state` is `asked` or `signed`."""
+    """A payment that is not broadcast yet. `state` is `asked` while it awaits signatures, and then `signed`."""
 
     txid: str
     state: str
 
 
 class History(Struct, frozen=True):
-    """A wallet's transactions, oldest first. `unsent` has the txids that are not known to have been broadcast."""
+    """A wallet's transactions (`entries`, oldest first) and its unfinished payments.
+
+    `unsent` holds the txids of signed transactions that may never have been broadcast.
+    """
 
     entries: tuple[HistoryEntry, ...]
     unfinished: tuple[UnfinishedPayment, ...]

@@ -51,9 +51,10 @@ def make_intent(
     max_fee_sats: int,
     life_s: int,
 ) -> VerifiedIntent:
-    """Sign a payment intent: a statement that this client means to make `payments` (payee and amount in sat).
+    """Create a payment intent: this client's signed statement of the payees and amounts that it wants to pay.
 
-    The intent only covers a transaction that spends `coin`, so it can be used only once.
+    `payments` holds `(payee, sats)` pairs. The statement is valid only for a transaction that spends the UTXO
+    `coin`, so it cannot be reused for a second payment.
     """
     wallet_id = wallet_of(client.book, wallet_name).charter.wallet_id
     cluster_id, now_ms = client.party.need_roster().cluster_id, time.time_ns() // 1_000_000

@@ -51,10 +51,10 @@ _OWNER_COMMANDS = {
 
 
 class KeygenProgressed(Event, frozen=True):
-    """A node reached a new state in a key generation.
+    """Event: a node has advanced to another step of creating a wallet.
 
-    `state` is the coordinator's code for that state. `next_commands` is what the node's owner must run, if
-    anything.
+    `state` names the step, such as `asked` or `agreed`. `next_commands` holds any commands that the node's
+    owner must now run.
     """
 
     node: str
@@ -69,14 +69,17 @@ class KeygenProgressed(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """A wallet's charter, and this client's earlier proposal of the same charter if there is one."""
+    """A wallet that a client is about to propose to the nodes.
+
+    `earlier` is the stored proposal if this client has proposed the same wallet before, and otherwise None.
+    """
 
     charter: Charter
     earlier: Proposed | None
 
     @property
     def existing(self) -> Wallet | None:
-        """The wallet, if the earlier proposal has already produced it."""
+        """The finished wallet if an earlier run already created it, and otherwise None."""
         return None if self.earlier is None else self.earlier.wallet
 
     @property
@@ -97,11 +100,14 @@ def check_wallet_name(name: str) -> None:
 def prepare_proposal(
     client: ClientSession, name: str, members: Sequence[str], template: Template, index: int | None
 ) -> Proposal:
-    """Build the charter of a new wallet, or find the same proposal from an earlier run. Nothing is sent or stored.
+    """Build the charter for a new wallet, without sending or storing anything.
+
+    If this client has already proposed the same wallet, that proposal's charter is reused.
 
     Args:
-        members: the names of the nodes; empty for all nodes of the roster.
-        index: the derivation index of the nodes' keys; None for the lowest that this client has not used.
+        members: the names of the nodes that get a share. Empty means all nodes in the roster.
+        index: the derivation index of the nodes' keys. None means the lowest index that this client has
+            not used.
     """
     roster, book = client.party.need_roster(), client.book
     nodes = _select_nodes(roster, members)
@@ -128,14 +134,19 @@ def make_wallet(
     *,
     manual: bool = False,
 ) -> Wallet:
-    """Propose a new wallet or resume the proposal `earlier`, wait for key generation, and store the wallet.
+    """Ask the nodes to create the wallet described by `charter`, wait for key generation, and store the wallet.
 
-    A new proposal expires after `life_s` seconds unless every owner has approved it. Set `manual` if the owners
-    approve and back up the wallet by hand, rather than as part of pairing. Progress events then name the
-    commands that they must run.
+    Args:
+        earlier: a stored proposal to resume, or None to send a new proposal.
+        timeout_s: how long this call waits.
+        life_s: how long the nodes' owners have to approve a new proposal.
+        manual: name the commands that each owner must run in the progress events. Set this unless `assent
+            start` and `assent join` are approving and backing up the wallet for the owners.
 
-    Raises Waiting if the wallet is not complete after `timeout_s` seconds (call again to resume), Refused if an
-    owner or the coordinator declined or the proposal expired, and Misbehaviour if key generation failed.
+    Raises:
+        Waiting: the wallet is not complete yet. Call again to resume.
+        Refused: an owner or the coordinator declined, or the proposal expired.
+        Misbehaviour: key generation failed.
     """
     charter_id, roster = digest(encode(charter)), client.party.need_roster()
     states: dict[bytes, KeygenProgressed] = {}
@@ -189,7 +200,10 @@ def _select_nodes(roster: Roster, names: Sequence[str]) -> tuple[NodeEntry, ...]
 def _earlier_proposal(
     book: ClientWallets, name: str, shape: Shape, nodes: tuple[NodeEntry, ...], index: int | None
 ) -> Proposed | None:
-    """Return the latest proposal of this name that has not failed. Raise ConfigError if its parameters differ."""
+    """Return this client's latest proposal for a wallet called `name`, ignoring failed proposals, or None.
+
+    Raise ConfigError if that proposal has other nodes or settings than those given.
+    """
     proposals = [entry for entry in book.proposed.values() if entry.charter.name == name and not entry.failed]
     if not proposals:
         return None

@@ -43,7 +43,10 @@ def label_type(ref: str) -> str:
 
 
 def set_label(datadir: DataDir, wallet: Wallet, ref: str, text: str, *, frozen: bool | None = None) -> Label:
-    """Label an address, outpoint or txid; empty `text` removes the label. `frozen` freezes or unfreezes a coin."""
+    """Set the label of `ref`, which is an address, an outpoint or a txid. Empty `text` removes the label.
+
+    For an outpoint, `frozen=True` excludes the coin from spending and `frozen=False` allows it again.
+    """
     kind = label_type(ref)
     if kind == "addr":
         script_of(ref, datadir.network, "the address to label")

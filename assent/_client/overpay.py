@@ -15,10 +15,10 @@ __all__ = ["refuse_overpayment"]
 
 
 def refuse_overpayment(wallet: SyncedWallet, pending: PendingPayment, spend: Spend) -> None:
-    """Mark a fee bump or cancellation as failed and raise Refused if it pays anybody more than the original.
+    """Raise Refused if an RBF replacement pays any payee more than the transaction that it replaces.
 
-    The outputs of the two transactions are compared directly, so this also covers drafts stored by an earlier
-    release.
+    The replacement `pending` is then marked as failed. The check compares the actual outputs, so it also
+    protects against a bad replacement that an older release stored.
     """
     original = wallet.book.raw(pending.replaces) if pending.replaces else None
     if not original:

@@ -26,10 +26,12 @@ _LIKE_ADDRESS = re.compile(r"(bitcoin:|(bc|tb|bcrt)1).*|[0-9a-z]{26,}", re.IGNOR
 def parse_payees(
     arguments: Sequence[str], network: Network, labels: Labels, *, amounts: bool = True
 ) -> list[Payment]:
-    """Parse `PAYEE AMOUNT` pairs. A payee is an address, a `bitcoin:` URI or the label of an address.
+    """Parse command-line arguments of the form `PAYEE AMOUNT PAYEE AMOUNT ...` into payments.
 
-    An amount is one argument (`0.005btc`) or two (`0.005 BTC`), and may be left out after a URI that has its own.
-    Without `amounts`, every argument is a payee and each amount is 0.
+    A payee is an address, a `bitcoin:` URI, or an address's label. An amount is written as `0.005btc` or `0.005
+    BTC`, and is optional after a URI that includes an amount.
+
+    If `amounts` is False, the arguments are payees only, and every payment has the amount 0.
     """
     outputs, rest = [], list(arguments)
     while rest:
@@ -56,10 +58,10 @@ def parse_payees(
 
 
 def _amount_length(arguments: Sequence[str]) -> int:
-    """Return how many of the leading arguments form an amount: 0, 1 or 2.
+    """Return how many arguments the amount at the start of `arguments` takes up.
 
-    An amount needs a unit, so `btc` after a number is always read as that unit, even if a payee is labelled
-    `btc`.
+    That is 2 for `5 btc`, 1 for `5btc`, and 0 if there is no valid amount. `btc` after a number is always the
+    unit, even if a payee has the label `btc`.
     """
     if len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and AMOUNT_UNIT.fullmatch(arguments[1]):
         return 2
@@ -71,9 +73,9 @@ def _amount_length(arguments: Sequence[str]) -> int:
 
 
 def _invalid_amount_length(arguments: Sequence[str], labels: Labels) -> int:
-    """Return how many of the leading arguments (1 or 2) belong to an amount that is invalid.
+    """Guess whether a mistyped amount takes up one argument or two, so that the error can quote all of it.
 
-    A word after a number counts as a mistyped unit, as in `5 stas`, unless that word is a payee's label.
+    `5 stas` counts as two, unless `stas` is the label of the next payee.
     """
     has_word = len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and arguments[1].isalpha()
     return 2 if has_word and not labels.addresses_named(arguments[1]) else 1

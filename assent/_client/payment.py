@@ -44,7 +44,10 @@ _IDLE_S = 60.0
 
 
 class PaymentResult(Struct, frozen=True):
-    """The state of a signed payment. `verdicts` is empty if the signature was obtained by an earlier call."""
+    """The outcome of a signed payment: its txid, amounts and confirmation state.
+
+    `verdicts` holds the nodes' verdicts. It is empty if an earlier run had already obtained the signature.
+    """
 
     wallet: str
     state: OnChain
@@ -65,9 +68,9 @@ def resume_or_draft(
     *,
     resumes: Callable[[PendingPayment], bool] = lambda _: True,
 ) -> PendingPayment | Draft:
-    """Return an unfinished earlier attempt at this payment, or else the result of calling `draft`.
+    """Return the unfinished payment stored under `payment_key`, or call `draft()` to build a new transaction.
 
-    The attempt is looked up by `payment_key`, and is returned only if `resumes(attempt)` is True.
+    `resumes` can veto the stored payment: if it returns False, a new transaction is built anyway.
     """
     earlier = wallet.payments.open(payment_key)
     return earlier if earlier is not None and resumes(earlier) else draft()
@@ -81,7 +84,10 @@ def begin(
     *,
     replaces: bytes = b"",
 ) -> PendingPayment:
-    """Store a draft as a pending payment before any node sees it. If `payment` is already pending, just return it."""
+    """Store a newly built transaction as a pending payment, so that it can be resumed after an interruption.
+
+    Call this before asking any node to sign. A payment that is already stored is returned unchanged.
+    """
     if isinstance(payment, PendingPayment):
         return payment
     psbt = wallet.psbt_of(payment)
@@ -106,10 +112,15 @@ def settle(
     *,
     wait_s: float = 0,
 ) -> PaymentResult:
-    """Sign and broadcast a payment if needed, wait up to `wait_s` for confirmation, and pass the result to `deliver`.
+    """Carry a stored payment through signing, broadcast and confirmation, skipping the steps that are done.
 
-    Raises Refused if the payment is refused. Raises Waiting or NoQuorum if it has no signature yet; calling again then
-    resumes it. Raises ChainError if the payment is signed, but the network rejects it or is unreachable.
+    Wait up to `wait_s` seconds for the confirmation. Then call `deliver` to show the result, and return that
+    result.
+
+    Raises:
+        Refused: the payment was refused.
+        Waiting, NoQuorum: the payment is not signed yet. Call again to resume.
+        ChainError: the payment is signed, but the network rejected it or is unreachable.
     """
     deadline = time.monotonic() + wait_s
     subject = read_payment(client, wallet, pending.psbt, pending.leaf)
@@ -148,7 +159,7 @@ def sign_and_broadcast(
 def _sign(
     client: ClientSession, wallet: SyncedWallet, pending: PendingPayment, subject: Subject, wait_s: float
 ) -> tuple[NodeVerdict, ...]:
-    """Get the payment signed, and store the transaction before anything else is done with it."""
+    """Have the nodes sign a payment, store the signed transaction without broadcasting it, and return the verdicts."""
     offline = wallet.payments.is_offline(pending)
     try:
         with _as_usage_error():
@@ -176,7 +187,11 @@ def _sign(
 def _await_confirmation(
     wallet: SyncedWallet, pending: PendingPayment, deadline: float
 ) -> tuple[PendingPayment, OnChain]:
-    """Sync until confirmation, replacement or `deadline`. Return the payment (or its fee bump) and its state."""
+    """Wait until a payment confirms, a conflicting transaction replaces it, or `deadline` passes.
+
+    Return the payment and its state. If a fee bump of the payment replaced it, follow and return the fee bump
+    instead.
+    """
     is_announced = False
     while True:
         state = wallet.book.state(pending.txid)

@@ -1,6 +1,7 @@
-"""List the nodes' announced policy changes on an approver's device, and consent to or cancel one.
+"""Let an approver list the policy changes that nodes have proposed, and consent to or cancel them.
 
-The differences are computed on this device, from the old and the new profile that the announcing node signed.
+The proposing node signs both its old and its new profile. The approver's device computes the differences
+itself.
 """
 
 from __future__ import annotations
@@ -113,7 +114,10 @@ def describe_change(view: ChangeView, connection: PersonConnection, roster: Rost
 
 
 def reply_to_change(connection: PersonConnection, view: ChangeView, *, consent: bool) -> None:
-    """Sign and send a consent to, or cancellation of, a policy change, and wait for its node to acknowledge that."""
+    """Send an approver's signed reply to a proposed policy change: a consent, or else a cancellation.
+
+    Then wait briefly for the node that proposed the change to acknowledge the reply.
+    """
     try:
         step = connection.person.answer_change(view.terms.id, consent, now(), os.urandom(32))
     except ValueError as error:
@@ -123,7 +127,12 @@ def reply_to_change(connection: PersonConnection, view: ChangeView, *, consent: 
 
 
 def check_change_reply(view: ChangeView, roster: Roster, *, consent: bool) -> None:
-    """Raise Waiting if the node has not confirmed the reply, and StateError if the change had already ended."""
+    """Raise an error unless an approver's consent to a policy change, or its cancellation, took effect.
+
+    Raises:
+        Waiting: the node that proposed the change has not acknowledged the reply.
+        StateError: the reply came too late, and the change ended another way.
+    """
     if not view.heard:
         raise Waiting(
             f"{roster.name_of(view.terms.node)} has not confirmed your reply; the coordinator forwards it once that "
@@ -135,7 +144,10 @@ def check_change_reply(view: ChangeView, roster: Roster, *, consent: bool) -> No
 
 
 def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progress) -> None:
-    """Ask the current coordinator for its list of policy changes, those in `ids` (None: all), and their wallets."""
+    """Download the current coordinator's list of policy changes, and the wallets that they apply to.
+
+    Full details are downloaded for the changes in `ids`, or for all changes if `ids` is None.
+    """
     person = connection.person
     connection.send(person.look(set(), now(), os.urandom(32)))
     connection.send(person.refresh_changes(ids, now(), os.urandom(32)))

@@ -27,9 +27,10 @@ class Inspection:
 
 
 def inspect(psbt: bytes, network: Network, datadir: DataDir | None, wallet_name: str) -> Inspection:
-    """Parse a PSBT. Raise PsbtRefused if it is malformed.
+    """Parse a PSBT for display. Raise PsbtRefused if it is malformed.
 
-    On a client, also identify the wallet's own inputs and change, and the signed transactions that it would replace.
+    If `datadir` belongs to a client, the result also marks the wallet's own inputs and change outputs. It then
+    also lists any transactions signed earlier that spend the same coins.
     """
     replaces = tuple[Earlier, ...]()
     if datadir is not None and read_config(datadir).role == "client":
@@ -48,7 +49,10 @@ def inspect(psbt: bytes, network: Network, datadir: DataDir | None, wallet_name:
 
 
 def inspect_with_wallets(psbt: bytes, network: Network, wallets: Iterable[Wallet]) -> PsbtFacts:
-    """Parse a PSBT with the derivation paths of the first wallet that owns one of its inputs."""
+    """Parse a PSBT, and mark the inputs and outputs that belong to a wallet.
+
+    The wallet used is the first in `wallets` that owns an input of the PSBT.
+    """
     facts = inspect_psbt(psbt, network)
     for wallet in wallets:
         if not any(coin.path for coin in facts.inputs):

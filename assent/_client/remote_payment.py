@@ -36,10 +36,11 @@ MAX_OPEN = 4
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """The exact payment that a phone shows for confirmation: a new draft, or one that a phone began earlier.
+    """A payment that has been sent to a phone for its user to confirm.
 
-    `newest_payment` is the number of the wallet's latest payment when the proposal was made. If it has changed
-    by the time the user confirms, the proposal is stale.
+    `payment` is a new transaction, or an unfinished payment to resume. `newest_payment` is the sequence number
+    of the wallet's latest payment at the time of sending. If another payment is stored before the user
+    confirms, this proposal is rejected as stale.
     """
 
     payment_key: str
@@ -50,10 +51,12 @@ class Proposal:
 
 
 def propose(client: ClientSession, wallet: SyncedWallet, to: str, sats: int, within: int) -> Proposal:
-    """Draft a phone's payment to an address or a Lightning invoice, to confirm within `within` blocks.
+    """Build the payment that a phone's user entered, for the user to confirm.
 
-    Raises Refused if the same payment is still unconfirmed or was started by `assent pay` on this device, or if
-    too many payments from phones are unfinished.
+    `to` is an address or a Lightning invoice. `within` is the confirmation target in blocks.
+
+    Raises Refused if an identical payment is unconfirmed, if `assent pay` has already started an identical
+    payment here, or if too many payments from phones are unfinished.
     """
     network, fee = wallet.known.wallet.public.network, Fee(within=within)
     order: InvoicePayment | Transfer
@@ -102,7 +105,10 @@ def _check_capacity(payments: Payments) -> None:
 
 
 def accept(client: ClientSession, wallet: SyncedWallet, proposal: Proposal, device: str) -> None:
-    """Store the payment that the phone `device` confirmed. Raise StateError if it expired or the wallet has changed."""
+    """Store a proposed payment for signing, now that the user has confirmed it on the phone named `device`.
+
+    Raise StateError if the proposal has expired, or if the wallet has changed since the proposal was made.
+    """
     earlier, payment = wallet.payments.open(proposal.payment_key), proposal.payment
     if wallet.payments.looked_at != proposal.newest_payment or time.time() > proposal.expires_s:
         raise stale_proposal()
@@ -135,10 +141,11 @@ def finish(client: ClientSession, wallet: SyncedWallet, number: int, wait_s: flo
 
 
 def sweep_unfinished(datadir: DataDir) -> list[tuple[bytes, int]]:
-    """Return the wallet id and payment number of each payment from a phone that should be retried.
+    """Return `(wallet id, payment number)` for each payment entered on a phone that still needs signing or
+    sending.
 
-    Payments from phones that have confirmed are marked as finished on the way. The exception is a payment that `assent
-    pay` has resumed on this device: it stays open until that command has shown its result.
+    As a side effect, mark confirmed payments as finished. A payment that `assent pay` has taken over is left
+    for that command to finish, because the command must show its result first.
     """
     with opened(datadir, "client") as party:
         wallets = [KnownWallet.of(proposed).wallet for proposed in wallets_of_client(party).wallets.values()]

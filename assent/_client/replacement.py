@@ -42,17 +42,20 @@ class _Original:
 
 
 def begin_bump(client: ClientSession, wallet: SyncedWallet, txid_prefix: str, fee: Fee) -> PendingPayment:
-    """Store or resume a replacement that pays the same payees with a higher fee. Pass the result to `settle`.
+    """Prepare an RBF transaction that raises the fee of an unconfirmed payment, and store it as a pending
+    payment.
 
-    `txid_prefix` selects the newest unconfirmed payment whose txid starts with it.
+    The original is the newest unconfirmed payment whose txid starts with `txid_prefix`. If a fee bump of it is
+    already stored, that is resumed. Call `settle` to sign and broadcast the result.
     """
     return _replacement(client, wallet, _find_original(wallet, txid_prefix), Purpose.BUMP, fee)
 
 
 def begin_cancel(client: ClientSession, wallet: SyncedWallet, txid_prefix: str, fee: Fee) -> PendingPayment:
-    """Store or resume a replacement that returns a payment's coins to this wallet. Pass the result to `settle`.
+    """Prepare an RBF transaction that cancels an unconfirmed payment by sending its coins back to this wallet.
 
-    `txid_prefix` selects the newest unconfirmed payment whose txid starts with it.
+    The original is the newest unconfirmed payment whose txid starts with `txid_prefix`. The cancellation is
+    stored, or resumed if it already exists. Call `settle` to sign and broadcast the result.
     """
     return _replacement(client, wallet, _find_original(wallet, txid_prefix), Purpose.CANCEL, fee)
 
@@ -117,7 +120,7 @@ def _read_original(wallet: SyncedWallet, entry: HistoryEntry) -> _Original:
 
 
 def _draft_bump(wallet: SyncedWallet, original: _Original, terms: Terms, *, everything: bool) -> Draft:
-    """Spend the same coins to the same payees, and add inputs only if the higher fee needs them."""
+    """Rebuild the `original` transaction with a higher fee, adding inputs only if its own cannot cover that fee."""
     if everything or not original.outputs:
         script = original.outputs[0].script if original.outputs else terms.wallet.script(terms.change)
         return send_all(terms, original.coins, script)

@@ -77,10 +77,11 @@ def sign_without_coordinator(
     timeout_s: int,
     progress: Progress,
 ) -> SigningResult:
-    """Get a rescue (emergency sweep) signed by standing in for the coordinator. The nodes connect to `listen`.
+    """Have the nodes sign an emergency sweep of a wallet when no coordinator is available.
 
-    The result has the finished transaction, or the nodes' partial signatures if an external co-signer signs
-    last.
+    This device acts as the coordinator, and the nodes connect to it at the endpoint `listen`. The result holds
+    the final transaction. If an external co-signer has yet to sign, it holds the nodes' partial signatures
+    instead.
     """
     from cluster.transport import check_endpoint
 

@@ -54,7 +54,11 @@ class CoinsDeferred(Event, frozen=True):
 
 
 class RescueListening(Event, frozen=True):
-    """This device is listening for the nodes in place of a coordinator. `rescuer` is its name in the roster."""
+    """Event: this device is acting as the coordinator for an emergency sweep, and waits for the nodes to
+    connect.
+
+    `rescuer` is this device's name in the roster.
+    """
 
     endpoint: str
     rescuer: str

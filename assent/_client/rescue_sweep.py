@@ -42,10 +42,11 @@ _MAX_SCAN_BYTES = 16 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class RescuedWallet:
-    """A wallet to sweep in an emergency. `name` is its name on this device.
+    """A wallet whose funds are to be swept to safety in an emergency. `name` is the wallet's name on this
+    device.
 
-    `rescue_addresses` are the destinations that the node's policy allows for the sweep. On a client it is
-    empty.
+    `rescue_addresses` lists the destinations that this node's policy allows. A client has no policy, so there
+    the list is empty.
     """
 
     name: str
@@ -56,11 +57,14 @@ class RescuedWallet:
 
 @dataclass(frozen=True, slots=True)
 class Sweep:
-    """An unsigned transaction that sweeps a wallet to its rescue address, and the coins that it leaves behind.
+    """An unsigned transaction that moves a wallet's coins to a safe address in an emergency.
 
-    `swept` is the number of inputs. `deferred` is the number of spendable coins that did not fit and need
-    another sweep. `left_out` maps the outpoint of each unspendable or foreign coin to the reason, and
-    `stranded` counts the coins in `left_out` that belong to the wallet.
+    Attributes:
+        swept: the number of coins that the transaction spends.
+        deferred: the number of coins that did not fit, and need another transaction.
+        left_out: why each remaining coin was skipped, by outpoint. It is unspendable, or not this
+            wallet's.
+        stranded: how many of the skipped coins belong to this wallet.
     """
 
     psbt: bytes
@@ -92,7 +96,11 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
 def list_coins(
     datadir: DataDir, wallet: Wallet, scan_file: Path | None, typed: Sequence[str], progress: Progress
 ) -> Sequence[Listed]:
-    """Return the coins in `scan_file` (`scantxoutset` output) and in `typed`, or without either, from the backend."""
+    """Return the coins to consider for an emergency sweep.
+
+    The user can supply them as `scan_file` (output of Bitcoin Core's `scantxoutset`) and as command-line values
+    in `typed`. If the user supplies neither, the coins are fetched from the chain backend.
+    """
     scan = (
         Scan((), None)
         if scan_file is None
@@ -117,9 +125,10 @@ def build_sweep(
     max_coins: int,
     progress: Progress,
 ) -> Sweep:
-    """Build a transaction that sends the largest `max_coins` spendable coins to the address `to`.
+    """Build an emergency sweep: one transaction that sends the wallet's `listed` coins to the address `to`.
 
-    An empty `to` selects the policy's only rescue address. Raise UsageError if no listed coin can be spent.
+    At most `max_coins` coins are spent, largest first. `to` may be empty if the node's policy names exactly one
+    rescue address. Raise UsageError if none of the coins can be spent.
     """
     if not listed:
         raise UsageError("this wallet has no coins to rescue", code="wallet-empty")

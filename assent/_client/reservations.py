@@ -1,4 +1,4 @@
-"""Describe stored payments and the coins that they reserve, for messages."""
+"""Build the text with which messages describe unfinished payments and the coins reserved for them."""
 
 from __future__ import annotations
 

@@ -12,7 +12,12 @@ __all__ = ["restore_payments"]
 
 
 def restore_payments(client: ClientSession, wallet: SyncedWallet) -> None:
-    """If the wallet's database has no payments, restore those that could still confirm from the client's record log."""
+    """Rebuild the list of pending payments after the wallet's database was lost, so that a retry cannot pay
+    twice.
+
+    The payments that could still confirm are recovered from the signing requests that the client has logged.
+    Nothing is done if the database already has payments.
+    """
     if not wallet.payments.is_empty:
         return
     wallet_id = wallet.known.wallet.wallet_id

@@ -20,7 +20,10 @@ __all__ = ["ClientSession", "requests_for"]
 
 @dataclass(frozen=True, slots=True)
 class ClientSession:
-    """A client's open data directory and keys, for the duration of one workflow. `book` lists its wallets."""
+    """An unlocked client, as passed to the workflows that need its keys.
+
+    `party` is its open data directory, and `book` holds the wallets that it knows.
+    """
 
     progress: Progress
     party: Party
@@ -28,7 +31,9 @@ class ClientSession:
     book: ClientWallets
 
     def asked_before(self, spend: Spend) -> list[ClientRequest]:
-        """Return this client's earlier signing requests that may share an input with `spend`, oldest first."""
+        """Return this client's earlier signing requests that might conflict with the transaction `spend`,
+        oldest first.
+        """
         return self.requests_for({coin.outpoint.txid for coin in spend.inputs})
 
     def requests_for(self, txids: Iterable[bytes]) -> list[ClientRequest]:

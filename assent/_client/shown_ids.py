@@ -1,7 +1,8 @@
-"""The ids of the requests and policy changes that an approver's device has displayed.
+"""Record the ids that an approver has been shown, to detect a swapped signing request or policy change.
 
-An approver may reply by the first digits of an id. A malicious client can grind a second request with the same prefix,
-and a coordinator can list that request in place of the first. Storing the displayed ids makes such a prefix ambiguous.
+An approver may approve by typing only the first digits of an id. A malicious client could craft a second
+request whose id starts with the same digits, and a coordinator could substitute it. Because the first id is
+recorded, the prefix is then rejected as ambiguous.
 """
 
 from __future__ import annotations
@@ -27,7 +28,10 @@ def store_shown(datadir: DataDir, ids: Iterable[bytes]) -> None:
 
 
 def check_prefix(datadir: DataDir, prefix: str, found_id: bytes) -> None:
-    """Raise UsageError if the hex prefix matches a previously displayed id other than `found_id`."""
+    """Raise UsageError if the typed id `prefix` could also mean another id that the approver was shown earlier.
+
+    `found_id` is the id that the prefix matches now.
+    """
     for other in _read(datadir):
         if other != found_id and other.hex().startswith(prefix):
             raise UsageError(

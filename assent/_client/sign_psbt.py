@@ -44,10 +44,13 @@ def sign_psbt(
     life_s: int,
     before_asking: Callable[[], None] | None = None,
 ) -> SignedPsbt:
-    """Have the nodes sign the request's PSBT, after adding derivation paths and the terms of any swap that it funds.
+    """Have the nodes sign `request.psbt`, a PSBT that another program made.
 
-    `swap_id` names a Lightning swap that the PSBT must fund. `obtain_signature` documents the other arguments and the
-    errors. BadRequest is also raised for a PSBT that the nodes would reject.
+    Derivation paths are added first, and so are the details of any Lightning swap that the PSBT pays. If
+    `swap_id` is given, the PSBT must pay that swap.
+
+    Raises BadRequest if the nodes would reject the PSBT. See `obtain_signature` for the other arguments and
+    errors.
     """
     subject = _prepare(client, wallet_name, request, swap_id)
     history = client.asked_before(subject.spend)
@@ -79,7 +82,7 @@ def _prepare(client: ClientSession, wallet_name: str, request: Request, swap_id:
 
 
 def _with_proofs(client: ClientSession, wallet: Wallet, psbt: bytes, swap_id: str) -> bytes:
-    """Attach the terms of each known swap that the PSBT funds, so that the nodes store what a refund will need."""
+    """Add the details of each Lightning swap that the PSBT pays. The nodes keep them to sign a refund later."""
     if not swap_id and not client.party.datadir.coins_file(wallet.wallet_id).exists():
         return psbt
     from assent._client.swap_proofs import with_swap_proofs

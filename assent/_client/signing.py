@@ -27,11 +27,13 @@ _QUIET_S = 5.0
 
 @dataclass(frozen=True, slots=True)
 class SigningResult:
-    """The signatures that the nodes made for a signing request.
+    """The outcome of a signing request that the nodes have signed.
 
-    `subject` is the signed request. If an identical request had been made earlier, it may be that earlier request.
-    `final` is the finished transaction, and `signed` holds its signatures. While an external co-signer has yet to sign,
-    both are None and `parts` holds the nodes' partial signatures.
+    Attributes:
+        subject: the request that was signed, which may be an identical earlier request.
+        final: the finished transaction, or None while an external co-signer has yet to sign.
+        signed: the signatures in `final`, or None if `final` is None.
+        parts: the nodes' partial signatures, while an external co-signer has yet to sign.
     """
 
     subject: Subject
@@ -56,20 +58,21 @@ def obtain_signature(
     history: Sequence[ClientRequest] | None = None,
     before_asking: Callable[[], None] | None = None,
 ) -> SigningResult:
-    """Return the stored signatures of this request if there are any, and otherwise ask the nodes.
+    """Get the nodes' signatures for the signing request `subject`.
 
-    A repeat never signs twice: an identical request that is still open is resumed instead of made again.
+    Repeating a call never signs twice. Stored signatures are reused, and an identical open request is resumed.
 
     Args:
-        timeout_s: how long to wait for the nodes now.
+        timeout_s: how long this call waits for the nodes.
         life_s: how long a new request stays valid.
         offline: an air-gapped signer is needed, so stop waiting once the online nodes have answered.
-        history: `client.asked_before(subject.spend)`, if the caller has already read it.
-        before_asking: runs only if the nodes must be asked, before anything is sent.
+        history: the result of `client.asked_before(subject.spend)`, to avoid reading it again.
+        before_asking: called just before the request is sent. Not called if stored signatures are reused.
 
     Raises:
-        ClusterError: there is no signature yet; see `outcome_error`.
-        BadRequest: the two PSBT parsers disagree. No signature is returned then, even if one was made.
+        ClusterError: the request is not signed. `outcome_error` chooses the subclass.
+        BadRequest: a second, independent parser read the PSBT differently. Any signature is then
+            withheld.
     """
     history = client.asked_before(subject.spend) if history is None else history
     earlier = same_request(history, subject, now().wall_ms)
@@ -93,9 +96,10 @@ def ask(
     *,
     offline: bool = False,
 ) -> tuple[SigningView, Verdicts]:
-    """Send a new request or resend `earlier`, wait for the nodes, and store the outcome.
+    """Send a signing request to the nodes, wait for their answers, and store the outcome.
 
-    This is the network half of `obtain_signature`, which documents the arguments and errors.
+    If `earlier` is given, that request is resent instead of a new one. See `obtain_signature` for the other
+    arguments and the errors.
     """
     verdicts, quiet_until = Verdicts(client.party.need_roster()), time.monotonic() + _QUIET_S
     with client.line() as connection:
@@ -167,7 +171,11 @@ def _submit(
     earlier: ClientRequest | None,
     life_s: int,
 ) -> SigningView:
-    """Queue the request `earlier` for resending, or if it is None, store a new request and then send it."""
+    """Send a signing request to the coordinator, and return the object that tracks its progress.
+
+    If `earlier` is given, that request is queued for resending. Otherwise a new request is stored and then
+    sent.
+    """
     if earlier is not None:
         request_id = earlier.subject.request_id
         connection.client.signing[request_id] = SigningView(earlier)

@@ -63,7 +63,7 @@ class NoteAttached(Event, frozen=True):
 
 
 class SwapCheckSkipped(Event, frozen=True):
-    """The wallet's database could not be opened, so no swap proofs were added to the PSBT."""
+    """Event: a PSBT was not checked for payments to Lightning swaps, because the wallet's database did not open."""
 
     level: ClassVar[Level] = Level.WARNING
     reason: str
@@ -95,7 +95,11 @@ class RequestResumed(Event, frozen=True):
 
 
 class RequestIdentified(Event, frozen=True):
-    """A node did not approve at once, so its owner needs the request's id and four match words to recognise it."""
+    """Event: shows a signing request's id and four words derived from it, because a node has not approved at
+    once.
+
+    The node's owner compares them to be sure of approving the right request.
+    """
 
     request_id: bytes
 
@@ -127,7 +131,7 @@ class NodeApproved(Event, frozen=True):
 
 
 class ApprovalGiven(NodeApproved, frozen=True):
-    """A node that had been waiting, for a person or for a delay, has now approved the request."""
+    """Event: a node has approved a signing request after first waiting for a person's approval or for a delay."""
 
     level: ClassVar[Level] = Level.APPROVAL
 
@@ -185,7 +189,7 @@ class NodeDelays(Event, frozen=True):
 
 
 class NodeAbsent(Event, frozen=True):
-    """A node gave no verdict. `reach` is the reason that the coordinator reports, such as `unreachable`."""
+    """Event: a node has not answered a signing request. `reach` is its connection state, such as `unreachable`."""
 
     level: ClassVar[Level] = Level.DETAIL
     node: str
@@ -251,9 +255,10 @@ class NodeReported(Event, frozen=True):
 
 
 class NumberNeeded(Event, frozen=True):
-    """A node may ask its owner for the request's six-digit verification number, so the requester is shown it.
+    """Event: shows the requester a six-digit number that a node's owner may have to type to approve the
+    request.
 
-    `is_certain` is True if a node is already known to require the number.
+    `is_certain` is True if a node has already said that it requires the number.
     """
 
     request_id: bytes
@@ -268,7 +273,7 @@ class NumberNeeded(Event, frozen=True):
 
 
 class RemedyKnown(Event, frozen=True):
-    """A node cannot sign for a reason that no approval would fix. `remedy` tells the user what to do."""
+    """Event: advice on fixing a problem that blocks a node from signing, and that approving would not solve."""
 
     level: ClassVar[Level] = Level.WARNING
     remedy: str
@@ -284,5 +289,5 @@ class CoordinatorNotNotified(Event, frozen=True):
     level: ClassVar[Level] = Level.WARNING
 
     def describe(self) -> str:
-        """Return how to notify the nodes later."""
+        """Return a message that the coordinator did not answer, and that importing the PSBT again will retry."""
         return "the coordinator did not answer; import the PSBT again to notify the nodes"

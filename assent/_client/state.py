@@ -33,10 +33,10 @@ __all__ = ["KnownWallet", "SyncedWallet", "backend_unreachable", "client_wallet"
 
 @dataclass(frozen=True, slots=True)
 class KnownWallet:
-    """A wallet, with the hints that a chain sync needs.
+    """A wallet, with the information that tells a chain scan where to look.
 
-    `used` holds the first receive index and the first change index that were never handed out. `since_s` is the
-    wallet's creation time in Unix seconds, or 0 if unknown.
+    `used` is the pair (next receive index, next change index). All lower addresses may have been handed out.
+    `since_s` is the wallet's creation time in Unix seconds, or 0 if unknown.
     """
 
     wallet: Wallet
@@ -54,9 +54,10 @@ class KnownWallet:
 
 @dataclass(slots=True)
 class SyncedWallet:
-    """A wallet's open database (`book`) and its connection to the chain backend (`source`).
+    """A wallet with its local database of coins and payments, kept in sync with the chain.
 
-    While the backend is unreachable, `source` is None and `trouble` gives the reason.
+    `book` is the database, and `source` is the connection to the chain backend. If the backend is unreachable,
+    `source` is None and `trouble` holds the error message.
     """
 
     progress: Progress
@@ -132,7 +133,9 @@ class SyncedWallet:
             raise backend_unreachable(f"{fault}; try again to resume") from None
 
     def psbt_of(self, draft: Draft) -> bytes:
-        """Return the draft's PSBT, with the terms of each swap that it funds attached for the nodes to verify."""
+        """Return the PSBT of `draft`. If it pays a Lightning swap, attach the swap's details for the nodes to
+        verify.
+        """
         return with_swap_proofs(draft.psbt, self.known.wallet, self.swaps, sync=self.sync_swap)
 
     def next_change(self) -> int:
@@ -149,7 +152,11 @@ def backend_unreachable(reason: str) -> ChainError:
 def synced_wallet(
     progress: Progress, datadir: DataDir, known: KnownWallet, party: Party | None = None
 ) -> Iterator[SyncedWallet]:
-    """Open a wallet's database and sync it. The data directory lock of `party` is released first: syncs are slow."""
+    """Open a wallet's database, sync it with the chain, and yield the wallet.
+
+    If `party` is given, its lock on the data directory is released first, so that a slow sync blocks no other
+    command.
+    """
     config, reporter = read_config(datadir), SyncProgress(progress)
     book = WalletDb(datadir.coins_file(known.wallet.wallet_id), known.wallet.public)
     wallet = SyncedWallet(

@@ -1,4 +1,7 @@
-"""Attach swap proofs to a PSBT: the invoice and terms from which nodes verify an output that funds a swap."""
+"""Add to a PSBT the evidence that an output pays a Lightning invoice through a submarine swap.
+
+This evidence, called a swap proof, is the invoice and the swap's terms. The nodes verify the output against it.
+"""
 
 from __future__ import annotations
 
@@ -23,15 +26,15 @@ def with_swap_proofs(
     *,
     sync: Callable[[StoredSwap], object] = lambda _: None,
 ) -> bytes:
-    """Return the PSBT with a proof on each output that funds a known swap.
+    """Return the PSBT with the invoice and swap terms attached to each output that pays a known Lightning swap.
 
     Args:
-        required: a swap that the PSBT must fund.
-        sync: updates a swap from the chain before it is checked.
+        required: a swap that the PSBT must pay.
+        sync: called to update each swap from the chain before the swap is checked.
 
     Raises:
-        UsageError: the PSBT does not fund `required`, or an amount differs from the offer.
-        Refused: the provider could claim the coins without paying anything for them.
+        UsageError: the PSBT does not pay `required`, or pays a swap the wrong amount.
+        Refused: paying is unsafe, for example because the invoice is already paid.
     """
     if required is None and swaps.is_empty:
         return psbt

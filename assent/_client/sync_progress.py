@@ -26,7 +26,7 @@ class _Run:
 
 
 class SyncProgress(Reporter):
-    """A sync reporter that emits an event at most every two seconds, so a short sync emits none."""
+    """Turns the progress of a chain sync into events, at most one every two seconds. A quick sync stays silent."""
 
     def __init__(self, report: Progress, clock: Callable[[], float] = time.monotonic) -> None:
         self._report, self._clock = report, clock

@@ -65,7 +65,10 @@ class Transfer:
 def pay(
     client: ClientSession, wallet: SyncedWallet, transfer: Transfer, deliver: Deliver, *, wait_s: float = 0
 ) -> PaymentResult:
-    """Make a payment, or resume the open payment with the same outputs. `settle` lists the errors."""
+    """Sign and broadcast the payment `transfer`, resuming an identical unfinished payment if there is one.
+
+    `deliver` is called to show the result. See `settle` for `wait_s` and the errors.
+    """
     payment = _plan(client, wallet, transfer)
     if isinstance(payment, PendingPayment):
         wallet.payments.note_resumed(payment)
@@ -87,7 +90,7 @@ def preview(client: ClientSession, wallet: SyncedWallet, transfer: Transfer) -> 
 
 
 def is_first_attempt(party: Party, payments: Payments, transfer: Transfer) -> bool:
-    """Return True if no earlier attempt at this payment is stored, so there is no signature that could be reused."""
+    """Return True if this client has certainly never tried the payment `transfer`, so it cannot already be signed."""
     if payments.is_empty:  # the database may have been lost, and then the record log has the signatures
         return not any(record.kind == "request" for record in party.records)
     key = transfer.payment_key

@@ -92,9 +92,9 @@ class NodeVerdict(Struct, frozen=True):
 
 
 class Verdicts:
-    """Tracks each node's verdict and reachability for one request, and which changes the user has been shown.
+    """Tracks how each node has answered one signing request, and reports each change only once.
 
-    A verdict carries its node's signature. Reachability is only the coordinator's claim.
+    The verdicts are signed by the nodes. Whether a node is online is only the coordinator's claim.
     """
 
     def __init__(self, roster: Roster) -> None:
@@ -105,14 +105,16 @@ class Verdicts:
         self._reported: set[Event] = set()
 
     def news(self, view: _HasNodes) -> list[str]:
-        """Update from `view`, and return a line for each node whose status changed since the last update."""
+        """Record the nodes' latest answers from `view`, and return a line of text for each node whose status
+        changed.
+        """
         return [f"{name}: {_status(node)}" for name, node in self._update(view)]
 
     def events(self, view: SigningView, *, defer_waits: bool = False) -> list[Event]:
-        """Update from `view`, and return an event for everything that changed since the last update.
+        """Record the nodes' latest answers from `view`, and return a progress event for each change.
 
-        With `defer_waits`, a node that waits for a person or a delay is not reported while the other nodes may
-        still be enough to sign.
+        `defer_waits` suppresses "waiting for approval" and similar events while the other nodes might still
+        sign on their own.
         """
         deferred = _HOLDING if defer_waits and _may_sign_at_once(view) else ()
         request_id, changed = view.subject.request_id, self._update(view, deferred)
@@ -132,7 +134,7 @@ class Verdicts:
         return [*self._unreported(before), *events, *self._unreported(after)]
 
     def missing_nodes(self, view: SigningView) -> list[Event]:
-        """Return a `NodesAwaited` event, unless already reported, if signing needs an unreachable node."""
+        """Return `[NodesAwaited]` the first time that signing is blocked by unreachable nodes, and otherwise `[]`."""
         away = self.reached("unreachable")
         if not away or not view.open:
             return []
@@ -153,7 +155,11 @@ class Verdicts:
         return [ApprovalsMissing(given, needed)] if given < needed else []
 
     def approval_advice(self, view: SigningView) -> list[str]:
-        """Return where to run `assent approve`: one clause for the nodes' owners, and one for the approvers."""
+        """Return instructions that tell the user on which devices `assent approve` must be run for this
+        request.
+
+        There is at most one string for the nodes' owners, and one for the approvers that the policies name.
+        """
         asking, command = self._deciding([Decision.ASK]), f"run `assent approve {_short_id(view)}`"
         by_owner = [name for name, codes in asking if not codes or not set(codes) <= APPROVER_CODES]
         by_approvers = [name for name, codes in asking if APPROVER_CODES & set(codes)]
@@ -167,7 +173,9 @@ class Verdicts:
         return advice
 
     def remedies(self) -> list[str]:
-        """Return advice for each verdict code that an owner's approval cannot clear, such as an exceeded gap limit."""
+        """Return advice for each problem that the nodes reported and that approving would not fix, such as a
+        gap limit.
+        """
         codes = {
             code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
         }
@@ -256,11 +264,11 @@ def report_news(progress: Progress, verdicts: Verdicts, view: SigningView) -> No
 
 
 def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard: bool) -> ClusterError:
-    """Return the error that explains why a request has no signature.
+    """Return the exception that tells the user why a signing request was not signed.
 
     Args:
-        silence: the message to use if nothing was received at all.
-        heard: whether the coordinator has answered.
+        silence: the error text to use if neither the coordinator nor any node answered.
+        heard: True if the coordinator answered.
     """
     if (error := _ended_error(view, verdicts)) is not None:
         return error

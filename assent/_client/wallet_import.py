@@ -48,7 +48,10 @@ class WalletInvalid(Event, frozen=True):
 
 
 class WalletAmbiguous(Event, frozen=True):
-    """A wallet was not imported because another has the same name or id. `full_name` identifies it unambiguously."""
+    """Event: a wallet was not imported, because its name or id clashes with another wallet's.
+
+    The user can import it by giving `full_name`, which is unique.
+    """
 
     level: ClassVar[Level] = Level.WARNING
     title: str
@@ -64,10 +67,10 @@ class WalletAmbiguous(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class ImportedWallet:
-    """An imported wallet. `name` is its name on this client.
+    """A wallet that a client has just imported, under the local name `name`.
 
-    `next_receive` is its first unused receive index, or None if too few nodes reported which addresses are
-    used.
+    `next_receive` is the index of the first unused receiving address. It is None if too few nodes reported that
+    index.
     """
 
     name: str
@@ -77,7 +80,7 @@ class ImportedWallet:
 
 @dataclass(frozen=True, slots=True)
 class WalletImport:
-    """The imported wallets, and the full names of those that this client still lacks."""
+    """The result of importing wallets into a client. `skipped` names the cluster's wallets that were not imported."""
 
     imported: tuple[ImportedWallet, ...]
     skipped: tuple[str, ...]
@@ -86,10 +89,13 @@ class WalletImport:
 def import_wallets(
     client: ClientSession, name: str, confirm: Callable[[Sequence[Wallet]], bool]
 ) -> WalletImport:
-    """Import the wallet `name`. If `name` is empty, import each missing wallet whose name and id are unique.
+    """Download wallets from the coordinators, and add them to this client.
 
-    `confirm` must return True only if the user has verified the wallets' fingerprints, since colluding nodes
-    can make up a wallet. The data directory is not locked while `confirm` runs.
+    `name` selects one wallet. If it is empty, all missing wallets are imported, except any with a clashing name
+    or id.
+
+    `confirm` is shown the wallets, and must return True only if the user has verified their fingerprints.
+    Otherwise colluding nodes could pass off a fake wallet. The data directory is unlocked while `confirm` runs.
     """
     search, missing = _search(client)
     chosen = _choose(client, missing, name)
@@ -166,9 +172,11 @@ def _choose(client: ClientSession, missing: list[Read], name: str) -> list[Read]
 def _store(
     client: ClientSession, chosen: list[Read], used: Mapping[bytes, tuple[int, int] | None]
 ) -> dict[bytes, str]:
-    """Store the `chosen` wallets in the client's records, and return the names of all its wallets, by id.
+    """Save the `chosen` wallets in the client's database, and return a map from wallet id to name for all
+    wallets.
 
-    The records are read again first, because another command may have changed them while they were unlocked.
+    The database is locked and reread first, because another command may have changed it during the user's
+    confirmation.
     """
     client.party.enter()
     try:

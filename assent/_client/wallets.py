@@ -47,7 +47,10 @@ def running_wallet(datadir: DataDir, name: str) -> tuple[WalletShown, Backup, Wa
 
 
 def shown_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
-    """Return a complete wallet and its roster, on a client, node or coordinator. Raise StateError if incomplete."""
+    """Return the wallet `name` and its roster, from the data directory of a client, node or coordinator.
+
+    Raise StateError if the wallet cannot receive funds yet, because its creation is unfinished.
+    """
     if read_config(datadir).role == "client":
         with opened(datadir, "client") as party:
             return require_complete(wallet_of(wallets_of_client(party), name).wallet), party.need_roster()

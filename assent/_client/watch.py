@@ -28,12 +28,15 @@ class Activity:
 def watch(
     wallet: SyncedWallet, config: Config, *, after: int, confirmations: int, every_s: int | None, relay: bool
 ) -> Generator[Activity, None, None]:
-    """Yield the wallet's activity after the cursor `after`, once it has this many confirmations.
+    """Follow the chain, and yield each deposit, payment and reorg that affects the wallet.
 
     Args:
-        every_s: how often to sync. With None, stop after what is known now, and raise ChainError then if the
+        after: the cursor of the last entry already seen. Only later entries are yielded.
+        confirmations: how many confirmations a transaction needs before it is yielded.
+        every_s: seconds between syncs. With None, stop after one pass, and raise ChainError if the
             backend is unreachable.
-        relay: also yield unconfirmed deposits that peers announce. They are unverified and do not advance the cursor.
+        relay: also yield unconfirmed deposits announced by Bitcoin peers. These are unverified and do not
+            advance the cursor.
     """
     log, trouble = Events(wallet.book, confirmations), ""
     with ExitStack() as stack:

@@ -1,4 +1,8 @@
-"""Add a payee to a running node's policy, and consent to the other nodes' changes that only add the same payee."""
+"""Allow payments to a new payee by adding it to a running node's policy.
+
+Loosening a policy can need the consent of other nodes' owners. So this module also consents to other nodes'
+policy changes, if all they do is add the same payee.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,10 @@ DESCRIPTOR_ADDRESSES = 100
 
 
 class ReplacesPendingChange(Event, frozen=True):
-    """The new policy change replaces and includes a pending one, so the delay before activation starts again."""
+    """Event: another change to this node's policy was pending, and is being merged with the new payee.
+
+    The waiting period before the change takes effect starts again.
+    """
 
     level: ClassVar[Level] = Level.WARNING
 
@@ -77,11 +84,13 @@ class AwaitingConsents(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Payee:
-    """A payee to add to a policy's list of allowed payees.
+    """A payee that the user wants a node's policy to allow.
 
-    `typed` is the address, Lightning node or descriptor as the user gave it, and `text` is that payee in a
-    profile's syntax. `list_name` is the payee list to extend, or empty if the profile has only one candidate.
-    `note` is the payee's name, written as a comment in the profile.
+    Attributes:
+        typed: the address, Lightning node key or descriptor, as the user typed it.
+        text: the same payee in the syntax of a profile.
+        list_name: the profile's payee list to add it to, or "" to choose automatically.
+        note: the payee's name, which becomes a comment in the profile.
     """
 
     typed: str
@@ -91,9 +100,11 @@ class Payee:
     scripts: frozenset[bytes]
 
     def added_to(self, texts: Texts) -> dict[str, Texts]:
-        """Try adding this payee to each payee list in the profile `texts`, and return the new profiles by list name.
+        """Return the possible ways to add this payee to the profile `texts`, as a map from list name to new
+        profile.
 
-        A list is left out if adding the payee to it would allow no new payment, or if `list_name` names another list.
+        Only payee lists that would then allow a new payment are included. If `list_name` is set, only that list
+        is tried.
         """
         old, by_list = profile_of_texts(texts.text, texts.base), dict[str, Texts]()
         for is_base, text in enumerate((texts.text, texts.base)):
@@ -112,7 +123,11 @@ class Payee:
         return self.scripts <= profile_of_texts(texts.text, texts.base).listed_scripts
 
     def is_only_addition(self, change: ChangeTexts) -> bool:
-        """Return True if a peer's policy change does nothing but add this payee to the list `list_name`."""
+        """Return True if the only effect of another node's proposed policy change is to add this payee to a
+        list.
+
+        If `list_name` is set, it must be that list.
+        """
         candidates = self.added_to(Texts(change.old_text, change.old_base)).values()
         return any(
             profile_of_texts(texts.text, texts.base).digest.hex() == change.digest for texts in candidates
@@ -129,10 +144,12 @@ class AllowPlan:
 
 
 class PayeeAllowed(Struct, frozen=True):
-    """The result of `allow_payee`.
+    """The result of adding a payee to a node's policy.
 
-    `change` is this node's policy change if it is still pending. `agreed` names the nodes to whose matching
-    changes this owner consented.
+    Attributes:
+        in_force: True if the policy change is already active.
+        change: the policy change if it is still pending, and otherwise None.
+        agreed: the other nodes that are adding the same payee and received this owner's consent.
     """
 
     payee: str
@@ -157,10 +174,13 @@ def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
 
 
 def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> AllowPlan:
-    """Choose the payee list to extend and build the new profile, without applying it.
+    """Build the profile that would allow `payee` on this node, without applying it.
 
-    If a policy change is already pending, the new profile builds on that change. Raises StateError if the node
-    has no policy, and UsageError if the policy has no suitable payee list, or has several and none is named.
+    If another policy change is pending, the new profile includes it.
+
+    Raises:
+        StateError: the node has no policy.
+        UsageError: no payee list in the policy is suitable, or several are and `payee` names none.
     """
     policy = policy_for(wallet, node.policies())
     if policy is None:
@@ -178,9 +198,9 @@ def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> All
 def allow_payee(
     node: Node, plan: AllowPlan, signer: Signer, timeout_s: float, progress: Progress
 ) -> PayeeAllowed:
-    """Propose the profile that adds the payee, and consent to the other nodes' changes that add the same payee.
+    """Submit the policy change in `plan` to the node, and wait up to `timeout_s` for other owners to consent.
 
-    Wait at most `timeout_s` for the other owners to consent in turn.
+    While waiting, give this owner's consent to any other node that is adding the same payee.
     """
     if plan.texts is not None:
         result = node.set_policy(plan.texts, signer, wallet=plan.wallet)
@@ -230,9 +250,10 @@ def _own_changes(changes: Sequence[ChangeShown], wallet: str) -> list[ChangeShow
 def _exchange_consents(
     node: Node, plan: AllowPlan, signer: Signer, timeout_s: float, progress: Progress
 ) -> list[str]:
-    """Consent to peers' changes that add the same payee, until this node's own change has all consents.
+    """Wait up to `timeout_s` for other owners to consent to this node's policy change.
 
-    Return the names of the nodes whose changes were consented to.
+    Meanwhile, consent to other nodes' policy changes that only add the same payee. Return the names of those
+    nodes.
     """
     examined: set[str] = set()
     consented: list[str] = []

@@ -1,7 +1,7 @@
-"""Choose and create a new node's anchor file, which holds the length and hash of its record log.
+"""Choose and create a new node's anchor file, which detects that its data was restored from an old copy.
 
-With an anchor file, ideally on another disk, a node can detect a rollback of its data directory without asking
-its peers.
+The anchor file holds the number of records in the node's database and their hash. It lives outside the data
+directory, ideally on another disk. Without it, the node must ask its peers whether its data is current.
 """
 
 from __future__ import annotations
@@ -68,9 +68,10 @@ def anchor_beside(datadir: DataDir) -> str:
 
 
 def anchor_command(anchor: str, datadir: DataDir) -> str:
-    """Return the shell command that sets the anchor file (rollback detection) in a node's config.yaml.
+    """Return a shell command that adds the setting `anchor: PATH` to a node's config.yaml.
 
-    The node creates the file once its peers have confirmed that its records are current.
+    The anchor file detects restored old copies of the node's data. The node creates the file itself, once its
+    peers have confirmed that its data is current.
     """
     setting = f"anchor: {json.dumps(anchor, ensure_ascii=False)}"
     return f"echo {shlex.quote(setting)} >> {shlex.quote(str(datadir.config_file))}"
@@ -87,10 +88,11 @@ def check_anchor_path(path: str) -> None:
 
 @contextmanager
 def anchored(config: Config, seed: Seed) -> Iterator[None]:
-    """Create the anchor file (rollback detection) before the `with` block, and delete it if the block fails.
+    """Wrap the creation of a node's data directory, so that the node also gets its anchor file.
 
-    The block creates the data directory, so if the anchor's disk is unwritable, no data directory is left
-    behind.
+    The anchor file, which detects restored old copies of the data, is written before the `with` block. An
+    unwritable anchor path therefore fails before any data directory exists. If the block fails, the file is
+    deleted.
     """
     if not config.anchor:
         yield

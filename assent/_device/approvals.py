@@ -36,10 +36,10 @@ def only_match(matches: Sequence[T], prefix: str, list_command: str) -> T:
 
 
 def with_fingerprint(matter: Matter) -> Matter:
-    """Prepare an entry of `assent pending` for display.
+    """Prepare one entry of the `assent pending` list for display.
 
-    A wallet proposal gets its fingerprint, computed here from the charter's exact bytes. A reminder to confirm a backup
-    has its charter removed. Any other entry is returned unchanged.
+    For a proposed wallet, add the fingerprint (words that owners compare), computed from its charter. For a
+    reminder to verify a backup, drop the charter. Return any other entry unchanged.
     """
     if isinstance(matter, WalletProposed):
         return replace(matter, words=list(match_words("charter", bytes.fromhex(matter.charter))))
@@ -54,11 +54,15 @@ def approve_matter(
     get_token: Callable[[], bytes],
     get_signer: Callable[[], Signer],
 ) -> DecisionResult:
-    """Approve a pending signing request or wallet proposal as the node's owner.
+    """Give the owner's approval to `matter`, a signing request or a proposed wallet that is waiting at the
+    node.
 
-    If the policy allows it, the token from `assent unlock` is used. `get_token` returns that token, or empty
-    bytes if there is none. Otherwise the approval is signed with the owner's key, and only then is `get_signer`
-    called.
+    Args:
+        number: the request's six-digit verification number, or "".
+        get_token: returns the token from `assent unlock`, or b"". It is tried first if the policy allows
+            that.
+        get_signer: returns a function that signs with the node's key. It is called only if no token was
+            accepted.
     """
     if isinstance(matter, RequestShown) and matter.unlocked and (token := get_token()):
         try:
@@ -69,10 +73,11 @@ def approve_matter(
 
 
 def check_approval(reply: DecisionResult) -> None:
-    """Raise an error unless the owner's approval took effect.
+    """Raise an error if the node's `reply` shows that the owner's approval was not enough.
 
-    The error is StateError if the wallet proposal had already ended, and Waiting or Refused if the node's
-    verdict on the request is still not `approve`.
+    Raises:
+        StateError: the proposed wallet had already failed or been declined.
+        Waiting, Refused: the node's policy still does not let it sign the request.
     """
     matter = reply.about
     if matter.state in {Stage.FAILED, Stage.DECLINED}:

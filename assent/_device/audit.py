@@ -1,4 +1,7 @@
-"""Load the record logs and transcripts of a cluster from files, and audit them."""
+"""Load the history of a cluster from files, and check it for protocol and policy violations.
+
+The inputs are the members' databases, and transcripts (recordings of the messages exchanged).
+"""
 
 from __future__ import annotations
 
@@ -20,10 +23,10 @@ _DATABASE = "records.sqlite3"
 
 
 def audit_files(paths: Iterable[Path]) -> Report:
-    """Audit databases, data directories and transcripts.
+    """Check the history in `paths` for protocol and policy violations, and return the report.
 
-    Raises:
-        StateError: a file cannot be read, or the files are not from the same cluster.
+    Each path is a database, a data directory, or a transcript (recording of messages). Raise StateError if a
+    file is unreadable, or if the files come from different clusters.
     """
     logs, transcripts = [], []
     for path in paths:

@@ -1,4 +1,4 @@
-"""Prepare a coordinator's process: its sandbox, its gateway and its notifications."""
+"""Prepare to run a coordinator: restrict its file access, and set up phone connections and push notifications."""
 
 from __future__ import annotations
 
@@ -37,9 +37,10 @@ def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
 def phone_services(
     party: Party, listen: str | None, *, serves_page: bool, on_failed_notification: Callable[[str], None]
 ) -> Callable[[], AbstractContextManager[PhoneServices]] | None:
-    """Return a function that starts the phone gateway and the push notifier, or None if neither is configured.
+    """Return a function that starts a coordinator's services for phones, or None if none is configured.
 
-    The gateway's settings are validated first. `listen` and `serves_page` override `door:` in config.yaml.
+    The services are the gateway (the server that phones connect to) and push notifications. `listen` and
+    `serves_page` override the gateway's settings under `door:` in config.yaml. The settings are validated here.
     """
     gateway = party.config.door
     if listen is not None or serves_page:

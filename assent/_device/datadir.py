@@ -52,14 +52,15 @@ def kdf_cost(memory_mib: int | None) -> KdfCost:
 def make_part(
     config: Config, seed: Seed, listen: str, roles: tuple[str, ...], person: str = ""
 ) -> PublicPart:
-    """Derive a party's public part (its name, role and public keys) from its seed.
+    """Return the name, role and public keys with which a new cluster member is listed in the roster.
 
     Args:
-        config: the party's role, name and network.
-        seed: the party's seed.
+        config: the member's role, name and network.
+        seed: the seed from which the keys are derived.
         listen: for a coordinator, the endpoint that others connect to.
-        roles: a node's one quorum role, or an approver's roles.
-        person: for a client, the approver whose device it is.
+        roles: the labels by which policies refer to this member. A node has one, and an approver may have
+            several.
+        person: for a client, the name of the approver who uses it.
     """
     return part_of(seed, config.role, config.name, config.network, roles=roles, listen=listen, person=person)
 
@@ -75,10 +76,10 @@ def make_datadir(
     records: Sequence[Record] = (),
     fill: Callable[[Store], None] = lambda store: None,
 ) -> None:
-    """Write a new data directory: configuration, database, public part and sealed seed.
+    """Create a data directory with its config.yaml, database, public key file and encrypted seed.
 
-    The seed is written last, so that an interrupted directory never looks complete. `fill` may write to the new
-    database before `records` are appended.
+    The database is initialised by calling `fill` and then appending `records`. The seed is written last, so an
+    interrupted run never leaves a directory that looks complete.
     """
     sealed = seal_seed(seed, passphrase, cost)
     datadir.create()

@@ -64,9 +64,9 @@ class AnchorOnDataDisk(Event, frozen=True):
 
 
 class StoreExamined(Event, frozen=True):
-    """A state store (the copy of a node's record log) was compared with the local log before being overwritten.
+    """Event: a node's state store (remote encrypted copy of its records) was checked before being overwritten.
 
-    `fault` describes the difference, and is empty if the two agree.
+    `fault` says how the copy differs from the local records, and is empty if they agree.
     """
 
     where: str
@@ -78,7 +78,7 @@ class StoreExamined(Event, frozen=True):
 
 
 class RenewalProgress(Event, frozen=True):
-    """A slow rewrite of a node's state store has written `written` of `total` records."""
+    """Event: `written` of `total` records have been rewritten to the node's state store (remote encrypted copy)."""
 
     written: int
     total: int

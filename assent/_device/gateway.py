@@ -52,9 +52,10 @@ def gateway_address(gateway: GatewayConfig, network: str) -> GatewayAddress:
 def open_phones(
     gateway: GatewayConfig | None, party: Party, trouble: Callable[[str], None]
 ) -> Iterator[PhoneServices]:
-    """Run a coordinator's push notifier, and its gateway if one is configured, for the duration of the block.
+    """Run a coordinator's services for phones while the `with` block runs.
 
-    `trouble` receives the reason whenever a notification fails.
+    Push notifications always run. The server that phones connect to runs only if `gateway` is given. `trouble`
+    is called with the error text whenever a notification fails.
     """
     roster = party.need_roster()
     names = {peer.identity: peer.name for peer in (*roster.nodes, *roster.clients, *roster.people)}

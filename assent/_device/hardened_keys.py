@@ -12,9 +12,10 @@ __all__ = ["load_keys"]
 
 
 def load_keys(party: Party, open_seed: Callable[[], Seed], on_swap_risk: Callable[[str], None]) -> Keys:
-    """Lock this process's memory against swapping, decrypt the seed, cap memory use, and return the keys.
+    """Decrypt the seed of a node or coordinator and return its keys, keeping them out of swap space.
 
-    If the memory cannot be locked, `on_swap_risk` receives the reason before `open_seed` is called.
+    The process's memory is locked first. If that fails, `on_swap_risk` is called with the reason, and loading
+    continues. Once the seed is decrypted, the process's memory use is capped.
     """
     party.need_roster()
     raise_descriptors()

@@ -13,13 +13,16 @@ NETWORKS = ("regtest", "signet", "testnet4", "mainnet")
 
 
 def find_datadir(root: Path | None, network: str | None, role: str = "") -> DataDir:
-    """Return the data directory below `root` (default: the user's) for `network` (default: the only one there).
+    """Find and return the data directory that a command should use.
 
-    A device that ran `assent start` keeps its coordinator and client in subdirectories, and `role` selects one.
+    Args:
+        root: the `--datadir` value, or None for the default location.
+        network: the network's name. May be None if `root` holds only one network.
+        role: `coordinator` or `client`, to select that subdirectory on a device that ran `assent start`.
 
     Raises:
         StateError: there is no data directory.
-        UsageError: there are several networks, and none was named.
+        UsageError: `root` holds several networks, and `network` is None.
     """
     datadir = DataDir.locate(root, network or _only_network(root))
     datadir.open()

@@ -41,7 +41,10 @@ class PartyOptions(Struct, frozen=True, kw_only=True):
 
 
 class NewParty(Struct, frozen=True):
-    """The result of `assent init`. `public_part` is the public key file to send to the person who builds the roster."""
+    """The node, coordinator, client or approver that `assent init` created.
+
+    `public_part` is the path of its public key file, which is needed to build the roster.
+    """
 
     role: str
     name: str
@@ -61,10 +64,12 @@ def create_party(
     show_seed: Callable[[Seed], None],
     progress: Progress,
 ) -> NewParty:
-    """Generate a seed and write a new data directory under `root` (None: the default location).
+    """Create a node, coordinator, client or approver with a new seed, as `assent init` does.
 
-    All options are validated before `new_passphrase` is called. `show_seed` is called once the directory is complete,
-    and the seed is wiped when it returns.
+    Args:
+        root: where to put the data directory, or None for the default location.
+        new_passphrase: asks for the passphrase. It is called only if all options are valid.
+        show_seed: shows the seed phrase once the directory is complete. The seed is wiped afterwards.
     """
     role, name, network = options.role, options.name, options.network
     _check_options(options)

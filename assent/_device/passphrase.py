@@ -14,10 +14,11 @@ __all__ = ["change_passphrase"]
 
 
 def change_passphrase(datadir: DataDir, seed: Seed, old: bytes, new: bytes, cost: KdfCost) -> list[DataDir]:
-    """Re-encrypt all of a device's seeds with the passphrase `new`, and return their data directories.
+    """Change a device's passphrase from `old` to `new`, and return the data directories that were updated.
 
-    `seed` is the seed of `datadir`, decrypted with `old`, and is wiped on success. The seeds of the device's
-    coordinator and client are included. After an interruption, the same call finishes the change.
+    `seed` is the already decrypted seed of `datadir`, and is wiped on success. If the device also has a
+    coordinator and a client, their seeds are re-encrypted too. After an interruption, repeat the call to
+    finish.
     """
     if new == old:
         raise UsageError(

@@ -16,19 +16,20 @@ __all__ = ["PhoneLink", "current_link"]
 
 
 class PhoneLink(Struct, frozen=True):
-    """A link for a phone. `joins` is True if it carries an invitation to pair."""
+    """A URL to open on a phone to connect it to this cluster. `joins` is True if it invites a new phone to pair."""
 
     link: str
     joins: bool
 
 
 def current_link(coordinator: DataDir, phone: str = "") -> PhoneLink:
-    """Return the link to the coordinator's gateway, with the open invitation if there is one.
+    """Return the URL that connects a phone to this coordinator.
 
-    If `phone` names a phone, the link restores that phone from its stored backup instead.
+    During set-up, the URL includes the invitation to join. If `phone` is given, the URL instead restores the
+    phone of that name from its encrypted backup.
 
-    Raises:
-        ConfigError: there is no gateway, or that phone has stored no backup.
+    Raises ConfigError if phone access (`door:` in config.yaml) is not configured, or if `phone` has no backup
+    here.
     """
     gateway = read_config(coordinator).door
     if gateway is None:

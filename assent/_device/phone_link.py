@@ -11,10 +11,10 @@ __all__ = ["link_of"]
 
 
 def link_of(gateway: GatewayConfig, invitation: Invitation | None, ticket: bytes = b"") -> str:
-    """Return the phone app's URL, with the gateway's address and the `invitation` or `ticket` if given.
+    """Build the URL that opens the phone app and points it at `gateway`, the server that phones connect to.
 
-    A ticket lets a replacement phone fetch a lost phone's encrypted backup. Raise ConfigError if the app's URL
-    is not configured.
+    An `invitation` in the URL lets a new phone join. A `ticket` lets a replacement phone download a lost
+    phone's encrypted backup. Raise ConfigError if config.yaml does not say where the app is hosted.
     """
     if not gateway.page_url:
         raise ConfigError(

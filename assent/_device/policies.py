@@ -1,6 +1,6 @@
 """Read, set, compare and simulate a node's policy, whether the node is running or stopped.
 
-An empty wallet name selects the default policy, which covers the wallets without their own.
+A wallet uses the node's default policy unless it has its own. Pass "" as `wallet` to select the default policy.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class PolicyCompared(Event, frozen=True):
 
 
 class StoredPolicyInvalid(Event, frozen=True):
-    """The stored policy no longer loads, so a new profile is accepted without comparison, as on a new node."""
+    """Event: a node's stored policy cannot be parsed, so a new profile may replace it even if that is looser."""
 
     level: ClassVar[Level] = Level.WARNING
     reason: str
@@ -83,7 +83,11 @@ def policy_for(wallet: str, policies: Sequence[PolicyShown]) -> PolicyShown | No
 
 
 def active_policy(datadir: DataDir, wallet: str) -> PolicyShown:
-    """Return the policy that covers a wallet, or else any active policy. Raise StateError if there is none."""
+    """Return the node's active policy for `wallet`.
+
+    If the wallet has no policy and there is no default policy, return another wallet's. Raise StateError if the
+    node has no policy at all.
+    """
     node = Node(datadir)
     policies = node.policies() if node.is_running() else _stored_policies(datadir)
     if not policies:
@@ -130,7 +134,7 @@ def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, prog
 
 
 def change_waits(change: ChangeShown) -> Waiting:
-    """Return the error that lists what a pending policy change still needs, such as other owners' consents."""
+    """Return a Waiting error that tells the user why a policy change is not active yet, such as missing consents."""
     short_id = change.id[:16]
     missing = "; ".join(change.missing or ())
     text = f"the new policy is looser, so it waits as change {short_id}; still missing: {missing}"
@@ -221,10 +225,10 @@ def _stored_wallet_id(party: Party, name: str) -> bytes:
 
 
 def _stored_profiles(party: Party, wallet_id: bytes, progress: Progress) -> Profiles:
-    """Load the policy that a stopped node has stored for `wallet_id`.
+    """Load a stopped node's stored policy for `wallet_id`, for comparison with a new profile.
 
-    If that policy is invalid, report this and load none. The node could not start with an invalid policy, so the owner
-    must be able to replace it with any profile, even a looser one.
+    If the stored policy is invalid, warn and return an empty set, so that any new profile is accepted. The
+    owner needs this to fix a node that cannot start.
     """
     profiles = profiles_of(party.datadir.network)
     record = active_policies(party).get(wallet_id)

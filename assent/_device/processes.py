@@ -37,10 +37,12 @@ class DeviceExit(Struct, frozen=True):
 def run_device(
     datadir: DataDir, read_passphrase: Callable[[], bytes], on_ready: Callable[[list[str]], None]
 ) -> DeviceExit:
-    """Run the device's processes until SIGTERM or SIGINT arrives or one of them exits, then stop them all.
+    """Run this device's node, and its coordinator and phone service if it has them, as child processes.
 
-    `on_ready` receives their roles once all are ready. Call this in the main thread: it leaves SIGTERM, SIGINT and
-    SIGCHLD blocked.
+    All are stopped when SIGTERM or SIGINT arrives, or when any child exits. `on_ready` is called with the
+    children's roles once all are ready.
+
+    Call this in the main thread. It leaves SIGTERM, SIGINT and SIGCHLD blocked.
     """
     parties = _parties(datadir)
     children = _start(parties, read_passphrase())

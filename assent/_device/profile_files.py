@@ -24,11 +24,15 @@ __all__ = ["first_policy", "profile_of", "profiles_of", "read_profile_files", "w
 def read_profile_files(
     file: Path, base: Path | None, network: str | None, *, shared_base: bool = False
 ) -> Texts:
-    """Read a profile file, and check that it is valid and is for `network` (None: any network).
+    """Read and validate a profile, together with its base (parent) profile if it has `extends: NAME`.
 
-    If the profile has `extends: NAME`, its parent is read from `base`, or else from NAME.yaml in the same
-    directory. Giving `base` for a profile without `extends` is an error, unless `shared_base` is set. An
-    invalid profile raises ConfigError, which names the file, line and key.
+    Args:
+        base: the parent's file. The default is NAME.yaml in the directory of `file`.
+        network: the network that the profile must be for, or None for any.
+        shared_base: ignore `base` if the profile has no parent, instead of raising UsageError.
+
+    Raises:
+        ConfigError: the profile is invalid. The message names the file, line and key.
     """
     text, payees = _read(file)
     name = _extended_name(text, file)
@@ -57,9 +61,9 @@ def profile_of(texts: Texts, file: str = "profile") -> Profile:
 
 
 def _read(file: Path) -> tuple[str, PayeeLists]:
-    """Read a profile and the payee files that it refers to. Return the profile's text and the payee lists.
+    """Return a profile's text, and the contents of the payee list files that it names.
 
-    Each payee file's hash is inserted into the returned text.
+    The hash of each of those files is inserted into the text, which ties the profile to their exact contents.
     """
     text = read_settings_text(file)
     try:
@@ -84,7 +88,7 @@ def _extended_name(text: str, file: Path) -> str | None:
 
 
 def profiles_of(network: str) -> Profiles:
-    """Return an empty set of policies for a node on this network."""
+    """Return an empty `Profiles`, the container in which a node on `network` keeps its policies."""
     return Profiles(profile_of_texts, network)
 
 

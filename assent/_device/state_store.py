@@ -33,7 +33,11 @@ _PROGRESS_INTERVAL_S = 3
 
 
 class StoreSummary(Struct, frozen=True):
-    """A state store's location (`kind` is `directory` or `vss`), its number of records, and its log's hash in hex."""
+    """The basic facts about a node's state store (remote encrypted copy of its records).
+
+    `kind` is `directory`, or `vss` for a storage server. `records` is the number of records, and `head` is the
+    hex hash of the newest.
+    """
 
     kind: str
     where: str
@@ -43,7 +47,11 @@ class StoreSummary(Struct, frozen=True):
 
 
 class StoreContents(StoreSummary, frozen=True):
-    """A state store's contents. `objects` counts this node's stored objects, and `foreign_objects` the rest."""
+    """What a node's state store (remote encrypted copy of its records) holds.
+
+    `objects` is the number of stored items that this node wrote, and `foreign_objects` the number written by
+    anything else.
+    """
 
     head_version: int
     batches: int
@@ -53,18 +61,22 @@ class StoreContents(StoreSummary, frozen=True):
 
 
 class StoreFinding(Struct, frozen=True):
-    """What is wrong with a state store: a stable code such as `store-stale`, and a message with advice."""
+    """A problem found in the remote copy of a node's records. `code` is fixed, such as `store-stale`; `text`
+    explains.
+    """
 
     code: str
     text: str
 
 
 class StoreCheck(StoreSummary, frozen=True):
-    """The result of verifying a state store, the encrypted copy of a node's record log.
+    """The result of verifying a node's state store (remote encrypted copy of its records).
 
-    `behind` is how many of the node's newest records are missing from the store. `compared_with` is `disk` if the store
-    was compared with the record log itself. A running node locks its log, so the store is then compared with the file
-    in which the node notes its last write to the store, and `compared_with` is `note`.
+    `behind` is the number of recent records that the store lacks.
+
+    `compared_with` is `disk` if the store was compared with the node's database. A running node locks its
+    database, so the value is then `note`: the store was compared with a file in which the node logs its last
+    upload.
     """
 
     good: bool
@@ -77,7 +89,7 @@ class StoreCheck(StoreSummary, frozen=True):
 
 
 def store_error(text: str) -> StateError:
-    """Return the error for a problem found in a state store. `text` is the message from `Finding.line`."""
+    """Return a StateError with the code `state-store-fault`, for a problem in the remote copy of a node's records."""
     return StateError(text, code="state-store-fault")
 
 
@@ -127,10 +139,11 @@ class NodeStore:
         )
 
     def check(self, progress: Progress) -> StoreCheck:
-        """Read and verify the whole state store, and compare it with the local record log.
+        """Verify every record in the state store (remote encrypted copy), and compare the store with the node's
+        database.
 
-        A running node has locked its log, so the store is then compared with the node's note of its last write
-        instead.
+        A running node locks its database. The store is then compared with the file in which the node logs its
+        last upload.
         """
         with self._connect() as store, _opened_if_stopped(self._datadir) as party:
             mark = self._marks.read()
@@ -144,10 +157,13 @@ class NodeStore:
         return result
 
     def renew(self, confirm: Callable[[int], bool], progress: Progress) -> StoreSummary:
-        """Overwrite the state store with the local record log, if `confirm(number of records)` returns True.
+        """Replace the contents of the state store (remote encrypted copy) with the node's local records.
 
-        Raises StateError if the node is running, if the local log was rolled back or has diverged from the
-        store, or if the store holds data that is not this node's. Raises Refused if `confirm` returned False.
+        `confirm` is called with the number of records, and must return True to proceed. Otherwise Refused is
+        raised.
+
+        Raises StateError if the node is running, if the local records are older than or conflict with the
+        store's, or if the store also holds data that this node did not write.
         """
         with opened(self._datadir, "node") as party, self._connect() as store:
             roster, height = party.need_roster(), party.store.height
@@ -182,7 +198,11 @@ class NodeStore:
         )
 
     def _check_renewable(self, store: StateStore, party: Party, progress: Progress) -> Inventory:
-        """List the store's objects. Raise StateError if overwriting could destroy newer or foreign records."""
+        """Check that the remote copy of the node's records is safe to overwrite, and return a list of what it
+        holds.
+
+        Raise StateError if the copy has newer records than the node, or data that this node did not write.
+        """
         finding = self._finding_at_start(store, party)
         fault = "" if finding is None else finding.line(self._where)
         if finding is not None and (finding.fatal or finding.code is Code.SWAPPED):

@@ -16,18 +16,22 @@ __all__ = ["UnlockedTerminal", "lock_terminals", "unlock_terminal"]
 
 
 class UnlockedTerminal(Struct, frozen=True):
-    """The result of `assent unlock`. Without a client on the device, `can_pay` is False: it can only approve."""
+    """The result of `assent unlock`, which lets a terminal act without the passphrase for `duration_s` seconds.
+
+    `can_pay` is False if this device has no client. The terminal can then approve payments, but not make them.
+    """
 
     duration_s: int
     can_pay: bool
 
 
 def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Signer]) -> UnlockedTerminal:
-    """Let the terminal on stdin act without the passphrase for `duration_s` seconds.
+    """Let commands in the current terminal skip the passphrase for `duration_s` seconds.
 
-    A random token is registered with the node and stored in a file for this terminal. `owner_signer` may ask
-    for the passphrase, so it is called only after the checks have passed. Raises UsageError if stdin is not a
-    terminal or the duration exceeds one hour.
+    They use a random token instead, which is registered with the node and saved in a file for this terminal.
+    `owner_signer` may prompt for the passphrase, so it is called only if the arguments are valid.
+
+    Raises UsageError if stdin is not a terminal, or if the duration is over one hour.
     """
     path = token_file(node.datadir)
     if path is None:

@@ -1,6 +1,7 @@
-"""The wallet service process that `assent run` starts for phones. It holds the client's key, but no key share.
+"""The background process that makes payments on behalf of phones. `assent run` starts it.
 
-Each payment is signed and broadcast in a subprocess of its own. Unfinished payments are retried every minute.
+It can request signatures as a client, but holds no key share. Each payment runs in its own subprocess, and
+unfinished payments are retried every minute.
 """
 
 from __future__ import annotations
@@ -47,9 +48,10 @@ def serve(
     payers: Collection[str] | None,
     on_ready: Callable[[], None],
 ) -> NoReturn:
-    """Answer the phone requests that the gateway forwards to the client's control socket, until interrupted.
+    """Answer phones' balance and payment requests until interrupted.
 
-    `payers` names the nodes that may pay; None allows all members of a wallet.
+    The coordinator forwards the requests to the client's control socket in `datadir`. `payers` lists the
+    phones, by node name, that may make payments. None allows every node of the wallet.
     """
     with opened(datadir, "client") as party:
         service = PhoneWalletService(progress, datadir, party.keys(seed), party.need_roster(), payers)

@@ -62,11 +62,12 @@ def open_wallet(
 
 @dataclass(slots=True)
 class PhoneWalletService:
-    """Answers phones' balance and payment requests.
+    """Answers phones' requests to show a wallet's balance or make a payment.
 
-    `payers` names the nodes that may pay; None allows all members of a wallet. Approvers may only view the
-    wallet: every signing request goes out under this client's name, so a policy could not stop an approver from
-    approving their own payment.
+    `payers` lists the phones, by node name, that may make payments. None allows every node of the wallet.
+
+    An approver's phone may only view the wallet. All payments are requested under this client's name, so if an
+    approver could pay, no policy could stop them from approving their own payment.
     """
 
     progress: Progress
@@ -128,7 +129,11 @@ def _holdings(wallet: SyncedWallet) -> Holdings:
 
 
 def _recent_history(wallet: SyncedWallet) -> tuple[Movement, ...]:
-    """Return the phones' payments of the last day that are not on the network yet, then the newest transactions."""
+    """Return the entries for the phone app's payment history.
+
+    Unsigned or failed payments that phones entered in the last day come first. The wallet's transactions
+    follow, newest first.
+    """
     notes, unsent = wallet.labels.of("tx") | lockup_notes(wallet), wallet.payments.unsent()
     entries = [
         Movement(

@@ -8,7 +8,10 @@ __all__ = ["ProviderReported", "ReceiptAwaited"]
 
 
 class ReceiptAwaited(Event, frozen=True):
-    """The swap's funding transaction is unconfirmed, and the provider pays the invoice only once it confirms."""
+    """Event: a Lightning payment is waiting for its on-chain transaction to confirm.
+
+    The swap provider pays the Lightning invoice only after that confirmation.
+    """
 
     swap_id: str
 

@@ -42,17 +42,19 @@ def sync_swaps(wallet: SyncedWallet) -> list[StoredSwap]:
 
 
 def lockup_notes(wallet: SyncedWallet) -> dict[str, str]:
-    """Return a short status text for each funded swap, by funding txid, to show in the phone app's history."""
+    """Return a status line for each Lightning payment in the phone app's history, keyed by its on-chain txid."""
     swaps, offers = wallet.swaps, sync_swaps(wallet)
     refresh_reports(wallet, [offer for offer in offers if swaps.coins(offer)], max_age_s=POLL_S)
     return {coin.txid[::-1].hex(): summary(wallet, offer) for offer in offers for coin in swaps.coins(offer)}
 
 
 def check_payable(wallet: SyncedWallet, invoice: Invoice) -> None:
-    """Check that it is safe to fund a swap for a Lightning invoice.
+    """Raise an error unless it is safe to pay a swap provider for this Lightning invoice.
 
-    Raises Refused if a swap for the invoice was already funded, since the provider could claim both and pay
-    only once. Raises UsageError if the invoice has no amount or expires too soon.
+    Raises:
+        Refused: coins were already sent for this invoice. The provider could take both payments and pay
+            the invoice only once.
+        UsageError: the invoice has no amount, or expires within ten minutes.
     """
     for stored in wallet.swaps.of(invoice):
         offer = wallet.sync_swap(stored)
@@ -77,15 +79,19 @@ def check_payable(wallet: SyncedWallet, invoice: Invoice) -> None:
 
 
 def check_same_invoice(offer: StoredSwap, invoice: Invoice) -> None:
-    """Raise Refused if the swap belongs to a different invoice with the same payment hash."""
+    """Raise Refused unless the stored swap `offer` was made for exactly this Lightning invoice.
+
+    Swaps are looked up by payment hash, and two different invoices can have the same hash.
+    """
     if offer.swap.invoice != invoice:
         raise _hash_reused(offer)
 
 
 def offer_for(wallet: SyncedWallet, invoice: Invoice, provider: str) -> StoredSwap:
-    """Return a swap provider's verified offer for an invoice, reusing a stored offer that is still usable.
+    """Get, verify and store a swap provider's offer to pay a Lightning invoice in exchange for on-chain coins.
 
-    A new offer is stored. If `provider` is empty, the provider that was used last is asked.
+    `provider` is the provider's URL, or "" for the provider used last. A stored offer is reused if it is still
+    valid.
     """
     check_payable(wallet, invoice)
     wallet.online()

@@ -47,7 +47,7 @@ class InvoicePayment:
 
     @property
     def payment_key(self) -> str:
-        """The string that identifies this payment in the wallet's database, so that a retry does not pay twice."""
+        """The database key of this payment. A retry uses it to find the earlier attempt instead of paying twice."""
         return invoice_key(self.invoice)
 
     def draft(self, wallet: SyncedWallet) -> Draft:
@@ -68,10 +68,13 @@ def preview_invoice(client: ClientSession, wallet: SyncedWallet, order: InvoiceP
 def pay_invoice(
     client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wait_s: float
 ) -> SwapInfo:
-    """Pay an invoice, or resume its swap, and wait up to `wait_s` for the preimage that proves the payment.
+    """Pay a Lightning invoice by sending on-chain coins to a swap provider. Calling again resumes the payment.
 
-    Raises Waiting if the swap is funded but no preimage has appeared yet, and PeerError if the provider never
-    paid and the coins are being refunded.
+    Wait up to `wait_s` seconds for the invoice's preimage, which proves that the provider paid.
+
+    Raises:
+        Waiting: the coins were sent, but the preimage has not appeared yet.
+        PeerError: the provider never paid, and the coins are being refunded.
     """
     _prepare(client, wallet)
     deadline, swaps = time.monotonic() + wait_s, wallet.swaps
@@ -107,9 +110,10 @@ def _fund(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wa
 def _await_receipt(
     client: ClientSession, wallet: SyncedWallet, offer: StoredSwap, fee: Fee, deadline: float
 ) -> StoredSwap:
-    """Sync until the provider's claim on the chain reveals the preimage, which proves that the invoice is paid.
+    """Wait for proof that the swap provider paid the Lightning invoice, and return the updated swap.
 
-    The status that the provider reports is shown to the user, but is not trusted to end the wait.
+    The proof is the invoice's preimage, which the provider reveals on chain when it claims the coins. The
+    provider's own status reports are displayed, but never accepted as proof.
     """
     if wallet.swaps.state(offer) is SwapState.OFFERED:
         client.progress(ReceiptAwaited(offer.id))

@@ -1,4 +1,7 @@
-"""Refund a swap: the nodes sign its refund leaf, which pays to the wallet's own change address."""
+"""Take back the coins of a Lightning swap that the provider never claimed.
+
+The nodes sign a transaction that spends the swap's timeout script path to a change address of the wallet.
+"""
 
 from __future__ import annotations
 
@@ -43,12 +46,12 @@ def refund_swap(
     fee: Fee,
     wait_s: float,
 ) -> Refund:
-    """Refund the coins of a swap that the provider did not claim.
+    """Return the coins of a Lightning swap to the wallet, after the provider failed to claim them.
 
-    `lockups` are the transactions that funded the swap; if it is empty, they are looked up on the chain. If `fee` has
-    an explicit rate, a new refund transaction is built to replace any earlier one.
+    `lockups` are the transactions that paid into the swap. Pass an empty list to look them up on the chain. An
+    explicit rate in `fee` builds a new refund transaction, which replaces any earlier refund.
 
-    Raises Waiting if the swap's timeout has not passed.
+    Raises Waiting if the swap has not timed out yet.
     """
     offer = wallet.sync_swap(wallet.swaps.named(swap_id))
     coins, height = _refundable(wallet, offer, lockups), offer.swap.timeout
@@ -72,9 +75,10 @@ def refund_coins(
     fee: Fee,
     wait_s: float,
 ) -> SignedTransaction:
-    """Have a refund of the `locked` coins signed, and broadcast it if the backend is reachable.
+    """Have the nodes sign a transaction that returns a swap's `locked` coins to the wallet.
 
-    The wallet does not count the refund until it confirms, because the provider can still claim the coins.
+    The transaction is broadcast if the chain backend is reachable. It is not added to the balance until it
+    confirms, because until then the swap provider can still claim the coins.
     """
     psbt = _refund_psbt(client, wallet, offer, locked, fee)
     subject = read_payment(client, wallet, psbt, "")
@@ -93,7 +97,10 @@ def refund_coins(
 def _refund_psbt(
     client: ClientSession, wallet: SyncedWallet, offer: StoredSwap, locked: Mapping[OutPoint, int], fee: Fee
 ) -> bytes:
-    """Return the stored refund if it spends the same coins, and otherwise build and store a new one."""
+    """Return a PSBT that refunds a swap's `locked` coins.
+
+    The stored PSBT is reused if it spends the same coins. Otherwise a new PSBT is built and stored.
+    """
     coins = dict(sorted(locked.items(), key=lambda coin: -coin[1])[:MOST_SWAPS])
     if offer.refund:
         inputs = read_payment(client, wallet, offer.refund, "").spend.inputs

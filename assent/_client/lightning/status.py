@@ -28,9 +28,9 @@ def connector_of(wallet: SyncedWallet) -> Connector:
 
 
 def refresh_reports(wallet: SyncedWallet, swaps: Sequence[StoredSwap], *, max_age_s: int = 0) -> None:
-    """Ask the providers about the open swaps among `swaps`, and store each answer or failure.
+    """Ask each swap's provider for the swap's current status, and store the reply or the error.
 
-    A swap that was asked about within the last `max_age_s` seconds is skipped.
+    Finished swaps are skipped, and so are swaps that were queried in the last `max_age_s` seconds.
     """
     now_s = int(time.time())
     due: dict[str, list[tuple[StoredSwap, Report]]] = {}
@@ -83,7 +83,11 @@ def provider_status(wallet: SyncedWallet, offer: StoredSwap) -> str:
 
 
 def next_step(wallet: SyncedWallet, offer: StoredSwap) -> str:
-    """Return advice on an open swap: when to refund it, or how to get a missing preimage. Uses only chain data."""
+    """Return advice for the user on an unfinished Lightning swap, based only on chain data.
+
+    Normally it says when the coins can be refunded. If the provider has claimed the coins, it says how to
+    obtain the proof of payment (the preimage).
+    """
     if wallet.swaps.claims_without_receipt(offer):
         return (
             "the provider claimed the coins, which is only possible with the preimage: do not pay again. "
@@ -106,7 +110,10 @@ def _duration(blocks: int) -> str:
 
 
 def summary(wallet: SyncedWallet, offer: StoredSwap) -> str:
-    """Describe a swap for the phone app's history. The app cuts at 400 characters, so the provider's text is last."""
+    """Return a Lightning swap's status as text for the phone app's history.
+
+    The app shows only 400 characters, so any text from the swap provider comes last.
+    """
     state, report = wallet.swaps.state(offer), wallet.swaps.report(offer)
     if state is SwapState.PAID:
         return "The invoice is paid."

@@ -20,10 +20,11 @@ __all__ = ["SwapDetails", "SwapInfo", "get_offer", "list_swaps", "record_claim",
 
 
 class SwapDetails(Struct, frozen=True):
-    """The terms and progress of a swap. The provider's status fields are unverified.
+    """The details of a submarine swap, in which a provider pays a Lightning invoice in exchange for on-chain
+    coins.
 
-    `lock_sats` is the amount that must be sent to the swap's address, and `locked_sats` is that address's
-    balance.
+    `lock_sats` is the amount to send to `address`, and `locked_sats` is the amount there now. The provider's
+    status and failure reason are its own claims, and are not verified.
     """
 
     provider: str

@@ -37,7 +37,7 @@ State = Literal["signed", "refused", "answered", "done"]
 
 
 class NodeNotice(Event, frozen=True):
-    """The node logged a notice while it processed the bundle."""
+    """Event: the air-gapped node logged `text` while it was processing the messages from an online device."""
 
     text: str
 
@@ -47,10 +47,10 @@ class NodeNotice(Event, frozen=True):
 
 
 class PoolChanged(Event, frozen=True):
-    """A pool of pre-generated nonces was created or used.
+    """Event: an air-gapped signer created or used its pool of pre-generated signing nonces.
 
-    `words` is a two-word code of the pool's state. The owner writes it on paper, to detect a later rollback of
-    the pool.
+    `words` is a two-word checksum of the pool's new state, which the owner writes on paper. Different words
+    later reveal that an old copy of the pool was restored.
     """
 
     level: ClassVar[Level] = Level.WARNING
@@ -82,15 +82,17 @@ class WalletReady(Event, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class BundleResult:
-    """The outcome of processing one bundle.
+    """What an air-gapped signer did with one bundle (file of messages from an online device).
 
     Attributes:
-        state: `signed` or `refused` for a payment, `answered` for any other answer, `done` if there is no answer.
-        answer: the message to carry back to an online device.
+        state: `signed` or `refused` for a payment, `answered` for any other reply, or `done` if no reply
+            is needed.
+        answer: the reply to carry back to an online device.
         signer: this device's name in the roster.
-        request_id: the bundle's signing request, or `NO_ID`.
-        quorums: the number of quorums for which this device signed.
-        first_addresses: the first address of each wallet that the bundle completed, by name.
+        request_id: the id of the signing request in the bundle, or `NO_ID`.
+        quorums: for how many different sets of co-signing nodes this device made a signature.
+        first_addresses: the first address of each wallet whose creation has just finished, by wallet
+            name.
     """
 
     state: State
@@ -102,7 +104,10 @@ class BundleResult:
 
 
 def policy_proposal(texts: Texts, file: str) -> PolicyProposed:
-    """Wrap a profile as a proposed policy change. Raise ConfigError if an air-gapped signer cannot enforce it."""
+    """Turn the profile `texts` into a request to change an air-gapped signer's policy.
+
+    Raise ConfigError, naming `file`, if the profile has a rule that cannot be enforced offline.
+    """
     for remark in offline(profile_of(texts, file)):
         raise ConfigError(
             f"{file}:{remark.line}: {remark.path} {remark.text}; {remark.mend}", code="policy-not-offline"
@@ -118,10 +123,13 @@ def answer_bundle(
     owner_for: Callable[[AirGappedSigner, Container[bytes]], Owner],
     progress: Progress,
 ) -> BundleResult:
-    """Verify a bundle from an online device, then unlock the air-gapped signer and produce its answer.
+    """On an air-gapped signer, process a bundle (file of messages from an online device) and return the
+    outcome.
 
-    `owner_for` builds the object that prompts the owner. Its arguments are the signer and the digests of the
-    charters that the owner already approved during pairing.
+    The bundle is verified before `unlock` decrypts the seed.
+
+    `owner_for(signer, approved)` must return the object that prompts the owner. `approved` holds the hashes of
+    the charters that the owner approved during set-up, and need not be asked about again.
     """
     with opened(datadir, "node") as party:
         verified = VerifiedBundle.read(bundle, party.need_roster(), party.part.identity)
@@ -142,9 +150,9 @@ def answer_bundle(
 
 
 def _paired_charters(party: Party) -> frozenset[bytes]:
-    """Return the digests of the charters that need no second prompt, because the owner approved the wallet in pairing.
+    """Return the hashes of the charters that the owner already approved while setting up this device.
 
-    These are the approved charter itself, and the variants of it that are proposed if key generation must be retried.
+    A failed key generation is retried with a slightly different charter, so those variants are included.
     """
     pairing = load_progress(party.datadir, "node", PairingProgress)
     if pairing is None or pairing.agreed is None or not pairing.accepted:
@@ -161,7 +169,10 @@ def _report_changes(run: OfflineRun, progress: Progress) -> None:
 
 
 def _finish_pairing(datadir: DataDir, wallets: Iterable[Wallet], progress: Progress) -> dict[str, str]:
-    """Return the first address of each complete wallet. If any wallet is complete, delete the pairing state."""
+    """Announce the wallets that can now receive funds, and return the first address of each by wallet name.
+
+    If there is such a wallet, this device's set-up is over, so its set-up progress files are deleted.
+    """
     complete = [wallet for wallet in wallets if wallet.may_receive]
     addresses = {wallet.charter.name: wallet.public.address(WalletPath(RECEIVE, 0)) for wallet in complete}
     for name, address in addresses.items():

@@ -1,6 +1,7 @@
-"""The details of a payment that the owner of an air-gapped signer must type before it signs.
+"""Make an air-gapped signer's owner retype a payment's amount and address before signing.
 
-The owner copies them from the invoice, not from the screen, so a payment that an online device altered does not match.
+The owner copies these from the payee's invoice. If a compromised online device changed the payment, they will
+not match.
 """
 
 from __future__ import annotations
@@ -24,9 +25,10 @@ _MIN_SUFFIX = 6
 
 @dataclass(frozen=True, slots=True)
 class AmountCheck:
-    """An amount that the owner must type to approve a transaction.
+    """A check that makes an air-gapped signer's owner type a transaction's amount before signing.
 
-    `payments` is the number of payees, and `sats` is the total sent to them. If there are no payees, `sats` is the fee.
+    `sats` is the expected amount: the total paid to others, or the fee if nobody else is paid. `payments` is
+    the number of payees.
     """
 
     sats: int
@@ -40,9 +42,10 @@ class AmountCheck:
 
 @dataclass(frozen=True, slots=True)
 class AddressCheck:
-    """A payee's address, whose ending the owner must type to approve.
+    """A check that makes an air-gapped signer's owner type the end of a payee's address before signing.
 
-    `sats` is the amount that tells the owner which payment of a batch is meant, and None for a single payment.
+    If there are several payees, `sats` is this payee's amount, shown to say which address to type. Otherwise it
+    is None.
     """
 
     address: str
@@ -56,7 +59,7 @@ class AddressCheck:
 
 @dataclass(frozen=True, slots=True)
 class NumberCheck:
-    """The request's six-digit number, which `assent offline export` printed and the owner must type to approve."""
+    """A check that makes an air-gapped signer's owner type the six digits that `assent offline export` printed."""
 
     number: str
 

@@ -37,7 +37,10 @@ class WalletAddress:
 
 @dataclass(frozen=True, slots=True)
 class PoolStatus:
-    """How many of an air-gapped signer's pre-generated nonces are unused. `summary` is the text to display."""
+    """The state of an air-gapped signer's pre-generated signing nonces: `left` of `size` are unused.
+
+    `summary` is the same information as text for the user.
+    """
 
     left: int
     size: int
@@ -46,7 +49,7 @@ class PoolStatus:
 
 @dataclass(frozen=True, slots=True)
 class WalletStatus:
-    """A wallet's key generation stage, and its nonce pool if it has one."""
+    """One wallet on an air-gapped signer: how far its creation has got, and any pre-generated nonces left."""
 
     name: str
     stage: Stage
@@ -55,7 +58,7 @@ class WalletStatus:
 
 @dataclass(frozen=True, slots=True)
 class SignerStatus:
-    """The signer's wallets, and the ids of its own policy changes that are not active yet."""
+    """An air-gapped signer's status: its wallets, and the ids of changes to its policy that are still pending."""
 
     wallets: tuple[WalletStatus, ...]
     pending_changes: tuple[bytes, ...]
@@ -63,7 +66,7 @@ class SignerStatus:
 
 @dataclass(frozen=True, slots=True)
 class AirGappedSigner:
-    """A node without a network, loaded from its unlocked data directory."""
+    """A signing node that is never connected to a network, opened with its keys unlocked."""
 
     party: Party
     premises: RunContext
@@ -98,17 +101,21 @@ class AirGappedSigner:
         return plan.charter.name
 
     def store_backup(self, plan: WalletProposal) -> tuple[Path, bytes]:
-        """Write a new wallet's backup into the data directory.
+        """Save the backup of a newly generated wallet in the data directory, and read it back as a check.
 
-        Return the file's path and an acknowledgement value read back from the file. The node takes that value as proof
-        that an intact backup exists.
+        Return the file's path and a value derived from the file's content. Passing that value to the node
+        proves that an intact backup exists.
         """
         file = self.party.datadir.backup_dir / f"{plan.charter.name}.json"
         self._write_backup(plan, file, replace=True)
         return file, read_backup_file(file)[1].acknowledgement
 
     def status(self) -> SignerStatus:
-        """Return the signer's status. As a side effect, destroy any nonce pool that a disk restore has rolled back."""
+        """Return the signer's wallets and pending policy changes.
+
+        This also destroys any pre-generated nonces that were restored from an old copy of the disk, since they
+        may have been used.
+        """
         node, pools = (
             self.premises.node,
             Pools(self.premises.vault, self.premises.drawer, self.premises.chain),

@@ -1,8 +1,11 @@
-"""Run the pairing protocol on an air-gapped signer, one bundle of messages at a time.
+"""Pair an air-gapped signer with the other devices of a new wallet, using files that are carried back and
+forth.
 
-In pairing, each device commits to 32 random bytes (its opening) and reveals them once it has the plan: the
-proposed roster, charter and policies. An air-gapped signer may be switched off between bundles. So, unlike a
-networked device, it stores its opening, encrypted, and reveals it only for the first plan that it receives.
+Each device commits to 32 secret random bytes, called its opening. It reveals them only after receiving the plan
+(the proposed roster, charter and policies).
+
+An air-gapped signer may be switched off between files, so it must store its opening, encrypted. It reveals the
+opening only for the first plan that it receives.
 """
 
 from __future__ import annotations
@@ -46,9 +49,10 @@ class PairingAnswer:
 
 
 class _StoredOpening(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The encrypted random value (opening) that this device committed to in a pairing.
+    """The secret random value that an air-gapped signer committed to during pairing, as stored on disk.
 
-    `heard` is the server's reply with the pairing plan. The value must never be revealed for a different plan.
+    `sealed` is the encrypted value, and `meeting` is the pairing's id. `heard` is the server's message with the
+    proposed roster, charter and policies. The value must never be revealed for any other proposal.
     """
 
     meeting: Bytes32
@@ -155,7 +159,7 @@ class _RoundTrip:
                     raise error
 
     def _restore(self) -> Pairing:
-        """Rebuild the pairing state machine from the stored random value, pairing plan and owner's approval."""
+        """Rebuild this signer's pairing state machine from what the previous runs saved on disk."""
         stored = self._opening
         opening = self._vault.unseal(stored.meeting, stored.sealed)
         participant = Participant(stored.meeting, self._device.me, profile_of_text, opening)
@@ -188,10 +192,12 @@ class _RoundTrip:
         return stored
 
     def _pin_plan(self) -> None:
-        """Store the proposed roster, charter and policies (the plan), so that the server cannot change them later.
+        """Save the first roster, charter and policies that the pairing server proposes, so that it cannot
+        change them.
 
-        This must happen before the device reveals its random value, which goes into the confirmation codes. A server
-        that knew the value could otherwise try different plans until the codes match.
+        Call this before revealing this device's random value. The confirmation codes that owners compare depend
+        on that value. A malicious server that knew it could try out proposals until different proposals gave
+        matching codes.
         """
         self._opening = replace(self._opening, heard=self._bundle.heard)
         write_private(self._file, encode(self._opening))

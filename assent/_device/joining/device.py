@@ -1,9 +1,8 @@
-"""A device that is being set up: its data directories, and what it stores once all owners have approved.
+"""Create the data directories of a device that is being set up, and store the roster that its owner approved.
 
-The device that runs `assent start` holds three parties, each in an ordinary data directory: a node and, in
-subdirectories, a coordinator and a client. The coordinator's and client's seeds derive one-way from the node's.
-So one seed phrase restores all three, and the coordinator, which unauthenticated peers can reach, never has the
-node's seed.
+The device that runs `assent start` is a node, a coordinator and a client at once. Each has its own data
+directory and seed. The coordinator's and the client's seeds are derived one-way from the node's seed, so one
+seed phrase restores all three. The coordinator is exposed to the network, and never holds the node's seed.
 """
 
 from __future__ import annotations
@@ -39,7 +38,10 @@ def name_beside(name: str, role: str) -> str:
 
 
 def clear_half_made(datadir: DataDir) -> None:
-    """Remove the files of a data directory whose creation was interrupted before its seed was written or shown."""
+    """Delete the files left behind when the creation of a data directory was interrupted.
+
+    Use this only if the directory's seed was never saved or shown to the owner.
+    """
     leftovers = (
         datadir.config_file,
         public_file(datadir),
@@ -51,10 +53,10 @@ def clear_half_made(datadir: DataDir) -> None:
 
 
 def anchor_path(datadir: DataDir) -> Path:
-    """Return the path of a new node's anchor file, which lets it detect a rollback without its peers.
+    """Return the default path of a node's anchor file, which detects restored old copies of the data directory.
 
-    The file is next to the data directory. On another disk it would also detect a rollback of the whole data
-    disk, so `assent doctor` later recommends moving it.
+    The path is next to the data directory, so the file cannot detect that the whole disk was restored. `assent
+    doctor` therefore recommends moving it to another disk.
     """
     return datadir.root / f"{datadir.network}.anchor"
 
@@ -69,9 +71,9 @@ def _check_same_roster(party: Party, read: CheckedPlan) -> None:
 
 @dataclass(slots=True)
 class Device:
-    """A device that is being set up, with its passphrase and the decrypted seed of its node or approver.
+    """A device that `assent start` or `assent join` is setting up as a node or as an approver.
 
-    The seed stays in memory until the set-up ends.
+    It holds the passphrase and the decrypted seed, which stay in memory until the set-up ends.
     """
 
     datadir: DataDir
@@ -133,14 +135,18 @@ class Device:
         return read_file(public_file(self.datadir_of(role)))
 
     def settle(self, change: Callable[[Config], Config], *roles: str) -> None:
-        """Rewrite this device's config.yaml with `change`, and likewise that of each of `roles`, such as `client`."""
+        """Apply the function `change` to this device's main config.yaml.
+
+        `roles` names further data directories on this device to change in the same way, such as `client`.
+        """
         for datadir in (self.datadir, *map(self.datadir_of, roles)):
             write_private(datadir.config_file, write_config(change(read_config(datadir))))
 
     def moved(self, endpoint: str, read: CheckedPlan, *roles: str) -> None:
-        """Save `endpoint` as the coordinator's address, if it differs from the address in the roster.
+        """Make this device reach the coordinator at `endpoint` instead of at the address in the roster.
 
-        It is written to this device's config.yaml, and to that of each of `roles`, such as `client`.
+        The override is saved in the main config.yaml, and in that of each extra role in `roles`, such as
+        `client`. Nothing is saved if the two addresses are equal.
         """
         entry = read.roster.coordinators[0]
         if entry.endpoint != endpoint:
@@ -153,10 +159,10 @@ class Device:
         write_private(datadir.config_file, write_config(config))
 
     def accept(self, read: CheckedPlan) -> None:
-        """Store the approved roster in each of this device's data directories, and the policy in the node's.
+        """Save the outcome of an approved pairing: the roster in each data directory here, and the node's
+        policy.
 
-        The node's directory is written last, so once it has the roster, the coordinator's and client's have it
-        too.
+        The node's directory is written last. So if the node has the roster, this step is known to be complete.
         """
         roles = [role for role in COMPANION_ROLES if self.datadir_of(role).config_file.exists()]
         for role in (*roles, self.role):

@@ -56,7 +56,10 @@ def look(invitation: Invitation, socks: str = "") -> ServerReply:
 
 
 def begin_pairing(device: Device, progress: Progress, setup: PairingSetup | None = None) -> Pairing:
-    """Return a pairing state machine that resumes from `progress`, with new randomness for the confirmation codes."""
+    """Create this device's pairing state machine, resuming from the saved `progress`.
+
+    It gets a fresh random value, from which the confirmation codes that owners compare are derived.
+    """
     return Pairing.begin(device.me, progress, os.urandom(32), profile_of_text, setup)
 
 
@@ -88,12 +91,13 @@ class Driver:
     """Called when the server does not reply. Under `assent start`, it raises if the server's process has exited."""
 
     def run(self, pairing: Pairing) -> Done:
-        """Run a pairing until the plan that all owners approved is stored on this device.
+        """Pair this device, and return once it has stored the roster, charter and policies that all owners
+        approved.
 
         Raises:
-            Refused: an owner rejected the plan, or the server does not admit this device.
-            PeerError: the server has never replied, or its reply is unreadable.
-            Misbehaviour: the server's replies are invalid or inconsistent.
+            Refused: an owner rejected the proposal, or the pairing server does not admit this device.
+            PeerError: the pairing server never replied, or its reply is unreadable.
+            Misbehaviour: the pairing server's replies are invalid or contradict each other.
         """
         is_admitted, pause_s = False, 0.0
         while True:

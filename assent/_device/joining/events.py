@@ -10,7 +10,7 @@ from cluster.joining.keygen import Awaited
 
 
 class InvitedBy(Event, frozen=True):
-    """The pairing server answered the invitation. `host` is the inviting device's name, or "" if not yet known."""
+    """Event: the invitation is valid. `host` names the device that ran `assent start`, or is "" if unknown."""
 
     host: str
     network: str
@@ -71,9 +71,10 @@ class FirstDeviceSilent(Event, frozen=True):
 
 
 class RepeatedAttempts(Event, frozen=True):
-    """Several pairing attempts showed confirmation codes but were never approved.
+    """Event: warns that pairing has restarted `count` times after reaching the comparison of confirmation
+    codes.
 
-    An attacker in the middle may be restarting the pairing until the codes match by chance.
+    A man in the middle may be forcing restarts, in the hope that the codes will match by chance.
     """
 
     level: ClassVar[Level] = Level.WARNING
@@ -103,7 +104,7 @@ class GeneratingKey(Event, frozen=True):
 
 
 class AwaitingKeygen(Event, frozen=True):
-    """This node entered a new phase of key generation."""
+    """Event: key generation has moved on, and this node is now waiting for the step `awaited`."""
 
     level: ClassVar[Level] = Level.DETAIL
     awaited: Awaited
@@ -120,7 +121,7 @@ class AwaitingProposal(Event, frozen=True):
 
 
 class OwnCode(Event, frozen=True):
-    """An air-gapped signer's confirmation code, repeated for the owners who still have to type it."""
+    """Event: shows an air-gapped signer's confirmation code again, because other owners have yet to type it."""
 
     words: tuple[str, ...]
 
@@ -129,7 +130,7 @@ class OwnCode(Event, frozen=True):
 
 
 class RoundTripDone(Event, frozen=True):
-    """An air-gapped signer completed one of the four round trips of a pairing."""
+    """Event: an air-gapped signer has finished step `number` of the four file exchanges that pairing takes."""
 
     number: int
 

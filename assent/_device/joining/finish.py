@@ -60,10 +60,10 @@ class PairedWallet:
 
 
 def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, proposes: bool) -> PairedWallet:
-    """Start this device's node, join key generation, and return the wallet once all backups are confirmed.
+    """Create the wallet after pairing: start this device's node, generate the key, and return the wallet.
 
-    `proposes` is True on the device that runs `assent start`, whose client proposes the wallet. Raises Waiting
-    if the other devices take too long.
+    This returns only once every node has confirmed a backup. Set `proposes` on the device that runs `assent
+    start`, which must ask the nodes to begin. Raises Waiting if the other devices take too long.
     """
     if not Node(device.datadir).is_running():
         report(StartingProcesses())
@@ -113,7 +113,10 @@ def _propose(device: Device, plan: CheckedPlan, report: Progress) -> None:
 
 
 def _follow_keygen(device: Device, plan: CheckedPlan, report: Progress) -> PairedWallet:
-    """Carry out the steps of the key generation state machine through the node's control socket."""
+    """Ask the nodes to generate the wallet's key, using the client on this device.
+
+    An unfinished key generation is resumed, and a failed key generation is retried.
+    """
     node, keygen = Node(device.datadir), Keygen(plan)
     backup = device.datadir.backup_dir / f"{keygen.wallet_name}.json"
     while True:
@@ -142,6 +145,6 @@ def _view(node: Node, keygen: Keygen) -> NodeView:
 
 
 def _store_backup(node: Node, keygen: Keygen, file: Path) -> Wallet:
-    """Write the wallet's backup to `file`, and return the wallet as read back from it."""
+    """Save the new wallet's backup in `file`, then read the file back and return the verified wallet."""
     write_private(file, node.backup(keygen.wallet_name).file.encode())
     return keygen.check_backup(read_backup_file(file)[1])

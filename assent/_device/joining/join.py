@@ -34,7 +34,11 @@ SUGGESTED_NAMES = ("phone", "offline", "laptop", "office", "spare")
 
 @dataclass(frozen=True, slots=True)
 class JoinOptions:
-    """The arguments of `assent join`. If `invitation` is empty, an interrupted run's is used or the user is asked."""
+    """The arguments of `assent join`.
+
+    If `invitation` is empty, the invitation saved by an interrupted run is used. Failing that, the user is
+    prompted.
+    """
 
     root: Path | None = None
     network: str | None = None

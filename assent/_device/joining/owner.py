@@ -41,7 +41,7 @@ class Invite:
 
 @dataclass(frozen=True, slots=True)
 class PlanReview:
-    """Everything that an owner must see before approving a pairing plan (roster, charter and policies)."""
+    """The proposed roster, charter and policies of a new wallet, arranged for a device's owner to review."""
 
     comparison: Compare
     built_in: Mapping[str, str]
@@ -83,7 +83,10 @@ class Owner(Protocol):
 
 
 def compare_codes(pairing: Pairing, comparison: Compare, owner: Owner) -> None:
-    """Have the owner review the pairing plan, then approve it by typing the other devices' codes, or reject it."""
+    """Show the owner the proposed wallet, and ask for the confirmation code on each other device's screen.
+
+    Typing every code correctly approves the pairing. The owner may reject it at any prompt.
+    """
     if not owner.review_plan(_review(comparison)):
         pairing.reject()
     for name in comparison.asked:

@@ -42,10 +42,10 @@ def setup_datadir(root: Path | None, network: str) -> DataDir:
 
 @contextmanager
 def setup_lock(datadir: DataDir, command: str) -> Iterator[None]:
-    """Lock a data directory for `assent start` or `assent join`, so that no other set-up overwrites its files.
+    """Lock a data directory while it is being set up, so that two set-ups cannot overwrite each other's files.
 
-    `command` is "start" or "join". Raises StateError if a set-up is already running in the directory, or if the
-    other of the two commands was interrupted there.
+    `command` is "start" for `assent start`, or "join" for `assent join`. Raises StateError if the directory is
+    already locked, or if it holds an interrupted set-up by the other command.
     """
     created = [directory for directory in (datadir.path, datadir.root) if not directory.exists()]
     try:

@@ -22,7 +22,10 @@ FILES = {"node": "joining", "person": "joining", "coordinator": "table"}
 
 
 class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The saved state of `assent start`: its invitation, the wallet and devices wanted, and the server's state."""
+    """What `assent start` saves so that it can resume after an interruption.
+
+    This is the invitation, the requested wallet and number of devices, and the pairing server's state (`kept`).
+    """
 
     version: int
     invitation: str
@@ -39,12 +42,12 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def wish(self) -> RequestedWallet:
-        """The wallet that the owner requested."""
+        """The wallet settings given to `assent start`: set-up type, name, threshold and air-gapped signers."""
         return RequestedWallet(self.set_up, self.wallet, self.threshold, self.offline)
 
     @property
     def all_know(self) -> bool:
-        """True once every device has stored the approved roster and policies, so the pairing server can stop."""
+        """True if pairing is finished, meaning that every device has stored the approved roster and policies."""
         return self.kept is not None and all(device.kept for device in self.kept.sitting)
 
 

@@ -1,4 +1,8 @@
-"""Relay pairing messages between the local pairing server of `assent start` and an air-gapped signer's bundles."""
+"""The online half of pairing an air-gapped signer.
+
+Export the messages of the pairing server, which `assent start` runs here, as files for the signer. Pass the
+signer's answers back to that server.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,10 @@ class PairingBundle:
 
 @dataclass(frozen=True, slots=True)
 class SignerPaired:
-    """The signer with this identity key has finished pairing, and its next bundle is for key generation."""
+    """The result when an air-gapped signer has finished pairing, and is ready for key generation.
+
+    `identity` is the signer's public identity key.
+    """
 
     identity: bytes
 
@@ -56,10 +63,10 @@ def is_pairing(datadir: DataDir) -> bool:
 
 
 def export_bundle(datadir: DataDir) -> PairingBundle:
-    """Return the pairing server's current state as a bundle to carry to the air-gapped signer.
+    """Return the next pairing file to carry to the air-gapped signer.
 
-    The server reveals the proposed roster, charter and policies only in reply to a participant's message. So this
-    function sends the signer's last message to the server again, if there is one, and bundles the reply.
+    The file holds a reply from the pairing server. The server sends the proposed roster, charter and policies
+    only to participants, so the signer's last message, if any, is resent to obtain that reply.
     """
     message = b""
     with suppress(ValueError, StateError):
@@ -70,7 +77,11 @@ def export_bundle(datadir: DataDir) -> PairingBundle:
 
 
 def import_answer(datadir: DataDir, message: bytes, report: Progress) -> PairingBundle | SignerPaired:
-    """Pass a signer's message to the server, and return its next bundle. Raise Waiting if others must act first."""
+    """Deliver an air-gapped signer's pairing `message` to the pairing server.
+
+    Return the next file to carry to the signer, or `SignerPaired` if pairing is finished. Raise Waiting if
+    other devices must act first.
+    """
     try:
         answer, part = read_device_message(message)
     except ValueError:
@@ -107,7 +118,10 @@ def import_answer(datadir: DataDir, message: bytes, report: Progress) -> Pairing
 
 
 def _awaited(answer: DeviceMessage, reply: ServerReply) -> str:
-    """Describe who must act before the server has news for the air-gapped signer. Return "" if there is news now."""
+    """Return what the pairing is waiting for, as text that follows "waiting for".
+
+    Return "" if the server's `reply` is ready to carry to the air-gapped signer.
+    """
     if reply.trouble:
         return "`assent start` to resume the pairing" if answer.kept else ""
     if not reply.plan:

@@ -52,9 +52,9 @@ _NAME_RULE = f"use up to {MAX_NAME} characters of a-z, 0-9 and -, not starting w
 
 @dataclass(frozen=True, slots=True)
 class WalletOptions:
-    """The options of `assent start` that describe the wallet to create.
+    """The options of `assent start` that describe the new wallet.
 
-    A field left empty or zero is filled from an interrupted run, from its default, or by prompting the owner.
+    An empty or zero field was not given. Its value then comes from an interrupted run, a default, or a prompt.
     """
 
     set_up: str = ""
@@ -91,9 +91,12 @@ def start_wallet(
     gateway: GatewayConfig | None = None,
     kdf_memory_mib: int | None = None,
 ) -> PairedWallet:
-    """Set up this device, pair it with the others and create the wallet. `gateway` lets phones join.
+    """Run `assent start`: set up this device, pair it with the other devices, and create the wallet.
 
-    After an interruption, calling again resumes. New options replace the old ones until an owner has approved.
+    Pass `gateway`, the settings of the server that phones connect to, to let phones join.
+
+    Call again to resume after an interruption. `options` can be changed on such a call, unless an owner has
+    already approved the pairing.
     """
     options.check(network)
     datadir = setup_datadir(root, network)
@@ -123,7 +126,11 @@ def start_wallet(
 
 
 def _new_invitation(options: WalletOptions, earlier: Invited | None, owner: Owner) -> Invited:
-    """Return a new invitation for the options, filling gaps from the `earlier` invitation or from the owner."""
+    """Create an invitation for other devices to join, together with the new wallet's settings.
+
+    Settings missing from `options` are taken from `earlier` (an interrupted run), or else the owner is
+    prompted.
+    """
     set_up = options.set_up or (earlier.set_up if earlier else ONE_OWNER)
     nodes, threshold, treasurers = _counts(options, earlier, owner, is_company=set_up == COMPANY)
     where = options.listen or (
@@ -177,10 +184,11 @@ def _counts(
 
 
 def _reconcile(invited: Invited, progress: Progress, device: Device) -> tuple[Invited, Progress]:
-    """Decide whether an interrupted `assent start` resumes or starts over, and return its updated saved state.
+    """Bring the two progress files of `assent start` into agreement, and return their updated contents.
 
-    The pairing is resumed only if both the pairing server and this device stored an owner's approval. Otherwise it
-    starts over, with a new invitation if the old invitation has expired or is missing from `progress`.
+    `invited` is the pairing server's file and `progress` is this device's. If both record an owner's approval,
+    the pairing resumes. Otherwise it starts over. A new invitation is then made if the old one has expired or
+    is not in `progress`.
     """
     if progress.agreed is None or invited.kept is None:
         invited, progress = replace(invited, kept=None), replace(progress, agreed=None)
@@ -191,10 +199,10 @@ def _reconcile(invited: Invited, progress: Progress, device: Device) -> tuple[In
 
 
 def _make_other_parties(device: Device, invited: Invited, *, is_approved: bool) -> None:
-    """Create this device's coordinator and client if they are missing.
+    """Create the data directories of the coordinator and client that run on this device, if they are missing.
 
-    If the coordinator's address has changed and the pairing is not approved yet, the coordinator is created
-    again. That is safe because no other device has stored it before the approval.
+    If the coordinator's address has changed, its directory is recreated, but only before the pairing is
+    approved. Until then, no other device has stored the coordinator's details.
     """
     for role in COMPANION_ROLES:
         datadir = device.datadir_of(role)

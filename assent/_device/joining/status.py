@@ -37,7 +37,7 @@ class Gathering:
 
 @dataclass(frozen=True, slots=True)
 class Finishing:
-    """Set-up state: an owner has approved the pairing, but the devices in `unfinished` have not stored its result."""
+    """Set-up state: an owner has approved the pairing, but the devices in `unfinished` have yet to save the roster."""
 
     unfinished: tuple[str, ...]
     own_name: str

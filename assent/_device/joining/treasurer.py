@@ -1,7 +1,7 @@
-"""The last step of `assent join --treasurer`: fetch the new wallet before the first payment request arrives.
+"""Finish `assent join --treasurer`, which sets up a device that approves payments but holds no share.
 
-An approver's device takes no part in key generation, so it downloads the wallet from the coordinator, along
-with each node's signed acknowledgement of that wallet.
+Such a device takes no part in key generation. So it downloads the new wallet from the coordinator, along with
+each node's signed confirmation of that wallet. It is then ready for the first payment request.
 """
 
 from __future__ import annotations
@@ -28,7 +28,10 @@ POLL_S = 1.0
 
 
 def await_wallet(device: Device, plan: CheckedPlan, report: Progress) -> PairedWallet:
-    """Wait for the nodes to create the approved wallet. After `PATIENCE_S`, return a result without an address."""
+    """On an approver's device, wait for the nodes to create the wallet in `plan`, and return that wallet.
+
+    If this takes longer than `PATIENCE_S` seconds, the result has an empty address.
+    """
     report(GeneratingKey(tuple(node.name for node in plan.roster.nodes)))
     return PairedWallet(plan.charter.name, device.name, device.datadir, _await_address(device, plan))
 

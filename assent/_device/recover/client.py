@@ -49,9 +49,11 @@ def recover_client(
     prompts: Prompts,
     progress: Progress,
 ) -> RecoveredClient:
-    """Write a new data directory for a party whose `role` is `client` or `person`.
+    """Restore a client, or an approver's device (`role` is `person`), from its seed phrase into a new data
+    directory.
 
-    The roster comes from `roster_file` or from the backups. If there are several sources, they must agree.
+    The roster is read from `roster_file` and from the wallet backups. At least one is needed, and all must have
+    the same roster.
     """
     backups = [read_backup_file(path) for path in backup_files]
     wallets = [wallet for _, wallet in backups]

@@ -89,7 +89,7 @@ class Recovered(Struct, frozen=True):
 
 
 def recovered_fields(config: Config, datadir: DataDir) -> tuple[str, str, str, str, str]:
-    """Return the role, name, network, data directory and public key file with which to construct a `Recovered`."""
+    """Return the constructor arguments of `Recovered`, the result that describes a restored data directory."""
     return config.role, config.name, config.network, str(datadir.path), str(public_file(datadir))
 
 
@@ -111,7 +111,7 @@ def entry_named(entries: Sequence[E], role: str, name: str) -> E:
 
 
 def part_of_entry(config: Config, seed: Seed, entry: Entry) -> PublicPart:
-    """Build the public part (name, role and public keys) for a roster entry, with the keys derived from `seed`."""
+    """Recreate the contents of a member's public key file, from its roster `entry` and its `seed`."""
     if isinstance(entry, NodeEntry):
         return make_part(config, seed, "", (entry.role,))
     if isinstance(entry, CoordinatorEntry):

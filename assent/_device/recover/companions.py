@@ -33,10 +33,12 @@ def recover_companions(
     backups: Sequence[Read],
     progress: Progress,
 ) -> tuple[str, ...]:
-    """Restore the roster's coordinator and client whose seeds derive from `node_seed`. Return their roles.
+    """When restoring a node, also restore the coordinator and client that ran on the same device. Return their
+    roles.
 
-    Their data directories go inside the node's. If an interrupted recovery has already written one, only its
-    seed is re-encrypted with the new passphrase.
+    They are recognised in the roster by their keys, which derive from `node_seed`. Their data directories go
+    inside the node's. A directory left by an interrupted recovery is kept, and its seed is re-encrypted with
+    `passphrase`.
     """
     roles = []
     for role in COMPANION_ROLES:

@@ -52,6 +52,6 @@ def recover_coordinator(
 
 
 def coordinator_records(encoded_roster: bytes) -> list[Record]:
-    """Return a restored coordinator's first records: the roster, and a note that earlier records were lost."""
+    """Return the records that start a restored coordinator's database: the roster, and a marker of the data loss."""
     at_ms = now_ms()
     return [note(RosterRecord(at_ms, encoded_roster)), note(RecoveredRecord(at_ms, confirmed=False))]

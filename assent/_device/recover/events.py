@@ -57,7 +57,7 @@ class ApproverRestored(Event, frozen=True):
 
 
 class CompanionRestored(Event, frozen=True):
-    """The coordinator or client that shares a node's seed phrase was restored along with it."""
+    """Event: restoring a node also restored the coordinator or client on its device, from the same seed phrase."""
 
     role: str
     name: str
@@ -98,7 +98,7 @@ class AnchorSuggested(Event, frozen=True):
 
 
 class StoreVerified(Event, frozen=True):
-    """All records in a node's state store were read and verified."""
+    """Event: every record in a node's state store (remote encrypted copy of its records) passed verification."""
 
     records: int
     name: str

@@ -39,7 +39,11 @@ __all__ = ["RecoveredNode", "recover_from_backups"]
 
 
 class RecoveredNode(Recovered, frozen=True):
-    """A node restored from wallet backups. `beside` lists the roles (coordinator, client) restored along with it."""
+    """The result of restoring a node from its seed phrase and wallet backups.
+
+    `beside` lists the other roles on the same device that were restored too: `coordinator`, `client`, or
+    neither.
+    """
 
     anchor: str
     wallets: tuple[str, ...]

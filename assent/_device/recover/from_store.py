@@ -49,11 +49,15 @@ __all__ = ["RecoveredFromStore", "recover_from_store", "store_location"]
 
 
 class RecoveredFromStore(Recovered, frozen=True):
-    """A node restored from the state store (encrypted copy of its record log) at `from_store`.
+    """The result of restoring a node from its state store (remote encrypted copy of its records).
 
-    `records` is the number of records restored, and `head` the hex hash of the log. `budgets` is the state of
-    the spending limits: `unproven` until peers confirm that no record is missing, or `exhausted` if no peer
-    can. `beside` lists the roles (coordinator, client) restored along with the node.
+    Attributes:
+        records: the number of records restored.
+        head: the hash of the newest record, in hex.
+        from_store: the state store's location.
+        budgets: `unproven` if the spending limits apply again once peers confirm that no record is
+            missing, or `exhausted` if no peer can confirm that, so the limits count as used up.
+        beside: the other roles on the same device that were restored too, such as `coordinator`.
     """
 
     wallets: tuple[str, ...]
@@ -73,16 +77,21 @@ class _Summary:
 
     @property
     def has_solo_wallet(self) -> bool:
-        """True if the node is a wallet's only member, so that no peer could notice missing records."""
+        """True if some wallet has this node as its only member. No peer can then tell if restored records are
+        missing.
+        """
         return any(len(charter.members) == 1 for charter in self.wallets.values())
 
     @property
     def needs_peers(self) -> bool:
-        """True if peers must confirm that no record is missing; False if the node is alone in all its wallets."""
+        """True if the restored node must wait for peers to confirm that its records are complete.
+
+        This is False only if the node is the sole member of each of its wallets.
+        """
         return not self.wallets or any(len(charter.members) > 1 for charter in self.wallets.values())
 
     def add(self, batch: Batch) -> None:
-        """Collect the roster and wallets from a verified batch."""
+        """Take note of any roster and wallet records in `batch`, a verified group of the node's restored records."""
         for record in batch.records:
             if record.kind in {"roster", "wallet"}:
                 entry = read(record)
@@ -151,11 +160,15 @@ def recover_from_store(
     prompts: Prompts,
     progress: Progress,
 ) -> RecoveredFromStore:
-    """Verify a whole state store (the encrypted copy of a node's log), then copy it to a new data directory.
+    """Restore a node into a new data directory from its state store (remote encrypted copy of its records).
 
-    The store is searched for the seed's records on `options.network`, or else on each of `networks`. `anchor`
-    is the old node's anchor file (rollback detection), if it survived. If `options.name` is empty, the node's
-    name is taken from the stored roster.
+    The whole store is verified before anything is written. If `options.name` is empty, the name is taken from
+    the roster.
+
+    Args:
+        networks: the networks to try if `options.network` is None.
+        anchor: the old node's anchor file, if it survived. It counts the node's records, so it reveals an
+            outdated store.
     """
     seed = prompts.seed()
     candidates = networks if options.network is None else (options.network,)
@@ -228,7 +241,11 @@ def _identify(summary: _Summary, seed: Seed) -> tuple[Roster, PublicPart]:
 
 
 def _checked_anchor(path: Path | None, keys: Keys, store_head: Head) -> str:
-    """Return the anchor file's path. Raise StateError if it is unreadable or shows that the store lacks records."""
+    """Check restored records against the old node's anchor file, which says how many records there should be.
+
+    Return the file's absolute path, or "" if `path` is None. Raise StateError if the file is unreadable or
+    records are missing.
+    """
     if path is None:
         return ""
     path = path.expanduser().absolute()
@@ -245,10 +262,10 @@ def _checked_anchor(path: Path | None, keys: Keys, store_head: Head) -> str:
 
 
 def _new_records(summary: _Summary, options: RecoveryOptions) -> list[Record]:
-    """Return the records to append to a node's restored record log.
+    """Return the extra records to write after a node's old records have been restored.
 
-    If the node is a wallet's only member, one record notes that the log may be incomplete. If `options` says which
-    addresses were used, one record for each wallet stores that.
+    If the node is the only member of a wallet, one record marks the history as possibly incomplete. If the user
+    said which addresses were used, one record for each wallet saves those indexes.
     """
     at_ms = now_ms()
     records = [note(RecoveredRecord(at_ms, confirmed=False), NO_ID)] if summary.has_solo_wallet else []
