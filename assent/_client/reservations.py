@@ -1,4 +1,4 @@
-"""Build the text with which messages describe unfinished payments and the coins reserved for them."""
+"""Describe unfinished payments, and the coins reserved for them, to the user."""
 
 from __future__ import annotations
 
@@ -25,6 +25,8 @@ def summarise(wallet: SyncedWallet, pending: PendingPayment) -> str:
     key = pending.meant
     if key.purpose is not Purpose.PAY:
         return _NOUNS[key.purpose]
+    if not key.terms:  # a consolidation or cancellation that was restored after the database was lost
+        return "transfer within the wallet"
     scripts, amounts = zip(*(term.split(":") for term in key.terms), strict=True)
     payee = script_to_address(bytes.fromhex(scripts[0]), wallet.known.wallet.public.network) or "a script"
     total = "all funds" if key.sweeps else sats(sum(map(int, amounts)))

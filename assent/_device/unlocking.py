@@ -36,7 +36,7 @@ def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Sign
     path = token_file(node.datadir)
     if path is None:
         raise UsageError(
-            "there is no terminal to unlock; in a script, use --passphrase-file", code="no-terminal"
+            "`assent unlock` works only in a terminal; in a script, use --passphrase-file", code="no-terminal"
         )
     if duration_s * 1000 > LONGEST_MS:
         raise UsageError("--for must be at most one hour", code="duration-too-long")

@@ -56,7 +56,7 @@ MAX_LIVE = 8
 
 @dataclass(slots=True)
 class _Drill:
-    """A drill in progress.
+    """A drill (test signature) in progress.
 
     `batches` maps (coordinator, round) to the unused nonces and their expiry. `signed` counts signatures per
     coordinator.

@@ -73,7 +73,7 @@ class Running:
             return reply
 
     async def receive(self, message: bytes) -> None:
-        """Pass a message from the coordinator, prefixed with its signature, to the machine."""
+        """Pass a message from the coordinator, prefixed with its signature, to the phone's state machine."""
         signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
         await self.do(
             lambda now, entropy: self._machine.receive(self._coordinator, msg, signature, now, entropy)

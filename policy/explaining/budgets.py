@@ -109,7 +109,7 @@ class Budget:
 
 
 def bar(left: int, part: int, width: int = BAR_WIDTH) -> str:
-    """Draw the remaining budget `left` out of `part` as an ASCII bar. Rounding never makes it look full or empty."""
+    """Draw the fraction `left / part` of a budget as an ASCII bar. Rounding never makes it look full or empty."""
     cells = 0 if left <= 0 or part <= 0 else max(1, min(width, left * width // part))
     return f"[{'#' * cells}{'.' * (width - cells)}]"
 

@@ -28,7 +28,7 @@ def fewest_signers(profile: Profile, wallet: WalletFacts) -> int:
 
 
 def evil_nodes(profile: Profile, wallet: WalletFacts) -> int:
-    """Return how many malicious nodes (*f*) limits must withstand: at most t-1; by default 1, or 0 if n < 3."""
+    """Return *f*, the number of nodes assumed to be malicious: at most t-1; by default 1, or 0 if n < 3."""
     assumed = profile.evil_nodes
     if assumed is None:
         assumed = 1 if wallet.n >= 3 else 0
