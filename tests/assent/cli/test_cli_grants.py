@@ -158,7 +158,7 @@ def test_at_a_node_that_stands_still(home: Home, capsys: pytest.CaptureFixture[s
         ("--to", "bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq", "--to: "),
         ("--to", "nobody", "--to: "),
         ("--sum", "100000", "--sum: "),
-        ("--sum", "0sat", "--sum: zero"),
+        ("--sum", "0sat", "--sum: the amount must be more than zero"),
         ("--sum", "1usd", "--sum: "),
         ("--until", "31.1.2029", "--until: invalid date"),
         ("--until", "2029-02-30", "--until: invalid date"),
