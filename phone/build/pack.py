@@ -31,6 +31,9 @@ ROOTS = (
     "cluster.phone.browser",
     "cluster.wallets.scheme_table",
     "taproot.uri",
+    # `taproot.__getattr__` imports these two by name, which the search for imports cannot see.
+    "taproot.build",
+    "taproot.describe_psbt",
 )
 OURS = ("cluster", "policy", "taproot", "frost", "musig2", "curve")
 NOT_HERE = {
