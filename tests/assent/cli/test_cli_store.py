@@ -197,7 +197,8 @@ def test_a_false_store_brings_nothing_back(owner: Owner) -> None:
     whole = copied(store)
     largest = max(whole, key=lambda key: len(whole[key].value))
     kept = whole[largest]
-    put_back(store, {**whole, largest: type(kept)(largest, kept.version, kept.value[:-1] + b"!")})
+    altered = kept.value[:-1] + bytes([kept.value[-1] ^ 1])
+    put_back(store, {**whole, largest: type(kept)(largest, kept.version, altered)})
     bad = recover(owner)
     assert (bad.code, "store-damaged" in bad.talk) == (3, True)
     store.close()
