@@ -5,8 +5,10 @@ from __future__ import annotations
 import csv
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
+from assent._client.fees import check_dust
 from assent._client.values import AMOUNT_UNIT, amount_sats, script_of
 from cluster.errors import UsageError
 from cluster.settings.user_files import read_user_file
@@ -14,13 +16,60 @@ from cluster.walletdb.labels import Labels
 from policy.profile.units import SATS, NotAQuantity
 from policy.profile.wording import shown
 from taproot import Network, Payment, address_to_script
+from taproot.invoices import is_lightning
 from taproot.uri import asked_sats
 
-__all__ = ["parse_payees", "read_batch"]
+__all__ = ["Payee", "PayeeList", "read_payees"]
 
 _MAX_BYTES = 16 * 1024 * 1024
 _NUMBER = re.compile(r"[0-9][0-9_,.' ]*")
 _LIKE_ADDRESS = re.compile(r"(bitcoin:|(bc|tb|bcrt)1).*|[0-9a-z]{26,}", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True)
+class Payee:
+    """One output of a payment. `sats` is 0 if all funds are sent, and `name` is "" if the payee has none."""
+
+    script: bytes
+    sats: int
+    name: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class PayeeList:
+    """What a user asked to pay: either on-chain payees or a Lightning invoice, with any warnings to show."""
+
+    payees: tuple[Payee, ...] = ()
+    invoice: str = ""
+    warnings: tuple[str, ...] = ()
+
+
+def read_payees(
+    arguments: Sequence[str],
+    network: Network,
+    labels: Labels,
+    *,
+    batch: Path | None = None,
+    everything: bool = False,
+    prefer_invoice: bool = False,
+) -> PayeeList:
+    """Parse `PAYEE AMOUNT ...` and the CSV file `batch`. Raise UsageError for invalid or ambiguous input."""
+    if prefer_invoice or any(map(is_lightning, arguments)):
+        if len(arguments) != 1 or batch or everything:
+            raise UsageError(
+                "give a Lightning invoice alone, without an amount, --batch or --all",
+                code="invoice-not-alone",
+            )
+        return PayeeList(invoice=arguments[0])
+    outputs = parse_payees(arguments, network, labels, amounts=not everything)
+    outputs += read_batch(batch, network) if batch else []
+    if not outputs:
+        raise UsageError("no payee was given", code="no-payee")
+    if everything and len(outputs) != 1:
+        raise UsageError("sending all funds needs exactly one payee", code="sweep-to-several")
+    if not everything:
+        check_dust(outputs)
+    return PayeeList(tuple(Payee(out.script, 0 if everything else out.amount_sats) for out in outputs))
 
 
 def parse_payees(

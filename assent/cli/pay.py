@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import cache
 from pathlib import Path
 
 import click
@@ -13,13 +11,14 @@ from assent._client.coordinator import is_hosted_coordinator_stopped, require_co
 from assent._client.fees import Fee
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice, preview_invoice
-from assent._client.payees import parse_payees, read_batch
+from assent._client.payees import read_payees
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, client_wallet
 from assent._client.transfer import Transfer
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client, client_datadir
+from assent.cli.known_wallet import known_wallet
 from assent.cli.lightning.swap_view import swap_facts
 from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option
 from assent.cli.money.results import advising_to_resume, payment_printer, print_preview
@@ -29,11 +28,8 @@ from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels
 from cluster.walletdb.payments import Payments
 from taproot import Network, OutPoint, Payment
-from taproot.invoices import is_lightning
 
 __all__ = ["pay"]
-
-_ReadTransfer = Callable[[Network, Labels], Transfer]
 
 
 @click.command()
@@ -116,45 +112,46 @@ def pay(
     """
     wait_s, wanted_fee = duration_s(wait, "--wait"), fee_of(fee, within)
     inputs = {coin_of(text.strip(), "--coins") for text in coins.split(",") if text.strip()}
-    if provider or any(map(is_lightning, payees)):
-        if len(payees) != 1 or batch or everything or leaf or again or offline:
+    datadir = client_datadir(call)
+    known = known_wallet(datadir, wallet).wallet
+    with WalletDb.opened(datadir, known) as book:
+        asked = read_payees(
+            payees,
+            known.public.network,
+            Labels(book),
+            batch=batch,
+            everything=everything,
+            prefer_invoice=bool(provider),
+        )
+    for warning in asked.warnings:
+        call.output.talk(f"warning: {warning}")
+    if asked.invoice:
+        if leaf or again or offline:
             raise UsageError(
-                "give a Lightning invoice alone, without an amount, --batch, --all, --leaf, --offline or --again",
-                code="invoice-not-alone",
+                "give a Lightning invoice without --leaf, --offline or --again", code="invoice-not-alone"
             )
-        _pay_invoice(call, wallet, payees[0], wanted_fee, provider, inputs, wait_s, dry_run=dry_run)
+        _pay_invoice(call, wallet, asked.invoice, wanted_fee, provider, inputs, wait_s, dry_run=dry_run)
         return
-
-    @cache
-    def batch_outputs(network: Network) -> list[Payment]:
-        return (
-            [] if batch is None else list(read_batch(batch, network))
-        )  # it may be a pipe, so read it only once
-
-    def read_transfer(network: Network, labels: Labels) -> Transfer:
-        outputs = [*parse_payees(payees, network, labels, amounts=not everything), *batch_outputs(network)]
-        return Transfer(outputs, wanted_fee, everything, inputs, leaf, offline, again)
-
-    _pay_on_chain(call, wallet, read_transfer, wait_s, dry_run=dry_run)
+    outputs = [Payment(payee.script, payee.sats) for payee in asked.payees]
+    transfer = Transfer(outputs, wanted_fee, everything, inputs, leaf, offline, again)
+    _pay_on_chain(call, wallet, transfer, wait_s, dry_run=dry_run)
 
 
-def _pay_on_chain(call: Call, name: str, read_transfer: _ReadTransfer, wait_s: int, *, dry_run: bool) -> None:
+def _pay_on_chain(call: Call, name: str, transfer: Transfer, wait_s: int, *, dry_run: bool) -> None:
     def check_early(party: Party) -> None:
-        """Fail before the passphrase prompt if the arguments are invalid or this device's coordinator is stopped."""
+        """Fail before the passphrase prompt if this device's coordinator is stopped."""
         is_stopped = not dry_run and is_hosted_coordinator_stopped(party)
-        if not is_stopped and not call.passphrase.asks:
+        if not is_stopped:
             return
         known = KnownWallet.of(wallet_of(wallets_of_client(party), name)).wallet
         with WalletDb.opened(party.datadir, known) as book:
-            transfer = read_transfer(known.public.network, Labels(book))
-            if is_stopped and on_chain.is_first_attempt(party, Payments(book), transfer):
+            if on_chain.is_first_attempt(party, Payments(book), transfer):
                 require_coordinator(party)
 
     with (
         as_client(call, pays=True, before_unlock=check_early) as client,
         client_wallet(client, name) as wallet,
     ):
-        transfer = read_transfer(wallet.known.wallet.public.network, wallet.labels)
         if dry_run:
             print_preview(call.output, on_chain.preview(client, wallet, transfer))
             return
