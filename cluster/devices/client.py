@@ -6,6 +6,7 @@ transaction must fully verify, and a wallet needs valid recovery data and every 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Unpack
 
 from cluster.devices.asked import ClientRequest
@@ -69,6 +70,9 @@ from cluster.wallets.wallet import Wallet
 
 REQUEST_LIFE_MS = 24 * 3_600_000
 """The default time that a request may wait for its quorum."""
+
+WITHDRAWN = "request-withdrawn"
+"""The code with which a request is closed when its client no longer wants it signed."""
 
 
 class Client(Device):
@@ -227,6 +231,16 @@ class Client(Device):
             plan = self.keygen[subject]
             code = next(iter(plan.codes), "keygen-failed")
             turn.store(KeygenFailed(now.wall_ms, subject, NO_ID, code), plan.charter.wallet_id)
+        return self._said(turn)
+
+    def close_requests(
+        self, wallet_id: bytes, request_ids: Sequence[bytes], now: Now, entropy: bytes
+    ) -> Step:
+        """Record that these requests are closed, stop following them, and ask every coordinator to close them."""
+        turn = self._turn(now, entropy)
+        for request_id in request_ids:
+            turn.store(ClosedRecord(now.wall_ms, request_id, WITHDRAWN), wallet_id)
+            self.signing.pop(request_id, None)
         return self._said(turn)
 
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:

@@ -36,6 +36,7 @@ from cluster.messages.held import (
     HeldWalletId,
 )
 from cluster.messages.hello import Hello, WalletState
+from cluster.messages.instructions import Instruction
 from cluster.messages.intent import Intent
 from cluster.messages.keygen import (
     KeygenCertificate,
@@ -214,6 +215,7 @@ class Kind(IntEnum):
     BUNDLE = 114
     BUNDLE_ANSWER = 115
     POOL = 116
+    INSTRUCTION = 120
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -234,6 +236,7 @@ class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 Body = (
     Hello | StatusQuery | Status
+    | Instruction
     | Request | Intent | Propose | Verdict | NonceRequest | Nonces | Order | PartialSignatures | Final
     | Gone | Busy | Withdraw | PartlySigned | Cosigned
     | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
@@ -276,6 +279,7 @@ KINDS: dict[Kind, KindRule] = {
     Kind.HELLO: _rule(Hello, 16 * 1024, "node coordinator client person", "nothing", "is processed again"),
     Kind.REQUEST: _rule(Request, 536 * 1024, "client", "nothing", "the stored state of that request"),
     Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is rejected: valid only inside a request"),
+    Kind.INSTRUCTION: _rule(Instruction, 1024, "", "nothing", "is rejected: it is never sent"),
     Kind.PROPOSE: _rule(Propose, 540 * 1024, "coordinator", "the request", "the stored verdict"),
     Kind.VERDICT: _rule(Verdict, 5 * 1024, "node", "the request and the verdict", "replaces the older one"),
     Kind.NONCE_REQUEST: _rule(
