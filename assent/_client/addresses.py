@@ -1,45 +1,110 @@
-"""Hand out receiving addresses.
+"""Hand out receiving addresses, each only once.
 
-Also record which addresses other software has used, so that the wallet looks for payments beyond them.
+A client takes its next address from its own indexes (see `Lane`), above all that it has handed out and all
+that the chain shows as paid. It also records which addresses other software has used, so that the wallet
+looks for payments beyond them.
 """
 
 from __future__ import annotations
 
 import time
 
+from msgspec import Struct
+
 from assent._client.records import wallet_of, wallets_of_client
+from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent._client.wallets import require_complete, running_wallet
+from assent.events import Progress
 from cluster.admin.facts import address_window
 from cluster.admin.replies import AddressWindow
-from cluster.errors import UsageError
-from cluster.process.party import opened
+from cluster.devices.client_wallets import NO_REQUEST, Proposed
+from cluster.errors import ChainError, UsageError
+from cluster.process.party import Party, opened
 from cluster.records.journal import AddressRecord, UsedRecord
 from cluster.storage.datadir import DataDir
+from cluster.walletdb.database import WalletDb
+from cluster.wallets.lanes import Lane
+from cluster.wallets.wallet import Wallet
 from taproot import RECEIVE, PublicWallet, WalletPath
 
-__all__ = ["client_address", "mark_used", "process_address"]
+__all__ = [
+    "NewAddress",
+    "address_at",
+    "hand_out_address",
+    "last_address",
+    "mark_used",
+    "new_address",
+    "process_address",
+]
 
 
-def client_address(datadir: DataDir, name: str, *, new: bool, index: int | None) -> tuple[str, int]:
-    """Hand out a receiving address of a client's wallet, and return `(address, index)`.
+class NewAddress(Struct, frozen=True):
+    """A receiving address that has just been handed out.
 
-    `index` selects a specific address. Otherwise `new` selects a fresh address, and the default is to repeat
-    the last address handed out. The client records which addresses it has handed out.
+    `warning` is "" if the wallet was synced with the chain first. Otherwise it says what is not known.
     """
+
+    address: str
+    index: int
+    warning: str = ""
+
+
+def hand_out_address(party: Party, wallet: SyncedWallet, *, strict: bool = True) -> NewAddress:
+    """Record and return the client's next receiving address. Call this right after a sync of `wallet`.
+
+    The client's data directory is locked for the duration, and unlocked afterwards.
+
+    Raises:
+        ChainError: the sync failed, and the wallet was recovered or imported, so any address may have been paid.
+            Without `strict`, this is only a warning.
+        UsageError: the address would be beyond the gap limit.
+        StateError: an owner has not confirmed a backup of the wallet yet.
+    """
+    try:
+        entry = wallets_of_client(party).of_wallet(wallet.known.wallet.wallet_id)
+        # A stored height alone proves little: the first scan may have stopped halfway.
+        is_unknown = _is_imported(entry) and (wallet.book.height < 0 or not entry.next_address)
+        if strict and wallet.trouble and is_unknown:
+            raise ChainError(
+                "this wallet was recovered or imported, and only the chain shows which of its addresses were "
+                f"paid: {wallet.trouble}; to take an address that may have been used, add --no-sync",
+                code="used-addresses-unknown",
+            )
+        return _hand_out(party, entry, wallet.book, wallet.trouble)
+    finally:
+        party.leave()
+
+
+def new_address(
+    progress: Progress, datadir: DataDir, name: str, *, sync: bool = True, strict: bool = True
+) -> NewAddress:
+    """Sync the client's wallet `name`, and then act as `hand_out_address`. Without `sync`, use what is stored."""
     with opened(datadir, "client") as party:
         entry = wallet_of(wallets_of_client(party), name)
-        wallet = require_complete(entry.wallet)
-        if index is None:
-            unused = max(
-                entry.next_address, wallet.next_receive
-            )  # another client may have used later addresses
-            index = unused if new or not entry.next_address else entry.next_address - 1
-        address = _address_within_gap(wallet.public, index, wallet.next_receive)
-        if index >= entry.next_address:
-            party.append_records(
-                AddressRecord(time.time_ns() // 1_000_000, index), wallet_id=wallet.wallet_id
-            )
-    return address, index
+        with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
+            if not sync:
+                return _hand_out(party, entry, book, "the wallet was not synced")
+            if book.height < 0 and not party.config.chain and not _is_imported(entry):
+                # A first sync with public peers downloads every header, which a new wallet need not wait for.
+                return _hand_out(party, entry, book, "`assent balance` syncs it")
+        with synced_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
+            return hand_out_address(party, wallet, strict=strict)
+
+
+def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:
+    """Return the last address that the client handed out, with its index, or None if there is none."""
+    with opened(datadir, "client") as party:
+        entry = wallet_of(wallets_of_client(party), name)
+    public, index = require_complete(entry.wallet).public, entry.next_address - 1
+    return (public.address(WalletPath(RECEIVE, index)), index) if index >= 0 else None
+
+
+def address_at(datadir: DataDir, name: str, index: int) -> str:
+    """Return the receiving address at `index` of a client's wallet. New addresses will be above it."""
+    with opened(datadir, "client") as party:
+        entry = wallet_of(wallets_of_client(party), name)
+        with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
+            return _record(party, entry, book, index)
 
 
 def process_address(datadir: DataDir, name: str, index: int | None) -> tuple[str, int]:
@@ -63,6 +128,35 @@ def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) 
         record = UsedRecord(time.time_ns() // 1_000_000, *wallet.next_indexes)
         party.append_records(record, wallet_id=wallet.wallet_id)
     return address_window(wallet)
+
+
+def _is_imported(entry: Proposed) -> bool:
+    """Return True if the wallet existed before this client's record log knew of it."""
+    return entry.request == NO_REQUEST
+
+
+def _hand_out(party: Party, entry: Proposed, book: WalletDb, why_unsynced: str) -> NewAddress:
+    unused = max(entry.next_address, require_complete(entry.wallet).next_receive, book.next_index(RECEIVE))
+    index = Lane.of(party.need_roster(), party.part.identity).first(unused)
+    address = _record(party, entry, book, index)
+    if not why_unsynced:
+        return NewAddress(address, index)
+    when = f" after block {book.height}" if book.height >= 0 else ", because the wallet was never synced"
+    return NewAddress(address, index, f"cannot tell whether this address was paid{when} ({why_unsynced})")
+
+
+def _record(party: Party, entry: Proposed, book: WalletDb, index: int) -> str:
+    """Record that the address at `index` is handed out, and return it."""
+    wallet = require_complete(entry.wallet)
+    address = _address_within_gap(wallet.public, index, _gap_start(wallet, book))
+    if index >= entry.next_address:
+        party.append_records(AddressRecord(time.time_ns() // 1_000_000, index), wallet_id=wallet.wallet_id)
+    return address
+
+
+def _gap_start(wallet: Wallet, book: WalletDb) -> int:
+    # An unconfirmed payment does not count: if it is replaced, a recovery would stop before the later addresses.
+    return max(wallet.next_receive, book.next_confirmed_index(RECEIVE))
 
 
 def _address_within_gap(public: PublicWallet, index: int, next_receive: int) -> str:

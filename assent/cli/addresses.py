@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import click
 
-from assent._client.addresses import client_address, mark_used, process_address
+from assent._client.addresses import address_at, last_address, mark_used, process_address
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.money.receive import hand_out, no_sync_option
 from assent.cli.owner import owner_signer
+from assent.events import Level
 from assent.node import Node
 from cluster.errors import ConfigError, UsageError
 from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
 from taproot import RECEIVE
 
 __all__ = ["address"]
@@ -35,10 +38,20 @@ _COUNT = click.IntRange(1, 2**31 - 1)
 @click.option(
     "--used-change", type=_COUNT, metavar="N", help="Mark the change addresses below index N as used."
 )
+@no_sync_option
 def address(
-    call: Call, *, wallet: str, new: bool, index: int | None, used: int | None, used_change: int | None
+    call: Call,
+    *,
+    wallet: str,
+    new: bool,
+    index: int | None,
+    used: int | None,
+    used_change: int | None,
+    no_sync: bool,
 ) -> None:
     """Show a receiving address.
+
+    On a client, this repeats the last address that was handed out; `--new` hands out the next one.
 
     A new wallet shows no address until each node's owner has verified a backup with `assent backup check`.
 
@@ -60,12 +73,29 @@ def address(
         return
     datadir = call.locate("client")
     if read_config(datadir).role == "client":
-        text, index = client_address(datadir, wallet, new=new, index=index)
+        text, index = _client_address(call, datadir, wallet, index, new=new, sync=not no_sync)
     elif new:
         raise UsageError("--new works only on a client; on a node, use --index", code="wrong-role")
     else:
+        is_default = index is None
         text, index = process_address(datadir, wallet, index)
+        if is_default:
+            call.output.talk(
+                "this address may have been handed out or paid; `assent receive` gives a new one",
+                Level.WARNING,
+            )
     call.output.give({"address": text, "index": index, "branch": RECEIVE}, text)
+
+
+def _client_address(
+    call: Call, datadir: DataDir, wallet: str, index: int | None, *, new: bool, sync: bool
+) -> tuple[str, int]:
+    if index is not None:
+        return address_at(datadir, wallet, index), index
+    if not new and (last := last_address(datadir, wallet)):
+        return last
+    handed_out = hand_out(call, datadir, wallet, sync=sync, strict=False)
+    return handed_out.address, handed_out.index
 
 
 def _mark_used(call: Call, wallet: str, next_receive: int, next_change: int) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._client.addresses import client_address
+from assent._client.addresses import last_address, new_address
 from assent._client.backend_advice import private_chain_dir
 from assent._device.regtest import use_private_chain
 from assent.cli.call import Call, common
@@ -41,7 +41,8 @@ def regtest(call: Call, *, wallet: str, port: int) -> None:
             f"this command funds only regtest wallets, and {datadir.path} is on {datadir.network}",
             code="wrong-network",
         )
-    address, _ = client_address(datadir, wallet, new=False, index=None)
+    last = last_address(datadir, wallet)
+    address = last[0] if last else new_address(call.output.report, datadir, wallet, sync=False).address
     use_private_chain(datadir, port)
 
     def ready(url: str) -> None:

@@ -28,7 +28,7 @@ from cluster.wallets.charter import Charter
 from cluster.wallets.scheme import Known
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
-__all__ = ["Proposed", "ClientWallets", "full_name"]
+__all__ = ["NO_REQUEST", "Proposed", "ClientWallets", "full_name"]
 
 NO_REQUEST = SignedMessage(b"", bytes(64))
 """The placeholder request of a wallet that this client imported from a backup instead of proposing it."""

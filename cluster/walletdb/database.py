@@ -214,6 +214,14 @@ class WalletDb:
         """Return the index after the last address on the branch that ever received funds."""
         return self._scalar("SELECT coalesce(max(place) + 1, 0) FROM coin WHERE branch = ?", branch)
 
+    def next_confirmed_index(self, branch: int) -> int:
+        """Return the index after the last address on the branch that received funds in a block."""
+        return self._scalar(
+            "SELECT coalesce((SELECT c.place + 1 FROM coin c JOIN tx t USING (txid)"
+            " WHERE c.branch = ? AND t.height IS NOT NULL ORDER BY c.place DESC LIMIT 1), 0)",
+            branch,
+        )
+
     # Chain updates.
 
     @property

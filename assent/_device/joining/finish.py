@@ -36,6 +36,7 @@ from cluster.joining.plan import CheckedPlan
 from cluster.joining.retries import tries
 from cluster.messages.states import Stage
 from cluster.process.party import opened
+from cluster.records.journal import AddressRecord
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
 from cluster.wallets.wallet import Wallet
@@ -108,6 +109,10 @@ def _propose(device: Device, plan: CheckedPlan, report: Progress) -> None:
             if earlier is None or not earlier.failed:
                 if earlier is None or earlier.wallet is None:
                     make_wallet(client, charter, earlier, PATIENCE_MS // 1000, PROPOSAL_LIFE_S)
+                # Every device shows the first address when set-up ends, so `assent receive` must not repeat it.
+                party.append_records(
+                    AddressRecord(time.time_ns() // 1_000_000, 0), wallet_id=charter.wallet_id
+                )
                 return
     raise attempts_exhausted()
 

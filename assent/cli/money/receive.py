@@ -4,15 +4,23 @@ from __future__ import annotations
 
 import click
 
-from assent._client.addresses import client_address
+from assent._client.addresses import NewAddress, new_address
 from assent._client.labels import set_label
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import wallet_option
+from assent.events import Level
+from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import qr_text
 
-__all__ = ["receive"]
+__all__ = ["hand_out", "no_sync_option", "receive"]
+
+no_sync_option = click.option(
+    "--no-sync",
+    is_flag=True,
+    help="Do not ask the chain backend first. The address may then be one that was paid since the last sync.",
+)
 
 
 @click.command()
@@ -20,8 +28,11 @@ __all__ = ["receive"]
 @wallet_option
 @click.option("--label", "name", default="", help="Label for the address, such as rent.")
 @click.option("--qr", is_flag=True, help="Also show the address as a QR code.")
-def receive(call: Call, *, wallet: str, name: str, qr: bool) -> None:
+@no_sync_option
+def receive(call: Call, *, wallet: str, name: str, qr: bool, no_sync: bool) -> None:
     """Show a new receiving address.
+
+    It is one that no client has handed out, and that comes after every address that the chain shows as paid.
 
     \b
     Examples:
@@ -29,9 +40,20 @@ def receive(call: Call, *, wallet: str, name: str, qr: bool) -> None:
       assent receive --label rent --qr
     """
     datadir = client_datadir(call)
-    address, index = client_address(datadir, wallet, new=True, index=None)
+    new = hand_out(call, datadir, wallet, sync=not no_sync)
+    address = new.address
     if name:
         set_label(datadir, known_wallet(datadir, wallet).wallet, address, name)
     if qr:
         call.output.talk(qr_text(f"bitcoin:{address}"))
-    call.output.give({"address": address, "index": index, "label": name}, address)
+    call.output.give(
+        {"address": address, "index": new.index, "label": name, "synced": not new.warning}, address
+    )
+
+
+def hand_out(call: Call, datadir: DataDir, wallet: str, *, sync: bool, strict: bool = True) -> NewAddress:
+    """Hand out the wallet's next address, with a warning if it could not be checked against the chain."""
+    new = new_address(call.output.report, datadir, wallet, sync=sync, strict=strict)
+    if new.warning:
+        call.output.talk(new.warning, Level.WARNING)
+    return new
