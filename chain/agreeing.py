@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from chain.headed import double_sha256
 from chain.source import ChainFault, ChainTx, Disagreement, NoEvidence, NotTaken, Source, Tip
+from taproot import OutPoint
 
 
 def _merged(versions: Sequence[Sequence[ChainTx]]) -> tuple[ChainTx, ...]:
@@ -36,6 +37,16 @@ class CrossChecked:
     def first(self) -> int:
         """The lowest height that every backend can scan."""
         return max(source.first for source in self._sources)
+
+    @property
+    def scanner(self) -> str:
+        """The names of all backends, in an order that does not depend on the configuration."""
+        return " and ".join(sorted(source.scanner for source in self._sources))
+
+    @property
+    def stored_from(self) -> int:
+        """The lowest height for which some backend reports more than unspent outputs."""
+        return min(source.stored_from for source in self._sources)
 
     def follow(self) -> Tip:
         """Sync every backend, and return the newest block that all of them have reached.
@@ -86,6 +97,15 @@ class CrossChecked:
             )  # an honest Electrum server announces a block before the scripts that it changed
             first = rechecked_at = height
 
+    def whole_blocks(self, first: int, last: int) -> Iterator[tuple[int, Sequence[ChainTx]]] | None:
+        """Return the blocks from the first backend that serves them. A whole block needs no cross-check."""
+        served = (source.whole_blocks(first, last) for source in self._sources)
+        return next((blocks for blocks in served if blocks is not None), None)
+
+    def unlisted(self, coins: Mapping[OutPoint, bytes]) -> set[OutPoint]:
+        """Return those of `coins` that every backend's UTXO scan failed to find."""
+        return set(coins).intersection(*(source.unlisted(coins) for source in self._sources))
+
     def _side_by_side(
         self, scripts: Sequence[bytes], first: int, last: int
     ) -> Iterator[tuple[int, list[Sequence[ChainTx]]]]:
@@ -121,10 +141,17 @@ class CrossChecked:
 
     def send(self, raw: bytes) -> None:
         """Broadcast through every backend, and succeed if any accepts. Raise NotTaken only if all of them reject."""
+        self._through_all(lambda source: source.send(raw))
+
+    def offer(self, raw: bytes) -> None:
+        """Rebroadcast quickly through every backend, with the same result as `send`."""
+        self._through_all(lambda source: source.offer(raw))
+
+    def _through_all(self, broadcast: Callable[[Source], None]) -> None:
         faults = []
         for source in self._sources:
             try:
-                source.send(raw)
+                broadcast(source)
             except ChainFault as fault:
                 faults.append(fault)
         if len(faults) == len(self._sources):

@@ -20,6 +20,7 @@ from chain.connection import Address, PeerConnection, parsing_reply
 from chain.source import ChainFault, NoEvidence, NotTaken, Reporter
 
 EVIDENCE_WAIT_S = 30.0
+REPEAT_WAIT_S = 2.0
 
 _PEERS = 2
 _ASK_EVERY_S = 1.0
@@ -34,13 +35,16 @@ class _Offer:
 
     peer: PeerConnection
     tx: Tx
+    asks_first: bool
     reject_reason: str | None = None
     outcome: ChainFault | None = None
     has_answered: bool = False
     _ask_at: float = 0.0
+    _is_sent: bool = False
     _sent_again: bool = False
 
     def _start(self) -> None:
+        self._is_sent = True
         self.peer.send(TxPayload(self.tx, True))
         # For a node that takes only transactions that it asked for.
         self.peer.send(Inv([Inventory(InventoryType.MSG_TX, self.tx.id)]))
@@ -48,9 +52,9 @@ class _Offer:
     def has_evidence(self) -> bool:
         """Poll the peer briefly. Return True if it served or announced the transaction."""
         try:
-            if not self._ask_at:
-                self._start()
             if time.monotonic() >= self._ask_at:
+                if not self._is_sent and (self._ask_at or not self.asks_first):
+                    self._start()
                 self._ask_at = time.monotonic() + _ASK_EVERY_S
                 self.peer.send(GetData([Inventory(InventoryType.MSG_WITNESS_TX, self.tx.id)]))
             message = self.peer.poll("tx", "inv", "getdata", "notfound", "reject", wait_s=_POLL_S)
@@ -61,10 +65,10 @@ class _Offer:
             return False
 
     def _handle(self, message: Message) -> bool:
-        self.has_answered |= message.command in (
-            "tx",
-            "notfound",
-        )  # to our request, which followed the transaction
+        if message.command == "notfound" and not self._is_sent:
+            self._ask_at = time.monotonic()  # the peer lacks it, so send it now
+            return False
+        self.has_answered |= message.command in ("tx", "notfound")
         if message.command == "tx":
             return bool(Tx.parse(message.payload).id == self.tx.id)
         if message.command == "inv":
@@ -99,11 +103,17 @@ class _Offer:
 
 
 def broadcast(
-    raw: bytes, addresses: Iterable[Address], connect: Callable[[Address], PeerConnection], reporter: Reporter
+    raw: bytes,
+    addresses: Iterable[Address],
+    connect: Callable[[Address], PeerConnection],
+    reporter: Reporter,
+    *,
+    is_repeat: bool = False,
 ) -> None:
     """Broadcast a transaction to two peers, and return once either shows that it accepted the transaction.
 
-    A peer shows this by announcing the transaction or by sending it back on request.
+    A peer shows this by announcing the transaction or by sending it back on request. With `is_repeat`, a peer is
+    first asked whether it has the transaction, and the wait for evidence is short.
 
     Raises:
         NotTaken: every peer rejected the transaction, with a reason.
@@ -121,13 +131,16 @@ def broadcast(
             if peer.takes_no_transactions:  # Bitcoin Core would disconnect us for sending one
                 skipped.append(peer.takes_no_transactions)
                 continue
-            offers.append(_Offer(peer, tx))
+            offers.append(_Offer(peer, tx, asks_first=is_repeat))
             if len(offers) == _PEERS:
                 break
         if not offers:
             raise ChainFault("; ".join(skipped[:3]))
-        if (witness := _await_evidence(offers, reporter)) is not None:
-            _await_delivery([offer for offer in offers if offer is not witness])
+        wait_s = REPEAT_WAIT_S if is_repeat else EVIDENCE_WAIT_S
+        if (witness := _await_evidence(offers, wait_s, reporter)) is not None:
+            _await_delivery(
+                [offer for offer in offers if offer is not witness], min(wait_s, _DELIVERY_WAIT_S)
+            )
             return
     rejections = [offer.outcome for offer in offers if isinstance(offer.outcome, NotTaken)]
     if len(rejections) == len(offers):
@@ -135,28 +148,26 @@ def broadcast(
     raise NoEvidence("; ".join([*(offer.explain() for offer in offers), *skipped[:1]]))
 
 
-def _await_evidence(offers: Sequence[_Offer], reporter: Reporter) -> _Offer | None:
+def _await_evidence(offers: Sequence[_Offer], wait_s: float, reporter: Reporter) -> _Offer | None:
     began, reported = time.monotonic(), False
     while (waiting := [offer for offer in offers if offer.outcome is None]) and (
         waited_s := time.monotonic() - began
-    ) < EVIDENCE_WAIT_S:
+    ) < wait_s:
         for offer in waiting:
             if offer.has_evidence():
                 return offer
         if waited_s > _REPORT_AFTER_S and not reported:
             reported = True
-            reporter.warn(
-                f"waiting up to {EVIDENCE_WAIT_S:g} s for a peer to show that it has the transaction"
-            )
+            reporter.warn(f"waiting up to {wait_s:g} s for a peer to show that it has the transaction")
     return None
 
 
-def _await_delivery(offers: Sequence[_Offer]) -> None:
+def _await_delivery(offers: Sequence[_Offer], wait_s: float) -> None:
     """Give the remaining peers a few seconds to process the transaction before we disconnect.
 
     One peer has already accepted the transaction, but that peer might not relay it.
     """
-    end = time.monotonic() + _DELIVERY_WAIT_S
+    end = time.monotonic() + wait_s
     for offer in offers:
         while offer.outcome is None and not offer.has_answered and time.monotonic() < end:
             offer.has_evidence()

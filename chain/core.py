@@ -21,7 +21,7 @@ from chain.filters import matches
 from chain.headed import Server
 from chain.rpc_transport import transport_for
 from chain.source import SILENT, ChainFault, ChainTx, NoEvidence, NotTaken, Reporter, Step, Tip
-from taproot import Network
+from taproot import Network, OutPoint
 
 _FILTERS_AT_ONCE = 12
 """Filters per RPC batch. A reply may have 8 MB; in hex, a usual filter has 50 kB and the largest possible 600 kB."""
@@ -97,6 +97,7 @@ class Core(Server):
         wanted = _CHAINS.get(network, network.value)
         self._network = network
         self._utxos_by_height, self._searched = dict[int, list[ChainTx]](), set[bytes]()
+        self._searched_at: tuple[Tip, int] | None = None
         self._filters, self._warned = FilterCache(), False
         if self._state()["chain"] != wanted:
             raise ChainFault(f"{url}: the node follows another chain, not {wanted}")
@@ -154,6 +155,8 @@ class Core(Server):
         """Sync headers up to the node's best block and return the tip."""
         tip = self._catch_up(lambda: int(self._state()["blocks"]), self._headers)
         self._filters.expire(tip.hash)
+        if (tip, self.stored_from) != self._searched_at:  # the last UTXO scan is outdated
+            self._utxos_by_height, self._searched, self._searched_at = {}, set(), (tip, self.stored_from)
         return tip
 
     def warnings(self) -> Sequence[str]:
@@ -196,6 +199,23 @@ class Core(Server):
                 elif may_match and (unspent := self._unspent(scripts).get(height)):
                     yield height, unspent
             self._reporter.progress(Step.BLOCKS, heights[-1], self._header_store.height)
+
+    def whole_blocks(self, first: int, last: int) -> Iterator[tuple[int, Sequence[ChainTx]]] | None:
+        """Return every block of these heights, in order, or None if one is pruned."""
+        if first < self.stored_from:
+            return None
+        return ((height, self._block(height)) for height in range(first, last + 1))
+
+    def unlisted(self, coins: Mapping[OutPoint, bytes]) -> set[OutPoint]:
+        """Return those of `coins` whose script a UTXO scan at the current tip looked for without finding them."""
+        listed = {
+            OutPoint(tx.txid, vout)
+            for found in self._utxos_by_height.values()
+            for tx in found
+            for vout, (script, _) in enumerate(tx.pays)
+            if script
+        }
+        return {point for point, script in coins.items() if script in self._searched} - listed
 
     def _fetch_filters(self, heights: range) -> list[bytes]:
         from bitcoin_core_rpc import RpcError

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import hashlib
 import time
-from collections.abc import Callable, Iterable, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from btclib.block.block_header import BlockHeader
 
 from chain.connection import parsing_reply
 from chain.headers import Headers
-from chain.source import ChainFault, Reporter, Step, Tip
-from taproot import Network
+from chain.source import ChainFault, ChainTx, Reporter, Step, Tip
+from taproot import Network, OutPoint
 
 HEADERS_PER_BATCH = 2_000
 
@@ -52,6 +53,14 @@ class HeaderBackend:
         """Return the first height whose block may have been mined after `time_s`."""
         return self._header_store.height_at(time_s)
 
+    def whole_blocks(self, first: int, last: int) -> Iterator[tuple[int, Sequence[ChainTx]]] | None:
+        """Return None. Backends that serve blocks override this."""
+        return None
+
+    def unlisted(self, coins: Mapping[OutPoint, bytes]) -> set[OutPoint]:
+        """Return no coins, because only Bitcoin Core's RPC scans the UTXO set."""
+        return set()
+
     def indexed(self) -> Iterable[tuple[int, bytes]]:
         """Return an empty list of transactions, because only an Electrum server indexes transactions by script."""
         return ()
@@ -64,7 +73,7 @@ class HeaderBackend:
         self._header_store.close()
 
 
-class Server(HeaderBackend):
+class Server(HeaderBackend, ABC):
     """A base class for backends that use a single server: Bitcoin Core's RPC or an Electrum server.
 
     It downloads the server's block headers and verifies their proof of work.
@@ -74,6 +83,11 @@ class Server(HeaderBackend):
         super().__init__(file, network, reporter)
         self.where = where
 
+    @property
+    def scanner(self) -> str:
+        """The server's address, since nothing shows whether it has left out a transaction."""
+        return self.where
+
     def hash_at(self, height: int) -> bytes:
         """Return the digest that a wallet stores to mark block `height` as scanned, or b"" if the block is
         unknown.
@@ -82,6 +96,14 @@ class Server(HeaderBackend):
         """
         block_hash = self._header_store.hash_at(height)
         return block_hash and double_sha256(block_hash + type(self).__name__.encode())
+
+    @abstractmethod
+    def send(self, raw: bytes) -> None:
+        """Broadcast a transaction; see `chain.source.Source.send`."""
+
+    def offer(self, raw: bytes) -> None:
+        """Rebroadcast a transaction. A server answers at once, so this is the same as `send`."""
+        self.send(raw)
 
     def _catch_up(
         self, fetch_height: Callable[[], int], fetch_headers: Callable[[int, int], Sequence[bytes]]

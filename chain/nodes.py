@@ -72,6 +72,9 @@ def subsidy_sats(network: Network, height: int) -> int:
 class Nodes(HeaderBackend):
     """A `chain.source.Source` backed by Bitcoin nodes over P2P."""
 
+    scanner = "p2p"
+    """The same for all peers, because `hash_at` changes if other peers have other filters."""
+
     def __init__(
         self,
         file: Path,
@@ -264,6 +267,11 @@ class Nodes(HeaderBackend):
                 self._reporter.progress(Step.BLOCKS, batch[-1], self._header_store.height)
             self._reporter.progress(Step.BLOCKS, heights[-1], self._header_store.height)
 
+    def whole_blocks(self, first: int, last: int) -> Iterator[tuple[int, Sequence[ChainTx]]]:
+        """Yield every block of these heights, in order."""
+        for start in range(first, last + 1, _BLOCKS_AT_ONCE):
+            yield from self._fetch_blocks(range(start, min(start + _BLOCKS_AT_ONCE, last + 1)))
+
     def _fetch_filters(self, heights: range) -> list[bytes]:
         return self._peers.first_answer(
             partial(self._filters_from, heights), lambda peer: self._is_behind(peer, heights[-1])
@@ -342,11 +350,14 @@ class Nodes(HeaderBackend):
 
     def send(self, raw: bytes) -> None:
         """Broadcast a transaction; see `chain.broadcast`."""
+        broadcast(raw, self._peers.addresses(), self._connect_with_relay, self._reporter)
 
-        def connect(address: Address) -> PeerConnection:
-            return PeerConnection(*address, self._network, relay=True, connector=self._connector)
+    def offer(self, raw: bytes) -> None:
+        """Rebroadcast a transaction to the peers that lack it, and wait briefly for evidence."""
+        broadcast(raw, self._peers.addresses(), self._connect_with_relay, SILENT, is_repeat=True)
 
-        broadcast(raw, self._peers.addresses(), connect, self._reporter)
+    def _connect_with_relay(self, address: Address) -> PeerConnection:
+        return PeerConnection(*address, self._network, relay=True, connector=self._connector)
 
     def close(self) -> None:
         """Close the peer connections and the block header file."""

@@ -122,6 +122,14 @@ class Source(Protocol):
     def where(self) -> str:
         """The backend's address, for display."""
 
+    @property
+    def scanner(self) -> str:
+        """A name for whoever could hide a transaction from a scan. If it changes, the wallet scans again."""
+
+    @property
+    def stored_from(self) -> int:
+        """The lowest height whose block is not pruned. Below it, `blocks` reports only unspent outputs."""
+
     def follow(self) -> Tip:
         """Sync headers and return the new tip."""
 
@@ -153,6 +161,15 @@ class Source(Protocol):
     ) -> Iterator[tuple[int, Sequence[ChainTx]]]:
         """Yield (height, transactions) in order for each block from `first` to `last` that may involve `scripts`."""
 
+    def whole_blocks(self, first: int, last: int) -> Iterator[tuple[int, Sequence[ChainTx]]] | None:
+        """Return (height, all transactions) for each block in the range, or None if the backend cannot serve that."""
+
+    def unlisted(self, coins: Mapping[OutPoint, bytes]) -> set[OutPoint]:
+        """Return those of `coins` (script by outpoint) that a UTXO scan by `blocks` looked for and did not find.
+
+        Only scans at the current tip count.
+        """
+
     def indexed(self) -> Iterable[tuple[int, bytes]]:
         """Return (height, txid) of each confirmed transaction that the backend lists for the scripts queried so far.
 
@@ -170,6 +187,12 @@ class Source(Protocol):
         Raises:
             NotTaken: it was rejected, with a reason.
             NoEvidence: it was handed over, and may or may not have been accepted.
+        """
+
+    def offer(self, raw: bytes) -> None:
+        """Rebroadcast a transaction quickly, with the same result and exceptions as `send`.
+
+        A P2P peer is sent the transaction only if it lacks it, and gets about two seconds to show evidence.
         """
 
     def rate(self) -> float:

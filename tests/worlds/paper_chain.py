@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from chain.source import ChainTx, Tip
 from taproot import OutPoint
@@ -12,7 +12,8 @@ from taproot import OutPoint
 class PaperChain:
     """A fake `chain.source.Source` whose blocks the test controls."""
 
-    first = 0
+    first = stored_from = 0
+    scanner = "paper"
 
     def __init__(self, seed: int = 0) -> None:
         self.draw = random.Random(seed)
@@ -40,6 +41,9 @@ class PaperChain:
         return Tip(len(self.made) - 1, self.made[-1][0], self.time_at(len(self.made) - 1))
 
     def hash_at(self, height: int) -> bytes:
+        return self.block_at(height)
+
+    def block_at(self, height: int) -> bytes:
         return self.made[height][0] if 0 <= height < len(self.made) else b""
 
     def time_at(self, height: int) -> int:
@@ -54,8 +58,17 @@ class PaperChain:
         """Yield every block in the range, which is valid because filters may have false positives."""
         yield from ((height, self.made[height][1]) for height in range(first, last + 1))
 
+    def whole_blocks(self, first: int, last: int) -> Iterator[tuple[int, Sequence[ChainTx]]]:
+        return ((height, self.made[height][1]) for height in range(first, last + 1))
+
+    def unlisted(self, coins: Mapping[OutPoint, bytes]) -> set[OutPoint]:
+        return set()
+
     def send(self, raw: bytes) -> None:
         raise AssertionError("nobody sends on paper")
+
+    def offer(self, raw: bytes) -> None:
+        self.send(raw)
 
     def rate(self) -> float:
         return 0.0
