@@ -29,6 +29,9 @@ CREATE TABLE IF NOT EXISTS swap_report (script BLOB PRIMARY KEY, id TEXT, status
 """
 """The SQL schema for swaps. `swap_coin` holds lockup outputs that a pruned node reported without their transaction."""
 
+_LOCKED_TABLE = "CREATE TABLE IF NOT EXISTS swap_locked (script BLOB PRIMARY KEY, sats INTEGER) STRICT"
+"""An index of the swaps that have unspent lockups, so that the balance need not read the finished ones."""
+
 _SLACK = 144
 """The scan for a swap starts this many blocks before its offer, in case of a reorg."""
 
@@ -62,6 +65,23 @@ class Swaps:
     def __init__(self, book: WalletDb) -> None:
         self._database = book
         book.lay_out(_TABLES)
+        if not book.rows("SELECT 1 FROM sqlite_schema WHERE name = 'swap_locked'"):
+            with book.writing() as db:
+                db.execute(_LOCKED_TABLE)
+                for offered in self.all():
+                    self._index(db, offered)
+
+    def _index(self, db: sqlite3.Connection, offered: StoredSwap) -> None:
+        """Store how much a swap has locked."""
+        spent = self.spent(offered)
+        locked_sats = sum(sats for point, sats in self.lockups(offered).items() if point not in spent)
+        db.execute("DELETE FROM swap_locked WHERE script = ?", (offered.script,))
+        if locked_sats:
+            db.execute("INSERT INTO swap_locked VALUES (?, ?)", (offered.script, locked_sats))
+
+    def locked_sats(self) -> int:
+        """Return the sum of all swaps' confirmed, unspent lockups, as of each swap's last `follow`."""
+        return self._database.scalar("SELECT coalesce(sum(sats), 0) FROM swap_locked")
 
     def keep(
         self, swap: Swap, sats: int, provider: str = "", offered_at: int = 0, provider_id: str = ""
@@ -171,7 +191,7 @@ class Swaps:
                 offered.offered_at - _SLACK if offered.offered_at else self._database.first_height,
             )
         # Keep stored data from blocks that this source can no longer serve.
-        whole_from = max(source.first, getattr(source, "stored_from", 0))
+        whole_from = max(source.first, source.stored_from)
         self._read_claims_again(offered, source, range(whole_from, first))
         coins, related = set(self.coins(offered)), []
         for height, transactions in source.blocks([offered.script], first, tip):
@@ -189,8 +209,9 @@ class Swaps:
             for height, seen in related:
                 _store(db, offered, seen, height)
             db.execute("UPDATE swap SET read = ?, block = ? WHERE script = ?", (tip, newest, offered.script))
-            if not offered.provider and (amounts := self.coins(offered).values()):
+            if not offered.provider and (amounts := self.lockups(offered).values()):
                 db.execute("UPDATE swap SET sats = ? WHERE script = ?", (max(amounts), offered.script))
+            self._index(db, offered)
         return self.at(offered.script)[0]
 
     def _read_claims_again(self, offered: StoredSwap, source: Source, heights: range) -> None:
@@ -289,6 +310,20 @@ class Swaps:
             for seen in self._transactions(offered)
             for point, sats in locked_by(seen, offered).items()
         }
+
+    def lockups(self, offered: StoredSwap) -> dict[OutPoint, int]:
+        """Return the confirmed outputs that fund the swap, spent or not.
+
+        Anybody can pay to a swap's address. An output counts only if it covers the invoice or this wallet paid it.
+        """
+        return {
+            point: sats
+            for point, sats in self.coins(offered).items()
+            if sats >= offered.swap.invoice.amount_sats or self._is_own(point.txid)
+        }
+
+    def _is_own(self, txid: bytes) -> bool:
+        return bool(self._database.rows("SELECT 1 FROM spend WHERE by = ? LIMIT 1", txid))
 
     def _transactions(self, offered: StoredSwap) -> list[ChainTx]:
         query = "SELECT raw FROM swap_tx WHERE script = ? AND raw <> x''"
