@@ -28,6 +28,14 @@ _CODE_LENGTH = 28
 _HOST_PORT = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z.-]+):[0-9]{1,5}")
 _MISREAD = str.maketrans({"0": "o", "1": "l", "8": "b"})
 """Maps digits that base32 does not use to the characters that they are mistaken for."""
+_DASHES = re.compile("[\u2010-\u2015\u2212]")
+_DECORATION = re.compile("[`'\"“”„‘’«»<>()*$\u00ad\u200b-\u200f\u2060\ufeff]")
+"""Matches the quotes, markup, prompts and invisible characters that chats and shells put around a line."""
+_LEADING_WORDS = re.compile(
+    r"\s*(?:.*\bassent\s*join\s*|(?:[a-z]+[:,]?(?: +(?![ :.])|\s+(?=[0-9]+\.|\[)))*)(?:assent:(?![0-9]+/))?",
+    re.IGNORECASE | re.DOTALL,
+)
+"""Matches what precedes the address: the command `assent join`, other words, or the scheme `assent:`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,14 +68,14 @@ class Invitation:
     @classmethod
     def read(cls, text: str) -> Invitation:
         """Parse an invitation that was pasted, scanned or typed. Raise UsageError if it is malformed."""
-        typed = "".join(text.split()).removeprefix("assentjoin").removeprefix("assent:")
-        where, slash, code = typed.rpartition("/")
+        where, slash, code = _unwrapped(text).rpartition("/")
         if not slash or not _HOST_PORT.fullmatch(where):
             raise UsageError(
                 "invalid invitation; copy all of it, which looks like 192.168.1.20:7711/abcd-efgh-...",
                 code="invalid-invitation",
             )
         characters = code.replace("-", "").lower().translate(_MISREAD)
+        characters = characters[:_CODE_LENGTH] + characters[_CODE_LENGTH:].rstrip(".,;:!?")
         if len(characters) != _CODE_LENGTH:
             raise UsageError(
                 f"the invitation has {len(characters)} characters after the /, expected {_CODE_LENGTH}; copy it again",
@@ -87,6 +95,12 @@ class Invitation:
                 code="invitation-checksum",
             )
         return cls(where, secret)
+
+
+def _unwrapped(text: str) -> str:
+    """Return the invitation in a pasted message, without whitespace."""
+    plain = _DECORATION.sub("", _DASHES.sub("-", text))
+    return "".join(_LEADING_WORDS.sub("", plain, count=1).split())
 
 
 def _checksum(secret: bytes) -> int:
