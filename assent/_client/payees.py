@@ -1,29 +1,32 @@
-"""Parse payees and amounts, from a list of arguments or from a CSV file."""
+"""Parse whom a payment pays and how much, from a list of arguments and from a CSV file."""
 
 from __future__ import annotations
 
-import csv
-import re
+from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import accumulate
 from pathlib import Path
 
-from assent._client.fees import check_dust
-from assent._client.values import AMOUNT_UNIT, amount_sats, script_of
+from assent._client.batch import MAX_PAYEES, Entry, read_batch, too_many_payees
 from cluster.errors import UsageError
-from cluster.settings.user_files import read_user_file
-from cluster.walletdb.labels import Labels
-from policy.profile.units import SATS, NotAQuantity
-from policy.profile.wording import shown
-from taproot import Network, Payment, address_to_script
-from taproot.invoices import is_lightning
-from taproot.uri import asked_sats
+from cluster.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
+from cluster.inputs.destinations import (
+    Destination,
+    looks_like_payee,
+    names_invoice,
+    parse_invoice,
+    read_destination,
+)
+from cluster.walletdb.labels import MAX_LABEL_CHARS, Labels
+from policy.profile.wording import sats, shown
+from taproot import Network, least_sats, script_to_address
+from taproot.uri import is_link
 
 __all__ = ["Payee", "PayeeList", "read_payees"]
 
-_MAX_BYTES = 16 * 1024 * 1024
-_NUMBER = re.compile(r"[0-9][0-9_,.' ]*")
-_LIKE_ADDRESS = re.compile(r"(bitcoin:|(bc|tb|bcrt)1).*|[0-9a-z]{26,}", re.IGNORECASE)
+_MAX_OUTPUTS_VBYTES = 100_000 - 113
+"""The largest standard transaction, less its header, one key path input and the change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,136 +56,130 @@ def read_payees(
     everything: bool = False,
     prefer_invoice: bool = False,
 ) -> PayeeList:
-    """Parse `PAYEE AMOUNT ...` and the CSV file `batch`. Raise UsageError for invalid or ambiguous input."""
-    if prefer_invoice or any(map(is_lightning, arguments)):
+    """Parse `PAYEE AMOUNT PAYEE AMOUNT ...` and the CSV file `batch`. Raise UsageError if any of it is unclear.
+
+    A payee is an address, a `bitcoin:` link, an address's label or a Lightning invoice. An amount is written as
+    `0.005btc` or `0.005 BTC`, and is optional after a link that includes one.
+
+    Args:
+        everything: all funds go to one payee, for whom no amount may be given.
+        prefer_invoice: pay a link's Lightning invoice, even if it also has an address.
+    """
+    if prefer_invoice or any(map(names_invoice, arguments)):
         if len(arguments) != 1 or batch or everything:
             raise UsageError(
-                "give a Lightning invoice alone, without an amount, --batch or --all",
+                "give a Lightning invoice alone, without an amount, another payee, --batch or --all",
                 code="invoice-not-alone",
             )
-        return PayeeList(invoice=arguments[0])
-    outputs = parse_payees(arguments, network, labels, amounts=not everything)
-    outputs += read_batch(batch, network) if batch else []
-    if not outputs:
+        return PayeeList(invoice=parse_invoice(arguments[0], network).text)
+    listed, warnings = read_batch(batch, network) if batch else ([], [])
+    entries = [*_typed_entries(arguments, network, labels), *listed]
+    if not entries:
         raise UsageError("no payee was given", code="no-payee")
-    if everything and len(outputs) != 1:
+    if everything and len(entries) > 1:
         raise UsageError("sending all funds needs exactly one payee", code="sweep-to-several")
-    if not everything:
-        check_dust(outputs)
-    return PayeeList(tuple(Payee(out.script, 0 if everything else out.amount_sats) for out in outputs))
+    _check_size(entries)
+    payees = tuple(
+        Payee(entry.script, _sweep_sats(entry) if everything else _sats(entry), _name(entry, network, labels))
+        for entry in entries
+    )
+    return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)))
 
 
-def parse_payees(
-    arguments: Sequence[str], network: Network, labels: Labels, *, amounts: bool = True
-) -> list[Payment]:
-    """Parse command-line arguments of the form `PAYEE AMOUNT PAYEE AMOUNT ...` into payments.
-
-    A payee is an address, a `bitcoin:` URI, or an address's label. An amount is written as `0.005btc` or `0.005
-    BTC`, and is optional after a URI that includes an amount.
-
-    If `amounts` is False, the arguments are payees only, and every payment has the amount 0.
-    """
-    outputs, rest = [], list(arguments)
+def _typed_entries(arguments: Sequence[str], network: Network, labels: Labels) -> Iterator[Entry]:
+    rest, number = list(arguments), 0
     while rest:
-        payee = rest.pop(0)
-        script, uri_sats = _script(payee, network, labels), asked_sats(payee)
-        if not amounts:
-            outputs.append(Payment(script, 0))
-            continue
-        length = _amount_length(rest)
-        if not length and uri_sats is not None:
-            outputs.append(Payment(script, uri_sats))
-            continue
-        if not rest:
-            raise UsageError(
-                f"no amount for {shown(payee, 80)}; add one such as 0.005 BTC or 5,000 sat",
-                code="invalid-amount",
-            )
-        length = length or _invalid_amount_length(rest, labels)  # `amount_sats` then says what is wrong
-        outputs.append(
-            Payment(script, amount_sats(" ".join(rest[:length]), f"the amount for {shown(payee, 80)}"))
-        )
+        number += 1
+        where = f"payee {number}"
+        destination = _destination(rest.pop(0), network, labels, where)
+        length = _amount_length(rest, labels)
+        typed = amount_sats(" ".join(rest[:length]), where) if length else None
         del rest[:length]
-    return outputs
+        amount = agreed_sats(where, {"the link": destination.sats, "the command": typed})
+        yield Entry(where, destination.script, amount, destination.label)
 
 
-def _amount_length(arguments: Sequence[str]) -> int:
-    """Return how many arguments the amount at the start of `arguments` takes up.
+def _amount_length(arguments: Sequence[str], labels: Labels) -> int:
+    """Return how many of the leading arguments are meant as an amount: 2 for `5 btc`, 1 for `5btc`, or 0.
 
-    That is 2 for `5 btc`, 1 for `5btc`, and 0 if there is no valid amount. `btc` after a number is always the
-    unit, even if a payee has the label `btc`.
+    `btc` after a number is always the unit, even if a payee has that label. A mistyped amount such as `5 stas`
+    counts too, so that the error can quote all of it.
     """
-    if len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and AMOUNT_UNIT.fullmatch(arguments[1]):
+    first, second = [*arguments[:2], "", ""][:2]
+    if is_number(first) and unit_of(second):
         return 2
-    try:
-        SATS.parse(arguments[0] if arguments else "")
-    except NotAQuantity:
+    if is_amount(first):
+        return 1
+    if not first or looks_like_payee(first) or labels.addresses_named(first):
         return 0
-    return 1
+    if is_number(first) and second.isalpha() and not labels.addresses_named(second):
+        return 2
+    return 1 if unit_of(first) or not first[0].isalpha() else 0
 
 
-def _invalid_amount_length(arguments: Sequence[str], labels: Labels) -> int:
-    """Guess whether a mistyped amount takes up one argument or two, so that the error can quote all of it.
-
-    `5 stas` counts as two, unless `stas` is the label of the next payee.
-    """
-    has_word = len(arguments) >= 2 and _NUMBER.fullmatch(arguments[0]) and arguments[1].isalpha()
-    return 2 if has_word and not labels.addresses_named(arguments[1]) else 1
-
-
-def _script(payee: str, network: Network, labels: Labels) -> bytes:
+def _destination(payee: str, network: Network, labels: Labels, where: str) -> Destination:
     try:
-        return address_to_script(payee, network)
-    except ValueError as error:
-        # Labels come second, or an imported label that looks like an address could redirect a payment.
-        addresses, name = labels.addresses_named(payee), shown(payee, 100)
-        if len(addresses) == 1:
-            return script_of(addresses[0], network.value, f"the address labelled {name}")
-        if addresses:
-            raise UsageError(
-                f"{len(addresses)} addresses have the label {name}; pay to the address instead",
-                code="ambiguous-payee",
-            ) from None
-        problem = (
-            f": {error}" if _LIKE_ADDRESS.fullmatch(payee.strip()) else " is not an address or a known label"
-        )
+        return read_destination(payee, network, where)
+    except UsageError as error:
+        if error.code != "invalid-address":
+            raise
+        problem = str(error)
+    # Labels come second, or an imported label that looks like an address or a link could redirect a payment.
+    addresses, name = [] if is_link(payee) or not payee else labels.addresses_named(payee), shown(payee, 100)
+    if len(addresses) == 1:
+        script = read_destination(addresses[0], network, f"the address labelled {name}").script
+        return Destination(script, label=payee)
+    if addresses:
         raise UsageError(
-            f"`{name}`{problem}; to pay by name, first run `assent label ADDRESS NAME`", code="unknown-payee"
-        ) from None
-
-
-def read_batch(path: Path, network: Network) -> Iterator[Payment]:
-    """Yield the payments of a CSV file whose header has `address` and `amount`. Other columns are ignored."""
-    header, *rows = _csv_rows(path) or [(0, [])]
-    columns = [name.lower() for name in header[1]]
-    if columns.count("address") != 1 or columns.count("amount") != 1:
-        raise UsageError(
-            f"{path}: the first line must name the columns address and amount, each once",
-            code="invalid-batch",
+            f"{len(addresses)} addresses have the label {name}; pay to the address instead",
+            code="ambiguous-payee",
         )
-    for number, row in rows:
-        cells = dict(zip(columns, row, strict=False))
-        address, amount = cells.get("address", ""), cells.get("amount", "")
-        if not address and not amount:
-            continue
-        where = f"{path}, line {number}"
-        try:
-            script = address_to_script(address, network)
-        except ValueError as error:
-            raise UsageError(f"{where}: {shown(address, 100)}: {error}", code="invalid-address") from None
-        yield Payment(script, amount_sats(amount, where))
+    if not looks_like_payee(payee):
+        problem = f"`{name}` is not an address or a known label; to pay by name, first run `assent label ADDRESS NAME`"
+    raise UsageError(problem, code="unknown-payee")
 
 
-def _csv_rows(path: Path) -> list[tuple[int, list[str]]]:
-    """Return each row of a CSV file with its line number."""
-    text = read_user_file(path, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace")
-    try:
-        dialect: type[csv.Dialect] = csv.Sniffer().sniff(text[:4096], delimiters=",;\t")
-    except csv.Error:
-        dialect = csv.excel
-    # Without `strict`, an unclosed quote would hide all later lines.
-    reader = csv.reader(text.splitlines(), dialect=dialect, strict=True)
-    try:
-        return [(reader.line_num, [cell.strip() for cell in row]) for row in reader]
-    except csv.Error as error:
-        raise UsageError(f"{path}, line {reader.line_num}: {error}", code="invalid-batch") from None
+def _check_size(entries: Sequence[Entry]) -> None:
+    """Refuse outputs that fit no request or no standard transaction, whichever coins pay for them."""
+    if len(entries) > MAX_PAYEES:
+        raise too_many_payees(f"{len(entries):,}")
+    fitting = bisect_right(list(accumulate(9 + len(entry.script) for entry in entries)), _MAX_OUTPUTS_VBYTES)
+    if fitting < len(entries):
+        raise too_many_payees(f"{len(entries):,}", fitting, " of these addresses (100,000 vB)")
+
+
+def _sats(entry: Entry) -> int:
+    if entry.sats is None:
+        raise UsageError(
+            f"{entry.where}: no amount is given; add one such as `0.005 BTC` or `5,000 sat`",
+            code="invalid-amount",
+        )
+    if entry.sats < (limit := least_sats(entry.script)):
+        raise UsageError(
+            f"{entry.where}: {sats(entry.sats)} is below the dust limit; pay {sats(limit)} or more",
+            code="dust-output",
+        )
+    return entry.sats
+
+
+def _sweep_sats(entry: Entry) -> int:
+    if entry.sats is not None:
+        raise UsageError(
+            f"{entry.where}: asks for {sats(entry.sats)}, but --all sends all funds; "
+            "leave out --all, or give only the address",
+            code="amounts-differ",
+        )
+    return 0
+
+
+def _name(entry: Entry, network: Network, labels: Labels) -> str:
+    """Return a payee's name on one line. It may still contain control characters, so escape it for display."""
+    name = entry.name or labels.get("addr", script_to_address(entry.script, network) or "")
+    return " ".join(name.encode(errors="replace").decode().split())[:MAX_LABEL_CHARS]
+
+
+def _repeat_warnings(entries: Sequence[Entry]) -> Iterator[str]:
+    first: dict[bytes, Entry] = {}
+    for entry in entries:
+        if (earlier := first.setdefault(entry.script, entry)) is not entry:
+            yield f"{entry.where} has the same address as {earlier.where}; both are paid"

@@ -1,4 +1,4 @@
-"""Parse values that a user types: amounts, fee rates, addresses, dates, durations and outpoints.
+"""Parse values that a user types: fee rates, addresses, dates, durations and outpoints.
 
 Each function raises UsageError for invalid text. Its `option` argument names the input in that error.
 """
@@ -8,64 +8,31 @@ from __future__ import annotations
 import re
 from datetime import UTC, datetime, timedelta
 
-from cluster.errors import UsageError, one_line
+from cluster.errors import UsageError
+from cluster.inputs.amounts import agreed_sats, amount_sats
+from cluster.inputs.destinations import read_destination, read_policy_payee
 from cluster.roster.roster import CoordinatorEntry, Roster
-from policy.profile.units import DURATION, RATE, SATS, NotAQuantity
-from policy.profile.wording import shown
-from taproot import Network, OutPoint, address_to_script, read_payee
+from policy.profile.units import DURATION, RATE, NotAQuantity
+from taproot import Network, OutPoint
 
 __all__ = [
-    "AMOUNT_UNIT",
-    "amount_sats",
     "coin_of",
     "duration_s",
     "rescue_coordinator_of",
+    "intended_payment",
     "payee_of",
     "rate_kvb",
     "script_of",
     "until_ms",
 ]
 
-AMOUNT_UNIT = re.compile(r"btc|sats?|satoshis?", re.IGNORECASE)
 
-_AMOUNT = re.compile(r"(?P<number>[0-9][0-9_,.' ]*)(?P<unit>[A-Za-z]*)")
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _COIN = re.compile(r"([0-9a-fA-F]{64}):([0-9]{1,10})")
 _DURATION = re.compile(r"([0-9]{1,9})(s|m|h|d)")
 _MINUTES = re.compile(r"(?<=[0-9 ])[mM]$")
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-
-
-def amount_sats(text: str, option: str) -> int:
-    """Parse an amount with its unit, such as `0.01 BTC` or `200_000sat`, into sats."""
-    try:
-        # A space before the unit selects the parser's strict mode, which rejects the ambiguous `500.000sat`.
-        return SATS.parse(re.sub(r"(?<=[0-9])(?=[A-Za-z])", " ", text))
-    except NotAQuantity as error:
-        problem = _amount_problem(text.strip()) or error
-        raise UsageError(
-            f"{option}: {problem}; write an amount such as `0.005 BTC` or `5,000 sat`", code="invalid-amount"
-        ) from None
-
-
-def _amount_problem(text: str) -> str:
-    """Return what is wrong with an invalid amount, or "" if the policy parser's message fits a typed one too."""
-    match, quoted = _AMOUNT.fullmatch(text), f"`{shown(text, 40)}`"
-    if match is None:
-        return ""
-    number, unit = match["number"], match["unit"]
-    if not unit:
-        return f"{quoted} has no unit"
-    if not AMOUNT_UNIT.fullmatch(unit):
-        return f"unknown unit `{shown(unit, 40)}`"
-    if not re.search("[1-9]", number):
-        return "the amount must be more than zero"
-    if unit.lower() == "btc":
-        return f"{quoted} is ambiguous: in BTC, use a decimal point and no comma" if "," in number else ""
-    return (
-        f"{quoted} is not a whole number of sat with commas between thousands" if {*number} & {*".,"} else ""
-    )
 
 
 def rate_kvb(text: str, option: str) -> int:
@@ -79,19 +46,20 @@ def rate_kvb(text: str, option: str) -> int:
 
 
 def script_of(text: str, network: str, option: str) -> bytes:
-    """Parse an address of this network into its output script."""
-    try:
-        return address_to_script(text, Network(network))
-    except ValueError as error:
-        raise UsageError(f"{option}: {one_line(str(error))}", code="invalid-address") from None
+    """Parse an address of this network, or a link to one, into its output script."""
+    return read_destination(text, Network(network), option).script
 
 
 def payee_of(text: str, network: str, option: str) -> bytes:
     """Parse an address, or `node:` and a Lightning node's key, into the bytes by which policies identify a payee."""
-    try:
-        return read_payee(text, Network(network))
-    except ValueError as error:
-        raise UsageError(f"{option}: {one_line(str(error))}", code="invalid-address") from None
+    return read_policy_payee(text, Network(network), option).script
+
+
+def intended_payment(payee: str, amount: str, network: str) -> tuple[bytes, int]:
+    """Parse the `--to` and `--amount` of an intent into a payee and sats. A link must ask for the same amount."""
+    destination, sats = read_policy_payee(payee, Network(network), "--to"), amount_sats(amount, "--amount")
+    agreed_sats("--to", {"the link": destination.sats, "--amount": sats})
+    return destination.script, sats
 
 
 def until_ms(text: str, option: str) -> int:

@@ -20,11 +20,14 @@ from cluster.admin.facts import no_policy
 from cluster.admin.pending import ChangeShown
 from cluster.admin.replies import ChangeTexts
 from cluster.errors import UsageError, one_line
+from cluster.inputs.destinations import read_policy_payee
 from cluster.judge.profiles import Texts
 from cluster.settings.files import READERS, profile_of_texts
 from cluster.settings.payees import has_payee, payee_lists, with_payee
 from policy.comparing.diff import Direction, compare
-from taproot import Network, address_in
+from taproot import Network
+from taproot.invoices import payee_text
+from taproot.uri import is_link
 
 __all__ = [
     "AllowPlan",
@@ -165,7 +168,11 @@ def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
             scripts = READERS.descriptor(typed, 0, DESCRIPTOR_ADDRESSES - 1, Network(network))
             text = f'{{descriptor: "{typed}", first: 0, last: {DESCRIPTOR_ADDRESSES - 1}}}'
         else:
-            scripts, text = (READERS.address(typed, Network(network)),), address_in(typed)
+            script = read_policy_payee(typed, Network(network), "the payee").script
+            scripts, text = (
+                (script,),
+                str(payee_text(script, Network(network))) if is_link(typed) else typed.strip(),
+            )
     except ValueError as error:
         raise UsageError(
             f"{typed[:100]} is not a valid {network} address or descriptor ({error})", code="invalid-address"

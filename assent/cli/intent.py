@@ -8,11 +8,12 @@ from pathlib import Path
 import click
 
 from assent._client.intents import VerifiedIntent, make_intent, verify_intent_file, write_intent_file
-from assent._client.values import amount_sats, coin_of, duration_s, payee_of
+from assent._client.values import coin_of, duration_s, intended_payment
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client, client_datadir
 from assent.cli.psbt_files import need_free
 from cluster.errors import UsageError
+from cluster.inputs.amounts import amount_sats
 from policy.judging.granting import until
 from policy.profile.wording import sats
 from taproot import OutPoint, payee_text
@@ -85,8 +86,7 @@ def intent_make(
     life_s, outpoint = duration_s(expires, "--expires"), coin_of(coin, "--coin")
     network, max_fee_sats = call.locate("client").network, amount_sats(max_fee, "--max-fee")
     payments = [
-        (payee_of(payee, network, "--to"), amount_sats(amount, "--amount"))
-        for payee, amount in zip(payees, amounts, strict=True)
+        intended_payment(payee, amount, network) for payee, amount in zip(payees, amounts, strict=True)
     ]
     need_free(out)
     with as_client(call) as client:

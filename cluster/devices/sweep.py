@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 
 from cluster.errors import UsageError
+from cluster.inputs.amounts import amount_sats
 from cluster.wallets.wallet import Wallet
-from policy.profile.units import SATS, NotAQuantity
 from taproot import (
     DUST_SATS,
     Coin,
@@ -139,10 +139,8 @@ def read_coin(text: str, network: Network) -> Listed:
         if outpoint is None or int(outpoint[2]) >= 2**32:
             raise ValueError
         _, address, amount = parts
-        sats = SATS.parse(amount)
+        sats = amount_sats(amount, "--coin")
         script = address_to_script(address, network)
-    except NotAQuantity as wrong:
-        raise UsageError(f"--coin: {wrong}; write the amount such as 50_000sat or 0.0005btc") from None
     except ValueError:
         raise UsageError(
             f"--coin {text[:80]}: write TXID:INDEX,ADDRESS,AMOUNT such as ab...:0,bcrt1p...,50_000sat"

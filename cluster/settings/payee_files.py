@@ -7,19 +7,20 @@ profile's text identifies its payees exactly.
 
 from __future__ import annotations
 
-import csv
 import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.errors import ConfigError, one_line
+from cluster.errors import ConfigError, UsageError, one_line
+from cluster.inputs.destinations import read_policy_payee
+from cluster.inputs.tables import TableError, read_table
 from cluster.settings.strict_yaml import parse_settings
 from cluster.settings.user_files import read_user_file
 from policy.profile.payee_lists import MOST_PAYEES, PayeeLists, packed, payees_digest
 from policy.profile.read_values import PAYEE_FILE
 from policy.profile.tree import Mapping, Node, Scalar, Sequence
 from policy.profile.wording import shown
-from taproot import Network, read_payee
+from taproot import Network
 
 __all__ = ["read_payees", "with_payee_lists"]
 
@@ -91,13 +92,12 @@ def _count(data: bytes) -> int:
 
 def read_payees(path: Path, network: Network) -> set[bytes]:
     """Return the output scripts in a payee file. Raise ConfigError listing any invalid lines."""
-    text = read_user_file(path, max_bytes=_MAX_BYTES).decode("utf-8", errors="replace")
     seen, problems = dict[bytes, int](), list[str]()
-    for number, address in _addresses(path, text):
+    for number, address in _addresses(path):
         try:
-            script = read_payee(address, network)
-        except ValueError as fault:
-            problems.append(f"line {number}: {shown(address, 100)}: {fault}")
+            script = read_policy_payee(address, network, f"line {number}").script
+        except UsageError as error:
+            problems.append(str(error).partition("; ")[0])
             continue
         if script in seen:
             problems.append(f"line {number}: {shown(address, 100)} is a duplicate of line {seen[script]}")
@@ -117,24 +117,10 @@ def read_payees(path: Path, network: Network) -> set[bytes]:
     return set(seen)
 
 
-def _addresses(path: Path, text: str) -> Iterator[tuple[int, str]]:
-    """Yield the line number and address of each entry, skipping comments and blank lines."""
-    lines = [line.partition("#")[0].strip() for line in text.splitlines()]
-    first = next((index for index, line in enumerate(lines) if line), 0)
-    header = re.split(r"[,;\t]", lines[first].lower()) if lines else []
-    names = [name.strip().strip('"') for name in header]
-    if "address" not in names:
-        yield from ((number, line) for number, line in enumerate(lines, 1) if line)
-        return
-    column, delimiter = (
-        names.index("address"),
-        next((candidate for candidate in ",;\t" if candidate in lines[first]), ","),
-    )
-    for number, line in enumerate(text.splitlines()[first + 1 :], first + 2):
-        if not lines[number - 1]:
-            continue
-        try:
-            [row] = csv.reader([line], delimiter=delimiter, strict=True)
-        except (csv.Error, ValueError):
-            raise ConfigError(f"{one_line(str(path))}: line {number}: a quote is not closed") from None
-        yield number, row[column].strip() if column < len(row) else ""
+def _addresses(path: Path) -> list[tuple[int, str]]:
+    """Return the line number and address of each row that is not a comment or a total."""
+    try:
+        table = read_table(read_user_file(path, max_bytes=_MAX_BYTES))
+        return [(row.line, table.address(row)) for row in table.rows if not (row.is_comment or row.is_total)]
+    except TableError as error:
+        raise ConfigError(f"{one_line(str(path))}: {error}") from None

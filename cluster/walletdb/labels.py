@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator
+
+from msgspec import Struct
 
 from cluster.walletdb.database import WalletDb
 
@@ -22,7 +25,58 @@ INSERT INTO label VALUES (?, ?, ?, ?) ON CONFLICT (kind, ref) DO UPDATE SET
 KINDS = ("tx", "addr", "pubkey", "input", "output", "xpub")
 """The record types of BIP 329."""
 
-_MAX_LABEL_CHARS = 255
+MAX_LABEL_CHARS = 255
+"""The length at which BIP 329 suggests to cut a label."""
+
+_TXID = re.compile(r"[0-9a-f]{64}", re.IGNORECASE)
+_OUTPOINT = re.compile(r"([0-9a-f]{64}):([0-9]{1,10})", re.IGNORECASE)
+_BECH32 = re.compile(r"(BC|TB|BCRT)1[0-9A-Z]+")
+
+
+class LineNote(Struct, frozen=True):
+    """A remark on one line of an imported file."""
+
+    line: int
+    reason: str
+
+
+class LabelImport(Struct, frozen=True):
+    """The result of an import.
+
+    Attributes:
+        taken: the number of lines that set a label or `spendable`.
+        skipped: the number of lines in `left_out`.
+        records: the number of lines that are valid BIP 329 records, whether or not they were taken.
+        warnings: remarks on lines that were taken.
+    """
+
+    taken: int
+    skipped: int
+    records: int
+    left_out: tuple[LineNote, ...]
+    warnings: tuple[LineNote, ...]
+
+
+class _Record(Struct, frozen=True):
+    """One line of a BIP 329 file. An empty `label` and a `spendable` of None change nothing."""
+
+    kind: str
+    ref: str
+    label: str
+    spendable: bool | None
+    warnings: tuple[str, ...]
+
+
+def label_type(ref: str) -> str:
+    """Return the BIP 329 type of a reference: `output` for an outpoint, `tx` for a txid, and otherwise `addr`."""
+    return "output" if _OUTPOINT.fullmatch(ref) else "tx" if _TXID.fullmatch(ref) else "addr"
+
+
+def canonical_ref(ref: str) -> str:
+    """Return a txid, outpoint or bech32 address as the wallet writes it, so that its label is found."""
+    if outpoint := _OUTPOINT.fullmatch(ref):
+        return f"{outpoint[1].lower()}:{int(outpoint[2])}"
+    return ref.lower() if _TXID.fullmatch(ref) or _BECH32.fullmatch(ref) else ref
 
 
 class Labels:
@@ -45,8 +99,14 @@ class Labels:
         """Return {address, outpoint or txid: label} for all labels of the BIP 329 type `kind`, such as `addr`."""
         return dict(self._database.rows("SELECT ref, label FROM label WHERE kind = ?", kind))
 
+    def get(self, kind: str, ref: str) -> str:
+        """Return the label of one address, outpoint or txid, or "" if it has none."""
+        rows = self._database.rows("SELECT label FROM label WHERE kind = ? AND ref = ?", kind, ref)
+        return str(rows[0][0]) if rows else ""
+
     def addresses_named(self, name: str) -> list[str]:
         """Return the addresses that have this label."""
+        name = name.encode(errors="replace").decode()  # arguments that are not UTF-8 have lone surrogates
         return [
             ref
             for (ref,) in self._database.rows("SELECT ref FROM label WHERE kind = 'addr' AND label = ?", name)
@@ -62,31 +122,70 @@ class Labels:
     def lines(self) -> Iterator[str]:
         """Yield all labels in BIP 329 format, one JSON object per line."""
         for kind, ref, label, spendable in self._database.rows("SELECT * FROM label ORDER BY kind, ref"):
-            entry = {"type": kind, "ref": ref, "label": label}
+            entry = {"type": kind, "ref": ref} | ({"label": label} if label else {})
             yield json.dumps(entry if spendable is None else {**entry, "spendable": bool(spendable)})
 
-    def take(self, lines: Iterable[str]) -> tuple[int, int]:
-        """Import BIP 329 lines, and return the numbers of imported and skipped lines.
+    def take(self, lines: Iterable[str]) -> LabelImport:
+        """Import the lines of a BIP 329 file.
 
-        An address's existing label is never overwritten, because users pay to addresses by label.
+        An import erases no label. It does not rename an address either, because users pay to addresses by label.
         """
-        named, valid_rows, skipped = self.of("addr"), [], 0
-        for line in lines:
+        named, frozen = self.of("addr"), self.frozen()
+        taken, left_out, warnings, records = list[_Record](), list[LineNote](), list[LineNote](), 0
+        for number, line in enumerate(lines, 1):
             if not line.strip():
                 continue
             try:
-                entry = json.loads(line)
-                kind, ref, label = entry["type"], entry["ref"], entry.get("label") or ""
-                spendable = entry.get("spendable")
-                is_valid = kind in KINDS and isinstance(ref, str) and isinstance(label, str)
-                is_valid = (
-                    is_valid and spendable in {None, True, False} and not (kind == "addr" and named.get(ref))
-                )
-                f"{ref}{label}".encode()  # JSON strings can contain lone surrogates
-            except (ValueError, KeyError, TypeError, RecursionError):
-                is_valid = False
-            if is_valid:
-                valid_rows.append((kind, ref, label[:_MAX_LABEL_CHARS], spendable))
-            skipped += not is_valid
-        self._store(valid_rows)
-        return len(valid_rows), skipped
+                record = _parse(line)
+                records += 1
+                _check_applies(record, named)
+            except ValueError as error:
+                left_out.append(LineNote(number, str(error)))
+                continue
+            taken.append(record)
+            warnings += [LineNote(number, warning) for warning in record.warnings]
+            if record.spendable and record.ref in frozen:
+                warnings.append(LineNote(number, "it makes a frozen coin spendable"))
+        self._store((record.kind, record.ref, record.label, record.spendable) for record in taken)
+        return LabelImport(len(taken), len(left_out), records, tuple(left_out), tuple(warnings))
+
+
+def _check_applies(record: _Record, address_labels: dict[str, str]) -> None:
+    if not record.label and record.spendable is None:
+        raise ValueError("it has no label, so it changes nothing")
+    if record.kind == "addr" and (address_labels.get(record.ref) or record.label) != record.label:
+        raise ValueError("the address already has another label, which an import never changes")
+
+
+def _parse(line: str) -> _Record:
+    """Parse a BIP 329 record, or raise ValueError with the reason."""
+    try:
+        entry = json.loads(line)
+    except (ValueError, RecursionError):
+        raise ValueError("it is not valid JSON") from None
+    if not isinstance(entry, dict) or entry.get("type") not in KINDS:
+        raise ValueError(f"its `type` is none of {', '.join(KINDS)}")
+    kind, ref, label = entry["type"], canonical_ref(_text(entry, "ref").strip()), _text(entry, "label")
+    shape = {"tx": _TXID, "input": _OUTPOINT, "output": _OUTPOINT}.get(kind)
+    if not ref or (shape is not None and not shape.fullmatch(ref)):
+        raise ValueError(f"its `ref` is not valid for the type {kind}")
+    spendable, warnings = entry.get("spendable") if kind == "output" else None, []
+    if spendable in ("true", "false"):  # as some wallets write it
+        warnings.append(f'`spendable` is the text "{spendable}", which is read as {spendable}')
+        spendable = spendable == "true"
+    if spendable not in (None, True, False):
+        raise ValueError("its `spendable` is neither true nor false")
+    if len(label) > MAX_LABEL_CHARS:
+        warnings.append(f"the label is cut to {MAX_LABEL_CHARS} characters")
+    return _Record(
+        kind, ref, label[:MAX_LABEL_CHARS], None if spendable is None else bool(spendable), tuple(warnings)
+    )
+
+
+def _text(entry: dict[str, object], key: str) -> str:
+    value = entry.get(key)
+    if value is None:
+        return ""
+    if not isinstance(value, str) or re.search(r"[\ud800-\udfff]", value):  # JSON allows lone surrogates
+        raise ValueError(f"its `{key}` is not text")
+    return value

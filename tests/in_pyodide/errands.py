@@ -29,7 +29,7 @@ from taproot import Network, address_to_script, require_c_backend
 from taproot.descriptors import branch_scripts
 from taproot.invoices import read_invoice
 from taproot.scripts import describe_script
-from taproot.uri import asked_sats
+from taproot.uri import read_link
 
 ROOT = Path(__file__).parents[2]
 Answers = Iterator[tuple[str, object]]
@@ -99,10 +99,10 @@ def addresses() -> Answers:
             yield f"{kind} on {network.value}", address
             if address and script[:2] != "52":
                 uri = f"bitcoin:{address}?amount=0.015&label=caf%C3%A9"
-                assert (asked_sats(uri), address_to_script(address, network).hex()) == (1_500_000, script)
+                assert (read_link(uri).sats, address_to_script(address, network).hex()) == (1_500_000, script)
     invoice = Bolt11Invoice.sign(7, "regtest", 1, bytes(32), bytes(32), amount_msat=5_000, description="tea")
     yield "an invoice, whose payee is recovered", read_invoice(invoice.to_invoice())
-    yield "a bad URI", asked_sats("bitcoin:nothing?amount=x")
+    yield "a link's label", read_link("bitcoin:?label=caf%C3%A9 20% off").label
     yield "a QR code", qr_png("bitcoin:")[:24]  # its size; the rest depends on the version of zlib
 
 

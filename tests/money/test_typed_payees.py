@@ -4,19 +4,21 @@ from types import SimpleNamespace
 
 import pytest
 
-from assent._client.payees import parse_payees
+from assent._client.payees import read_payees
 from cluster.errors import UsageError
 from taproot import Network, script_to_address
 
 SCRIPTS = {name: b"\x00\x14" + bytes([n]) * 20 for n, name in enumerate(("ann", "bob", "btc", "sat", "5"))}
 ADDRESSES = {name: script_to_address(script, Network.REGTEST) for name, script in SCRIPTS.items()}
-LABELS = SimpleNamespace(addresses_named=lambda name: [ADDRESSES[name]] if name in ADDRESSES else [])
+LABELS = SimpleNamespace(
+    addresses_named=lambda name: [ADDRESSES[name]] if name in ADDRESSES else [], get=lambda kind, ref: ""
+)
 
 
 def parsed(typed):
     arguments = typed.replace("URI", f"bitcoin:{ADDRESSES['ann']}?amount=0.00007").split()
     names = {script: name for name, script in SCRIPTS.items()}
-    return [(names[out.script], out.amount_sats) for out in parse_payees(arguments, Network.REGTEST, LABELS)]
+    return [(names[out.script], out.sats) for out in read_payees(arguments, Network.REGTEST, LABELS).payees]
 
 
 @pytest.mark.parametrize(
@@ -30,7 +32,7 @@ def parsed(typed):
         ("ann 5000 sat btc 3000 sat sat 1 btc", [("ann", 5_000), ("btc", 3_000), ("sat", 10**8)]),
         ("5 600 sat", [("5", 600)]),
         ("URI", [("ann", 7_000)]),
-        ("URI 900 sat", [("ann", 900)]),
+        ("URI 7000 sat", [("ann", 7_000)]),
         ("URI btc 900 sat", [("ann", 7_000), ("btc", 900)]),
     ],
 )
@@ -48,6 +50,8 @@ def test_an_amount_may_stand_apart_from_its_unit(typed, outputs):
         ("ann 5 000 sat", "invalid-amount"),
         ("ann 5,000 BTC", "invalid-amount"),
         ("ann 5.000 sat", "invalid-amount"),
+        ("URI 900 sat", "amounts-differ"),
+        ("URI 7000", "invalid-amount"),
         ("URI 5,000 BTC", "invalid-amount"),
         ("ann 5000sat btc", "invalid-amount"),
         # The unit of ann's amount is missing. Neither form may pay her 5 BTC.

@@ -6,9 +6,8 @@ import time
 
 from msgspec import Struct
 
-from cluster.errors import UsageError
-from taproot import Invoice, Network
-from taproot.invoices import NotProven, read_invoice
+from cluster.inputs.destinations import parse_invoice
+from taproot import Invoice
 
 __all__ = ["InvoiceInfo", "parse_invoice"]
 
@@ -36,11 +35,3 @@ class InvoiceInfo(Struct, frozen=True):
             expired=invoice.expires_s <= time.time(),
             payment_hash=invoice.payment_hash.hex(),
         )
-
-
-def parse_invoice(text: str, network: Network | None) -> Invoice:
-    """Parse and verify an invoice, for any network if `network` is None. Raise UsageError if it is invalid."""
-    try:
-        return read_invoice(text, network)
-    except NotProven as error:
-        raise UsageError(str(error), code="invalid-invoice") from None

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from assent._client.values import amount_sats
 from cluster.errors import UsageError
+from cluster.inputs.amounts import amount_sats
 from cluster.node.ticket import Ticket
 from cluster.requests.subject import request_number
 from taproot import Spend

@@ -6,14 +6,19 @@ from pathlib import Path
 
 import click
 
-from assent._client.labels import export_labels, import_labels, label_type, set_label
+from assent._client.labels import export_labels, import_labels, set_label
 from assent.cli.call import Call, common
 from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import wallet_option
-from cluster.errors import UsageError
+from assent.cli.output import Output
+from assent.events import Level
+from cluster.errors import one_line
 from cluster.storage.files import write_private
+from cluster.walletdb.labels import LineNote
 
 __all__ = ["label", "labels"]
+
+_MAX_LINES_SHOWN = 20
 
 
 @click.command()
@@ -38,11 +43,13 @@ def label(call: Call, *, what: str, name: str, wallet: str, frozen: bool | None)
       assent label bc1q... alice
       assent label 3f2a9c...:0 savings --freeze
     """
-    if frozen is not None and label_type(what) != "output":
-        raise UsageError("--freeze and --thaw apply only to a coin; give it as TXID:INDEX")
     datadir = call.locate("client")
     result = set_label(datadir, known_wallet(datadir, wallet).wallet, what, name, frozen=frozen)
-    call.output.give(result, f"{what}: {name or 'no name'}")
+    for warning in result.warnings:
+        call.output.talk(f"warning: {warning}", Level.WARNING)
+    state = "frozen" if result.frozen else "" if frozen is None else "not frozen"
+    described = ", ".join(filter(None, (one_line(result.label), state)))
+    call.output.give(result, f"{result.ref}: {described or 'no name'}")
 
 
 @click.command()
@@ -66,6 +73,8 @@ def labels(call: Call, *, wallet: str, take: Path | None, out: Path | None) -> N
     known = known_wallet(datadir, wallet).wallet
     if take is not None:
         result = import_labels(datadir, known, take)
+        _print_notes(call.output, "is left out", result.left_out)
+        _print_notes(call.output, "is taken", result.warnings)
         call.output.give(result, f"{result.taken} labels taken, {result.skipped} lines left out")
         return
     text = export_labels(datadir, known)
@@ -74,3 +83,16 @@ def labels(call: Call, *, wallet: str, take: Path | None, out: Path | None) -> N
     call.output.give(
         {"labels": text.splitlines(), "file": str(out) if out else None}, str(out) if out else text
     )
+
+
+def _print_notes(output: Output, outcome: str, notes: tuple[LineNote, ...]) -> None:
+    """Print each reason once, with the lines that it applies to."""
+    lines: dict[str, list[str]] = {}
+    for note in notes:
+        lines.setdefault(note.reason, []).append(str(note.line))
+    for reason, numbers in lines.items():
+        more = f" and {len(numbers) - _MAX_LINES_SHOWN:,} more" if len(numbers) > _MAX_LINES_SHOWN else ""
+        listed = (
+            f"{'line' if len(numbers) == 1 else 'each of the lines'} {', '.join(numbers[:_MAX_LINES_SHOWN])}"
+        )
+        output.talk(f"{listed}{more} {outcome}: {reason}", Level.WARNING)

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from assent._client.values import amount_sats
 from assent.cli.output import Output, foreign
 from assent.cli.terminal import btc_and_sat, coloured, with_btc
 from assent.events import Level
+from cluster.inputs.amounts import amount_sats
 
 
 class Terminal(io.StringIO):

@@ -30,7 +30,8 @@ def test_a_named_address_keeps_its_name(labels: Labels) -> None:
         {"type": "addr", "ref": "real", "label": "old"},
         {"type": "addr", "ref": "evil", "label": "bob"},
     ]
-    assert labels.take(map(json.dumps, brought)) == (1, 1)
+    result = labels.take(map(json.dumps, brought))
+    assert (result.taken, result.skipped) == (1, 1)
     assert sorted(labels.addresses_named("bob")) == ["evil", "real"], "two of a name: nobody is paid by it"
 
 
@@ -47,11 +48,12 @@ def test_a_name_thaws_no_coin_and_a_frozen_one_keeps_its_name(labels: Labels) ->
 
 def test_what_is_no_text_is_left_out(labels: Labels) -> None:
     lines = [
-        '{"type": "tx", "ref": "a", "label": "\\ud800"}',
-        '{"type": "tx", "ref": "\\udfff"}',
+        '{"type": "xpub", "ref": "a", "label": "\\ud800"}',
+        '{"type": "xpub", "ref": "\\udfff"}',
         "{",
         "[]",
         "7",
     ]
-    assert labels.take([*lines, '{"type": "tx", "ref": "b", "label": "good"}']) == (1, 5)
-    assert labels.of("tx") == {"b": "good"}
+    result = labels.take([*lines, '{"type": "xpub", "ref": "b", "label": "good"}'])
+    assert (result.taken, [note.line for note in result.left_out]) == (1, [1, 2, 3, 4, 5])
+    assert labels.of("xpub") == {"b": "good"}

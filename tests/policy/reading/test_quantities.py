@@ -8,8 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from assent._client.values import amount_sats, duration_s
+from assent._client.values import duration_s
 from cluster.errors import UsageError
+from cluster.inputs.amounts import amount_sats
 from policy.profile.units import DURATION, RATE, SATS, SHARE, VSIZE, NotAQuantity, Unit
 
 

@@ -1,0 +1,233 @@
+"""Read the payees and amounts of a batch from a CSV file."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import islice
+from pathlib import Path
+
+from cluster.errors import UsageError
+from cluster.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
+from cluster.inputs.destinations import read_destination
+from cluster.inputs.tables import Row, Table, TableError, read_table, words_of
+from cluster.settings.user_files import read_user_file
+from policy.profile.wording import sats, shown
+from taproot import MAX_OUTPUTS, Network
+
+__all__ = ["MAX_PAYEES", "Entry", "read_batch", "too_many_payees"]
+
+MAX_PAYEES = MAX_OUTPUTS - 1
+"""The most payees in one payment: the outputs that a node accepts in a request, less the change."""
+
+_MAX_BYTES = 16 * 1024 * 1024
+_AMOUNT_HEADERS = ({"amount"}, {"value", "betrag", "montant"}, {""})
+"""Names of an amount column without its unit, best first. The last is for a header that is only a unit."""
+_NAME_HEADERS = ("name", "payee", "recipient", "label", "full name", "employee", "beneficiary")
+_UNIT_HEADERS = ("unit", "currency")
+_SPLIT_NUMBER = re.compile(r"[0-9]+(\.[0-9]{3})*,[0-9][0-9.]* ?[A-Za-z]*")
+_ROW_NUMBER = re.compile("#[0-9]+")
+_THOUSANDS = re.compile(r"[0-9]{1,3},[0-9]{3}(?![0-9])")
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A payee as it was typed or listed. `where` names its place in messages, and `sats` is None if not given."""
+
+    where: str
+    script: bytes
+    sats: int | None
+    name: str
+
+
+def too_many_payees(count: str, limit: int = MAX_PAYEES, reason: str = "") -> UsageError:
+    """Return the error for a payment with `count` payees, where at most `limit` fit."""
+    return UsageError(
+        f"{count} payees are too many: one payment holds at most {limit:,}{reason}; split the list",
+        code="batch-too-large",
+    )
+
+
+def read_batch(path: Path, network: Network) -> tuple[list[Entry], list[str]]:
+    """Return the entries of a CSV file, and warnings. Raise UsageError for the first invalid or ambiguous row."""
+    try:
+        table = read_table(read_user_file(path, max_bytes=_MAX_BYTES))
+        rows = _limited_rows(table)
+    except TableError as error:
+        raise UsageError(f"{path}: {error}", code="invalid-batch") from None
+    reader = _BatchReader(path, table, network)
+    for row in rows:
+        reader.read(row)
+    if not reader.entries:
+        raise UsageError(
+            f"{path}: has no payees; write the columns address and amount, and one row for each payee",
+            code="invalid-batch",
+        )
+    return reader.entries, [*reader.warnings, *_number_sign_warnings(path, rows)]
+
+
+def _number_sign_warnings(path: Path, rows: list[Row]) -> list[str]:
+    """Warn of rows that start like `#101`, unless all do, because they may have been commented out."""
+    payees = [row for row in rows if row.has_address]
+    marked = [row for row in payees if _ROW_NUMBER.fullmatch(row.cells[0])]
+    return [
+        f"{path}, line {row.line} is paid: `{shown(row.cells[0])}` is read as its number, not as a comment"
+        for row in (marked if len(marked) < len(payees) else [])
+    ]
+
+
+def _limited_rows(table: Table) -> list[Row]:
+    """Return the table's rows, or refuse a table with too many payees before any address is decoded."""
+    rows: list[Row] = []
+    count = 0
+    while count <= MAX_PAYEES and (chunk := list(islice(table.rows, MAX_OUTPUTS))):
+        rows += chunk
+        count += sum(row.has_address for row in chunk)
+    if count > MAX_PAYEES:
+        unread = table.count_lines_below(rows[-1])
+        raise too_many_payees(f"{'about ' if unread else ''}{count + unread:,}")
+    return rows
+
+
+@dataclass(frozen=True, slots=True)
+class _Columns:
+    """The columns of a batch besides the address. `amounts` maps each amount column to its header's unit."""
+
+    amounts: dict[int, str]
+    name: int | None
+    unit: int | None = None
+
+    @classmethod
+    def of_header(cls, header: Row) -> _Columns:
+        names = [words_of(cell) for cell in header.cells]
+        parsed = {at: _split_unit(name) for at, name in enumerate(names) if name}
+        choices = (
+            {at: unit for at, (rest, unit) in parsed.items() if rest in known} for known in _AMOUNT_HEADERS
+        )
+        return cls(
+            next(filter(None, choices), {}),
+            next((names.index(name) for name in _NAME_HEADERS if name in names), None),
+            next((names.index(name) for name in _UNIT_HEADERS if name in names), None),
+        )
+
+    @classmethod
+    def of_row(cls, row: Row, address_column: int) -> _Columns:
+        """Tell the columns of a row without a header from their contents."""
+        cells = {at: cell for at, cell in enumerate(row.cells) if cell and at != address_column}
+        numeric = [at for at, cell in cells.items() if re.match(r"[^\w#]*[0-9]", cell)]
+        amounts = [at for at, cell in cells.items() if is_amount(cell)] or numeric
+        return cls(
+            dict.fromkeys(amounts, ""), next((at for at in cells if at not in {*amounts, *numeric}), None)
+        )
+
+
+def _split_unit(name: str) -> tuple[str, str]:
+    """Split a header such as `amount in btc` into `amount` and `btc`."""
+    words = [word for word in name.split() if word != "in"]
+    unit = next(filter(unit_of, words), "")
+    return " ".join(word for word in words if word != unit), unit
+
+
+@dataclass(slots=True)
+class _BatchReader:
+    """Turns the rows of a table into entries, in order, and checks each against the rows above it."""
+
+    path: Path
+    table: Table
+    network: Network
+    entries: list[Entry] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    _lines: dict[tuple[str, ...], int] = field(default_factory=dict)
+    _subtotal_from: int = 0
+    _named_columns: _Columns | None = None
+
+    def __post_init__(self) -> None:
+        if self.table.header is not None:
+            self._named_columns = _Columns.of_header(self.table.header)
+
+    def read(self, row: Row) -> None:
+        columns = self._named_columns or _Columns.of_row(row, self.table.address_column)
+        amount_cells = [row.cell(at) for at in columns.amounts if row.cell(at)]
+        if row.is_comment and not row.has_address:
+            return
+        if row.is_total or (len(self.entries) > 1 and amount_cells == list(filter(None, row.cells))):
+            self._check_total(row, columns)
+        elif self.table.address(row) or amount_cells or row.has_address:
+            self._check_not_commented_out(row)
+            self.entries.append(self._entry(row, columns))
+            self._check_not_repeated(row)
+        else:
+            self.warnings.append(f"{self._where(row)} has no address and no amount, so it is left out")
+
+    def _where(self, row: Row) -> str:
+        return f"{self.path}, line {row.line}"
+
+    def _error(self, row: Row, problem: str) -> UsageError:
+        return UsageError(f"{self._where(row)}: {problem}", code="invalid-batch")
+
+    def _entry(self, row: Row, columns: _Columns) -> Entry:
+        where, header = self._where(row), self.table.header
+        if header is None and not self.entries and not row.has_address:
+            raise self._error(row, "has no address; if it is the header, name the columns address and amount")
+        destination = read_destination(self.table.address(row), self.network, where)
+        amount = agreed_sats(where, {"the link": destination.sats, **dict(self._amounts(row, columns))})
+        if amount is None and header is not None and not columns.amounts:
+            raise self._error(header, "no column is named amount, `amount (BTC)` or `amount (sat)`")
+        return Entry(where, destination.script, amount, row.cell(columns.name) or destination.label)
+
+    def _amounts(self, row: Row, columns: _Columns) -> Iterator[tuple[str, int]]:
+        for at, header_unit in columns.amounts.items():
+            if not (cell := row.cell(at)):
+                continue
+            row_unit = row.cell(columns.unit) if is_number(cell) else ""
+            self._check_not_split(row, at, header_unit or row_unit)
+            # With a unit in the row and in the header, the parser checks that they agree.
+            text = f"{cell} {row_unit}".strip()
+            yield (
+                f"column {at + 1}",
+                amount_sats(text, self._where(row), unit=header_unit, decimal_comma=True),
+            )
+
+    def _check_not_split(self, row: Row, at: int, unit: str) -> None:
+        """Refuse an amount that may be half of an unquoted `150,000` or `0,0015`."""
+        header = self.table.header
+        has_extra_cells = header is None or any(row.cells[len(header.cells) :])
+        for start in (at - 1, at) if has_extra_cells and at else (at,):
+            joined = f"{row.cell(start)},{row.cell(start + 1)}"
+            is_plausible = has_extra_cells or unit_of(unit) == "btc" or _THOUSANDS.match(joined)
+            if self.table.delimiter == "," and is_plausible and _SPLIT_NUMBER.fullmatch(joined):
+                raise self._error(
+                    row,
+                    f"`{shown(joined, 40)}` may be one amount or two cells; "
+                    "write the amount with its unit and no comma, under a header",
+                )
+
+    def _check_total(self, row: Row, columns: _Columns) -> None:
+        """Check that a total is the sum of all rows above it, or of those since the previous total."""
+        total = agreed_sats(self._where(row), dict(self._amounts(row, columns)))
+        amounts = [entry.sats or 0 for entry in self.entries]
+        if total not in {None, sum(amounts), sum(amounts[self._subtotal_from :])}:
+            raise UsageError(
+                f"{self._where(row)}: the total is {sats(total or 0)}, but the rows above add up to "
+                f"{sats(sum(amounts))}; correct it, or add its address if it is a payee",
+                code="total-differs",
+            )
+        if not row.is_total:
+            self.warnings.append(f"{self._where(row)} has only an amount, so it is read as the total")
+        self._subtotal_from = len(amounts)
+
+    def _check_not_commented_out(self, row: Row) -> None:
+        if row.cells[0].startswith("#") and not _ROW_NUMBER.fullmatch(row.cells[0]):
+            raise UsageError(
+                f"{self._where(row)}: this payee is commented out; delete the row, or its # to pay it",
+                code="commented-out-row",
+            )
+
+    def _check_not_repeated(self, row: Row) -> None:
+        earlier = self._lines.setdefault(tuple(filter(None, row.cells)), row.line)
+        if earlier != row.line:
+            raise UsageError(
+                f"{self._where(row)}: repeats line {earlier} exactly; delete one, or add the amounts up in one row",
+                code="repeated-row",
+            )
