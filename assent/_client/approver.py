@@ -17,6 +17,8 @@ from typing import ClassVar, Protocol, TypeVar
 from assent._client.shown_ids import check_prefix, store_shown
 from assent._client.values import rescue_coordinator_of
 from assent.events import Event, Level, Progress
+from cluster.admin.pending import Approvals
+from cluster.admin.request_details import approvals_at_approver
 from cluster.devices.person_requests import RequestView
 from cluster.errors import PeerError, Refused, UsageError, Waiting
 from cluster.keys.seed import Seed
@@ -50,6 +52,7 @@ LOOK_S = 30.0
 """Seconds to wait for a coordinator to send its list of requests or policy changes, and the listed items."""
 
 _RECEIPTS_S = 10.0
+_ANSWERS_S = 2.0
 
 _REJECTIONS = {
     "person-clock": "this machine's clock is ahead of the coordinator's; correct it and try again",
@@ -109,6 +112,13 @@ class OpenRequest:
 
     view: RequestView
     replaces: tuple[Earlier, ...]
+    approvals: Approvals
+
+    @classmethod
+    def of(cls, connection: PersonConnection, view: RequestView) -> OpenRequest:
+        """Add to a downloaded request what this device knows about it."""
+        approvals = approvals_at_approver(view, connection.person.roster, connection.identity)
+        return cls(view, tuple(connection.replaced_by(view.subject.spend)), approvals)
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,7 +189,7 @@ def list_requests(connection: PersonConnection, progress: Progress, *, include_e
     views = [person.views[request_id] for request_id in ids if request_id in person.views]
     unparsed = [request_id for request_id in ids if request_id in faults and request_id not in person.views]
     return OpenRequests(
-        tuple(OpenRequest(view, tuple(connection.replaced_by(view.subject.spend))) for view in views),
+        tuple(OpenRequest.of(connection, view) for view in views),
         {request_id: faults[request_id] for request_id in unparsed},
     )
 
@@ -295,8 +305,11 @@ def check_delivered(view: RequestView, roster: Roster, *, approve: bool) -> None
 def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progress) -> None:
     """Download the current coordinator's list of request ids, and the full requests in `ids` (None: all)."""
     connection.send(connection.person.look(ids, now(), os.urandom(32)))
-    if not connection.wait(lambda: connection.person.is_loaded, LOOK_S):
-        progress(ListIncomplete(connection.person.trouble))
+    person = connection.person
+    if not connection.wait(lambda: person.is_loaded, LOOK_S):
+        progress(ListIncomplete(person.trouble))
+    # The nodes' verdicts follow each request in a message of their own.
+    connection.wait(lambda: all(view.nodes for view in person.views.values()), _ANSWERS_S)
 
 
 def _require_list(connection: PersonConnection) -> None:

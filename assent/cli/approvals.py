@@ -11,12 +11,13 @@ import click
 
 from assent._device.approvals import approve_matter, check_approval, only_match, with_fingerprint
 from assent.cli.call import Call, common, passphrase_options, person_rescue
-from assent.cli.output import Output, foreign, words_table
+from assent.cli.output import Output, words_table
 from assent.cli.owner import confirm, hex_prefix, owner_signer
 from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
+from assent.cli.request_rows import after_rejection, approval_rows, spend_rows_of, status_rows
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.pending import DecisionResult, Matter, RequestShown, WalletProposed
+from cluster.admin.pending import Approvals, DecisionResult, Matter, RequestShown, WalletProposed
 from cluster.errors import Refused, UsageError, one_line
 from cluster.process.config import read_config
 from cluster.process.lending import stored_token
@@ -87,7 +88,7 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
         get_token=lambda: stored_token(datadir) if interactive else b"",
         get_signer=lambda: owner_signer(call, node),
     )
-    _print_result(call.output, reply, "approved", Level.APPROVAL)
+    _print_result(call.output, reply, _approvals_now(node, matter), "approved", Level.APPROVAL)
     check_approval(reply)
     if isinstance(matter, RequestShown):
         call.output.talk(AFTER_APPROVAL)
@@ -114,7 +115,15 @@ def refuse(call: Call, *, subject: str, gatherer: str) -> None:
         return
     _reject_rescue_option(gatherer)
     node = Node(datadir)
-    _print_result(call.output, node.refuse(_find(node, subject).id), "refused", Level.REFUSAL)
+    matter = _find(node, subject)
+    if isinstance(matter, RequestShown):
+        call.output.talk("\n".join([f"request {matter.id}", *spend_rows_of(matter)]))
+    reply, approvals = node.refuse(matter.id), _approvals_now(node, matter)
+    _print_result(call.output, reply, approvals, "refused", Level.REFUSAL)
+    if isinstance(matter, RequestShown):
+        call.output.talk(
+            "\n".join([*(approval_rows(approvals) if approvals else ()), after_rejection(approvals)])
+        )
 
 
 @click.group()
@@ -163,6 +172,13 @@ def _find(node: Node, typed_id: str) -> Matter:
     return only_match(node.find(prefix), prefix, "assent pending")
 
 
+def _approvals_now(node: Node, matter: Matter) -> Approvals | None:
+    """Return who has answered a request by now, or None if the node does not say."""
+    if not isinstance(matter, RequestShown) or matter.approvals is None:
+        return None
+    return next((found.approvals for found in node.find(matter.id) if isinstance(found, RequestShown)), None)
+
+
 def _question(matter: Matter) -> str:
     if isinstance(matter, WalletProposed):
         return "Does every other owner see the same fingerprint? Type yes"
@@ -171,30 +187,36 @@ def _question(matter: Matter) -> str:
 
 def _rows(matter: Matter) -> list[tuple[str, Level]]:
     """Return the lines that describe a request, proposed wallet or policy change, each with its colour level."""
-    warnings = (matter.warnings or ()) if isinstance(matter, RequestShown) else ()
     rows = [(f"{matter.kind} {matter.id}", Level.INFO)]
-    rows += [
-        (f"  {one_line(line)}", Level.WARNING if line in warnings else Level.INFO) for line in matter.lines
-    ]
     if isinstance(matter, RequestShown):
-        rows.insert(
-            1, (f"  wallet {matter.wallet}, from client {matter.client}, state {matter.state}", Level.INFO)
-        )
-        rows += [(f"  note {foreign(matter.note)}", Level.INFO)] if matter.note else []
-        rows += [(f"  match words: {matter.match_words}", Level.INFO)] if matter.match_words else []
-        level = Level.REFUSAL if matter.decision == "refuse" else Level.WARNING
-        rows += [(f"  why: {one_line(reason)}", level) for reason in matter.reasons]
+        return rows + _request_rows(matter)
+    rows += [(f"  {one_line(line)}", Level.INFO) for line in matter.lines]
     if isinstance(matter, WalletProposed) and matter.words:
         rows.append((words_table(matter.words), Level.INFO))
     return rows
+
+
+def _request_rows(request: RequestShown) -> list[tuple[str, Level]]:
+    warnings = {f"  {one_line(line)}" for line in request.warnings or ()}
+    rows = [f"  wallet {request.wallet}, from client {request.client}, state {request.state}"]
+    rows += spend_rows_of(request)
+    rows += [f"  match words: {request.match_words}"] if request.match_words else []
+    rows += status_rows(request)
+    level = Level.REFUSAL if request.decision == "refuse" else Level.WARNING
+    reasons = [(f"  why: {one_line(reason)}", level) for reason in request.reasons]
+    return [(row, Level.WARNING if row in warnings else Level.INFO) for row in rows] + reasons
 
 
 def _for_stdout(output: Output, matter: Matter) -> str:
     return "\n".join(output.styled(output.amounts(text), level) for text, level in _rows(matter))
 
 
-def _print_result(output: Output, reply: DecisionResult, answer: str, level: Level) -> None:
+def _print_result(
+    output: Output, reply: DecisionResult, approvals: Approvals | None, answer: str, level: Level
+) -> None:
     matter = reply.about
     current = matter.decision if isinstance(matter, RequestShown) else matter.state
-    facts = {"id": matter.id, "answer": answer, "state": matter.state, "now": current}
+    facts: dict[str, object] = {"id": matter.id, "answer": answer, "state": matter.state, "now": current}
+    if approvals is not None:
+        facts["approvals"] = approvals
     output.give(facts, output.styled(f"{answer} {matter.id}", level))

@@ -12,11 +12,12 @@ from assent._client import approver
 from assent._client.approver import OpenRequest, WalletFirstSeen
 from assent._client.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
-from assent.cli.output import Facts, Output, foreign, words_table
+from assent.cli.output import Facts, Output, words_table
 from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
+from assent.cli.request_rows import after_rejection, approval_rows, spend_rows
 from assent.events import Event, Level
-from cluster.devices.person_requests import RequestView
-from cluster.errors import Refused, one_line
+from cluster.admin.request_details import named_payments, requester_says
+from cluster.errors import Refused
 from cluster.process.device_connection import PersonConnection
 from cluster.requests.match_words import request_words
 from cluster.roster.roster import Roster
@@ -66,7 +67,7 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
     """
     with as_person(call, gatherer) as (connection, roster):
         view = approver.find_request(connection, prefix, call.output.report)
-        call.output.talk(_text(OpenRequest(view, tuple(connection.replaced_by(view.subject.spend))), roster))
+        call.output.talk(_text(OpenRequest.of(connection, view), roster))
         if (
             yes
             and not sure
@@ -78,10 +79,11 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
         verdicts = Verdicts(roster)
         for verdict in verdicts.news(view):
             call.output.talk(f"  {verdict}")
-    _print_reply(call.output, view, roster, verdicts, approve=yes)
+        answered = OpenRequest.of(connection, view)
+    _print_reply(call.output, answered, roster, verdicts, approve=yes)
     approver.check_delivered(view, roster, approve=yes)
-    if yes:
-        call.output.talk(AFTER_APPROVAL)
+    outlook = AFTER_APPROVAL if yes else after_rejection(answered.approvals)
+    call.output.talk("\n".join([*approval_rows(answered.approvals), outlook]))
 
 
 def as_person(call: Call, gatherer: str = "") -> AbstractContextManager[tuple[PersonConnection, Roster]]:
@@ -100,8 +102,9 @@ def _report(output: Output, event: Event) -> None:
 
 
 def _print_reply(
-    output: Output, view: RequestView, roster: Roster, verdicts: Verdicts, *, approve: bool
+    output: Output, request: OpenRequest, roster: Roster, verdicts: Verdicts, *, approve: bool
 ) -> None:
+    view = request.view
     reply, request_id = "approved" if approve else "refused", view.subject.request_id.hex()
     nodes = sorted(roster.name_of(node) for node in view.acknowledged_nodes())
     text = f"{reply} {request_id}; kept by {', '.join(nodes) or 'no node yet'}"
@@ -113,6 +116,7 @@ def _print_reply(
             "state": view.state,
             "kept_by": nodes,
             "verdicts": verdicts.facts(),
+            "approvals": request.approvals,
         },
         output.styled(text, level if view.is_delivered else Level.WARNING),
     )
@@ -128,10 +132,13 @@ def _text(request: OpenRequest, roster: Roster) -> str:
         f"  {approver.wallet_title(subject.wallet, roster)}",
         f"  from {roster.role_of(subject.client)} {roster.name_of(subject.client)}{whose}, good until {until}",
     ]
-    rows += [f"  {one_line(row)}" for row in describe(subject.spend, request.replaces)]
-    rows += [f"  note {foreign(subject.note)}"] if subject.note else []
+    rows += spend_rows(
+        describe(subject.spend, request.replaces), named_payments(subject), requester_says(subject)
+    )
     rows.append(f"  match words: {request_words(subject.request_id)}")
-    return "\n".join([*rows, f"  state {view.state}, as the coordinator says"])
+    return "\n".join(
+        [*rows, f"  state {view.state}, as the coordinator says", *approval_rows(request.approvals)]
+    )
 
 
 def _facts(request: OpenRequest, roster: Roster) -> Facts:
@@ -148,6 +155,9 @@ def _facts(request: OpenRequest, roster: Roster) -> Facts:
         "fee_sats": subject.spend.fee_sats,
         "lines": list(describe(subject.spend, request.replaces)),
         "note": subject.note,
+        "payments": named_payments(subject),
+        "requester_says": requester_says(subject),
+        "approvals": request.approvals,
         "match_words": request_words(subject.request_id),
         **Unusual.of(subject.spend, request.replaces).facts(),
     }

@@ -7,8 +7,8 @@ import click
 __all__ = ["AFTER_APPROVAL", "confirmed_by_user"]
 
 AFTER_APPROVAL = (
-    "once enough nodes approve, the command that requested this payment finishes it; "
-    "if that command has exited, run it again"
+    "once enough nodes approve, the requesting device finishes this payment; "
+    "if `assent run` is not running there, repeat the command that requested it"
 )
 
 

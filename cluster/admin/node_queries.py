@@ -96,13 +96,18 @@ class NodeQueries:
         stages = {Stage.MADE, Stage.COPIED, Stage.COMPLETE}
         return [plan for plan in self._node.keygen.plans.values() if plan.stage in stages]
 
-    def matter(self, subject_id: bytes, policy_ms: int, lines: tuple[str, ...] = ()) -> Matter:
-        """Summarize a wallet proposal, signing request or policy change by id. `lines` is the approval prompt."""
+    def matter(
+        self, subject_id: bytes, policy_ms: int, lines: tuple[str, ...] = (), now: Now | None = None
+    ) -> Matter:
+        """Summarize a wallet proposal, signing request or policy change by id. `lines` is the approval prompt.
+
+        With `now`, a request's summary also says who has answered it.
+        """
         plan, ticket = self._node.plan(subject_id), self._node.ticket(subject_id)
         if plan is not None:
             return self._plan(plan, lines)
         if ticket is not None:
-            return self._ticket(ticket, lines)
+            return self._ticket(ticket, now, lines)
         return find_changes(self._node, subject_id.hex(), policy_ms)[0]
 
     def _policy_query(self, request: PolicyQuery, now: Now) -> Struct:
@@ -146,17 +151,25 @@ class NodeQueries:
 
     def _pending(self, request: requests.ListPending, now: Now) -> PendingMatters:
         questions = self._node.questions(now)
-        return PendingMatters([self.matter(question.subject, 0, question.lines) for question in questions])
+        return PendingMatters(
+            [self.matter(question.subject, 0, question.lines, now) for question in questions]
+        )
 
     def _open(self, request: requests.ListOpen, now: Now) -> OpenRequests:
         live = self._node.signing.tickets.live()
-        return OpenRequests([self._ticket(ticket) for ticket in live if ticket.expires_at_ms >= now.wall_ms])
+        return OpenRequests(
+            [self._ticket(ticket, now) for ticket in live if ticket.expires_at_ms >= now.wall_ms]
+        )
 
     def _find(self, request: requests.Find, now: Now) -> FoundMatters:
         prefix, plans, tickets = request.prefix, self._node.keygen.plans, self._node.signing.tickets
         matches = [
             *(self._plan(plan) for key, plan in plans.items() if key.hex().startswith(prefix)),
-            *(self._ticket(ticket) for key, ticket in tickets.whole.items() if key.hex().startswith(prefix)),
+            *(
+                self._ticket(ticket, now)
+                for key, ticket in tickets.whole.items()
+                if key.hex().startswith(prefix)
+            ),
             *(self._trace(trace) for trace in islice(tickets.traces(prefix), MAX_FOUND)),
             *find_changes(self._node, prefix, self._judge.budget_time(now)),
         ]
@@ -169,7 +182,10 @@ class NodeQueries:
             plan.digest.hex(), plan.charter.name, plan.stage, plan.expires_at_ms, question, plan.exact.hex()
         )
 
-    def _ticket(self, ticket: Ticket, lines: tuple[str, ...] = ()) -> RequestShown:
+    def _ticket(self, ticket: Ticket, now: Now | None, lines: tuple[str, ...] = ()) -> RequestShown:
+        # Imported late so that a node loads it only if its owner looks at a request.
+        from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
+
         subject = ticket.subject
         unusual = Unusual.of(subject.spend, replaced_here(self._judge, subject))
         shown = RequestShown(
@@ -191,8 +207,10 @@ class NodeQueries:
             sent_sats=subject.spend.sent_sats,
             fee_sats=subject.spend.fee_sats,
             change_sats=subject.spend.change_sats,
-            payments=app_views.payments_of(subject.spend),
+            payments=named_payments(subject),
             invoices=app_views.invoices_of(subject.spend) or None,
+            requester_says=requester_says(subject),
+            approvals=None if now is None else approvals_at_node(self._node, ticket, now.wall_ms),
         )
         return replace(shown, **unusual.facts())
 

@@ -23,11 +23,39 @@ class InvoicePaid(Struct, frozen=True):
     refund_height: int
 
 
-class Payment(Struct, frozen=True):
-    """A payment to one payee. `to` is an address, or `script:HEX` if the script has none."""
+class Payment(Struct, frozen=True, omit_defaults=True):
+    """A payment to one payee. `to` is an address, or `script:HEX` if the script has none.
+
+    `unverified_name` is what the requester calls the payee. It never comes from the owner's policy.
+    """
 
     to: str
     amount_sats: int
+    unverified_name: str | None = None
+
+
+class RequesterSays(Struct, frozen=True):
+    """A request's unverified note and origin (a device's name), and how many payees' names did not fit in it."""
+
+    note: str
+    origin: str
+    more_names: int
+
+
+class Approvals(Struct, frozen=True):
+    """The names of a request's nodes and approvers, by their answers.
+
+    `delayed` nodes wait for a policy's delay. The answers of those in `unknown` do not reach this device.
+    `can_be_signed` is False if the nodes known to refuse leave no quorum.
+    """
+
+    approved: list[str]
+    refused: list[str]
+    delayed: list[str]
+    missing: list[str]
+    unknown: list[str]
+    nodes_needed: int
+    can_be_signed: bool
 
 
 class _Matter(Struct, frozen=True, omit_defaults=True, tag_field="kind"):
@@ -68,6 +96,8 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     locked: dict[str, int | None] | UnsetType | None = UNSET
     unusual_fee: str | UnsetType | None = UNSET
     replaces: list[dict[str, str | int | None]] | None = None
+    requester_says: RequesterSays | None = None
+    approvals: Approvals | None = None
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):

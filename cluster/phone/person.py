@@ -6,7 +6,9 @@ from collections.abc import Mapping
 
 from msgspec import to_builtins
 
-from cluster.admin.app_views import invoices_of, payments_of
+from cluster.admin.app_views import invoices_of
+from cluster.admin.pending import Approvals
+from cluster.admin.request_details import approvals_at_approver, named_payments, requester_says
 from cluster.admin.request_fields import text_of
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.devices.approver_records import ApproverRecords
@@ -80,10 +82,13 @@ class PhonePerson:
 
     def _shown(self) -> object:
         views = [
-            (key, view.state, view.acknowledged_nodes(), self._others(view))
+            (key, view.state, view.acknowledged_nodes(), self._approvals(view))
             for key, view in self.person.views.items()
         ]
         return views, len(self.person.wallets), len(self.person.unread)
+
+    def _approvals(self, view: RequestView) -> Approvals:
+        return approvals_at_approver(view, self.roster, self.identity.public)
 
     def _others(self, view: RequestView) -> dict[str, str]:
         verdicts = {node: reply.verdict for node, reply in view.nodes.items() if reply.verdict is not None}
@@ -197,10 +202,12 @@ class PhonePerson:
             "number": False,
             "client": self.roster.name_of(subject.client),
             "note": subject.note,
+            "requester_says": to_builtins(requester_says(subject)),
+            "approvals": to_builtins(self._approvals(view)),
             "sent_sats": spend.sent_sats,
             "fee_sats": spend.fee_sats,
             "change_sats": spend.change_sats,
-            "payments": to_builtins(payments_of(spend)),
+            "payments": to_builtins(named_payments(subject)),
             "invoices": to_builtins(invoices_of(spend)),
             "said": None if view.body is None else view.body.yes,
             "kept_by": sorted(self.roster.name_of(node) for node in view.acknowledged_nodes()),

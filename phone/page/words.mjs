@@ -34,6 +34,10 @@ export const names = (all) => (all.length < 2 ? all.join("") : `${all.slice(0, -
 // The requester's display name. `assent start` names a device's client after the device.
 export const asker = (name) => name.replace(/-client$/, "");
 
+// Quote a text that somebody else wrote. It cannot close the quotes, and its invisible characters are spelled out.
+export const quoted = (text) =>
+  `“${text.replace(/[“”]/g, '"').replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (char) => `\\u{${char.codePointAt(0).toString(16)}}`)}”`;
+
 // A reason without its leading machine-readable code.
 export const reason = (line) => plain(line.replace(/^[a-z-]+: /, ""));
 

@@ -46,7 +46,7 @@ def test_a_treasurer_says_yes_and_no(browser, host, tmp_path, looked):
 
             def asked(label):
                 (tmp_path / label).write_bytes(payment(wallet, script=STRANGER, label=label))
-                at = devices.begin("home", "sign", str(tmp_path / label), "--tx")
+                at = devices.begin("home", "sign", str(tmp_path / label), "--tx", "--note", "March | 0: Acme")
                 at.answer("Passphrase: ", "the passphrase of home")
                 request, words = at.see(r"request (\w+)\n  match words: ([a-z ]+)\n").groups()
                 phone.press("home asks to pay")
@@ -54,9 +54,11 @@ def test_a_treasurer_says_yes_and_no(browser, host, tmp_path, looked):
                 return at, request
 
             at, request = asked("first")
+            phone.reads("The requester says: payee “Acme”")
             looked(phone, "treasurer-asked")
             phone.press("Approve")
             phone.sees("You approved it")
+            looked(phone, "treasurer-approved")
             devices.begin("ben", "approve", request, "--yes").answer("Passphrase: ", "the passphrase of ben")
             assert at.end() == 0, at.screen
             phone.sees("It is signed")

@@ -10,11 +10,13 @@ import click
 
 from assent._device.airgap.confirmation import AddressCheck, AmountCheck, Check, checks_for, required_number
 from assent._device.airgap.signer import AirGappedSigner
-from assent.cli.output import Output, foreign, words_table
+from assent.cli.output import Output, words_table
 from assent.cli.prompts import confirmed_by_user
+from assent.cli.request_rows import spend_rows
 from assent.cli.terminal import with_btc
 from assent.events import Level
 from cluster.admin.node_facts import replaced_here
+from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
 from cluster.errors import Refused, one_line
 from cluster.machine.step import ApprovalPrompt
 from cluster.node.owner_commands import Answer
@@ -71,12 +73,27 @@ class OwnerPrompts:
         self.tell(
             f"\nrequest {subject.request_id.hex()[:16]} of wallet {subject.wallet.charter.name}, from {client}"
         )
-        for row in describe(subject.spend, replaced_here(judge, subject)):
-            self.tell(f"  {one_line(row)}")
-        if subject.note:
-            self.tell(f"  note {foreign(subject.note)}")
-        self.tell(f"  approved by: {', '.join(others) or 'no online device'}")
+        lines = describe(subject.spend, replaced_here(judge, subject))
+        for row in spend_rows(lines, named_payments(subject), requester_says(subject)):
+            self.tell(row)
+        self.tell("\n".join(self._answer_rows(ticket, others)))
         self.tell(f"  match words: {request_words(subject.request_id)}\n")
+
+    def _answer_rows(self, ticket: Ticket, others: Sequence[str]) -> list[str]:
+        """Return who had answered when the bundle was exported. It holds the verdicts of approving nodes only."""
+        node = self.signer.premises.node
+        known = approvals_at_node(node, ticket, ticket.made_at_ms)
+        people = {person.name for person in node.roster.people}
+        approved = [*others, *(name for name in known.approved if name in people)]
+        groups = {
+            "refused by": [name for name in known.refused if name in people],
+            "no approval in this bundle from": [
+                *(name for name in known.unknown if name not in others),
+                *(name for name in known.missing if name in people),
+            ],
+        }
+        rows = [f"  approved by: {', '.join(approved) or 'no online device'}"]
+        return rows + [f"  {title}: {', '.join(names)}" for title, names in groups.items() if names]
 
     def confirms(self, ticket: Ticket) -> Answer:
         """Have the owner approve a payment by typing its amount and the last characters of each address.
@@ -87,6 +104,9 @@ class OwnerPrompts:
             "Copy your answers from the invoice or the payee's message, not from this screen. `no` rejects."
         )
         approves = all(self._passes(check) for check in checks_for(ticket))
+        me = ticket.wallet.charter.participant(self.signer.premises.node.me)
+        if not approves and me is not None and ticket.subject.possible_without(frozenset({me})):
+            self.tell("The other devices can still sign this payment without this one.", Level.WARNING)
         return Answer(ticket.request_id, approves, required_number(ticket) if approves else "")
 
     def _passes(self, check: Check) -> bool:

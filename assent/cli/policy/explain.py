@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import click
+from msgspec import to_builtins
 
 from assent._device.approvals import only_match
 from assent._device.policies import active_texts, simulate
@@ -15,8 +16,10 @@ from assent._device.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import hex_prefix, owner_signer
 from assent.cli.policy.options import base_option, policy_wallet_option
+from assent.cli.request_rows import spend_rows_of, status_rows
 from assent.events import Level
 from assent.node import Node
+from cluster.admin.pending import RequestShown
 from cluster.admin.reports import DraftShown, Simulated, WalletBudgets
 from cluster.errors import ConfigError, StateError, UsageError, one_line
 from cluster.judge.profiles import Texts
@@ -84,13 +87,22 @@ def explain_request(call: Call, *, request: str) -> None:
       assent explain 3f9a1c07
     """
     prefix, output = hex_prefix(request, "assent pending"), call.output
-    verdict = only_match(Node(call.locate()).explain(prefix), prefix, "assent pending")
+    node = Node(call.locate())
+    verdict = only_match(node.explain(prefix), prefix, "assent pending")
+    shown = only_match(node.find(verdict.id), prefix, "assent pending")
+    assert isinstance(shown, RequestShown)  # no wallet or policy change has the id of a request
     rows = [f"request {verdict.id} of wallet {verdict.wallet}, {verdict.state}"]
-    rows += [output.amounts(f"  {one_line(line)}") for line in verdict.pays]
+    rows += [output.amounts(row) for row in (*spend_rows_of(shown), *status_rows(shown))]
     reasons = [output.amounts(one_line(line)) for line in verdict.lines]
     level = _VERDICT_LEVELS.get(verdict.decision, Level.WARNING)
     rows += [output.styled(summary, level) for summary in reasons[:1]] + reasons[1:]
-    output.give(verdict, "\n".join(rows))
+    details = {
+        "payments": shown.payments,
+        "requester_says": shown.requester_says,
+        "approvals": shown.approvals,
+    }
+    facts = to_builtins(verdict) | {name: value for name, value in details.items() if value is not None}
+    output.give(facts, "\n".join(rows))
 
 
 @click.command("test", short_help="Run the test cases in a profile.")

@@ -1,8 +1,9 @@
 // A payment request, as parsed by this device's own node, with three buttons of equal size.
-import { address, amount, button, card, el, facts, icon, notice } from "../dom.mjs";
-import { asker, grouped, length, plain, reason, sats, short } from "../words.mjs";
+import { amount, button, card, el, facts, icon, notice } from "../dom.mjs";
+import { asker, grouped, length, plain, quoted, reason, sats, short } from "../words.mjs";
+import { answers, approvalsOf, claim, payee } from "./answers.mjs";
 import { carry } from "./carry.mjs";
-import { others, outcome, seen } from "./outcome.mjs";
+import { outcome, seen } from "./outcome.mjs";
 
 const percent = (part, whole) => (whole ? ` (${((100 * part) / whole).toFixed(part * 100 < whole ? 1 : 0)} %)` : "");
 
@@ -10,13 +11,19 @@ function paid(one) {
   if (one.payments.length === 0) return [el("p", { class: "amount" }, "Nobody is paid"), el("p", {}, "All of it stays in this wallet.")];
   const [only] = one.payments;
   const total = amount(one.sent_sats);
-  if (one.payments.length === 1) return [total, el("p", { class: "soft to" }, "to"), address(only.to)];
+  if (one.payments.length === 1) return [total, el("p", { class: "soft to" }, "to"), payee(only)];
   return [
     total,
     el("p", { class: "soft to" }, `to ${one.payments.length} payees`),
-    el("ul", { class: "payees", tabindex: "0", "aria-label": "The payees" }, one.payments.map(({ to, amount_sats }) => el("li", {}, el("b", {}, sats(amount_sats)), address(to)))),
+    el("ul", { class: "payees", tabindex: "0", "aria-label": "The payees" }, one.payments.map((each) => el("li", {}, el("b", {}, sats(each.amount_sats)), payee(each)))),
   ];
 }
+
+const says = ({ note, origin, more_names: more }) =>
+  Boolean(note || origin || more) && el("div", { class: "says" },
+    more > 0 && el("p", { class: "claim" }, `The requester says: ${more} more payees have names, which did not fit.`),
+    note && claim("note", note),
+    origin && claim("entered on", origin));
 
 // The transaction's effects, as parsed by this device.
 export const spend = (one) => [
@@ -25,7 +32,7 @@ export const spend = (one) => [
     paid(one),
     facts([
       ...(one.invoices ?? []).flatMap((invoice) => [
-        ["Its invoice", sats(invoice.amount_sats), invoice.words && el("span", { class: "soft" }, el("bdi", {}, `“${invoice.words}”`), ", checked by nobody")],
+        ["Its invoice", sats(invoice.amount_sats), invoice.words && el("span", { class: "soft" }, el("bdi", {}, quoted(invoice.words)), ", checked by nobody")],
         ["For the provider", sats(invoice.provider_fee_sats)],
         ["If it is not paid", `the coins can come back from block ${grouped(invoice.refund_height)} on`],
       ]),
@@ -33,15 +40,16 @@ export const spend = (one) => [
       ["Comes back", one.change_sats > 0 && [sats(one.change_sats), el("span", { class: "own" }, icon("check"), "to this wallet's own address")]],
       ["Leaves in all", sats(one.sent_sats + one.fee_sats)],
       ["From", one.wallet],
-      ["Note", one.note && [el("bdi", {}, `“${one.note}”`), el("span", { class: "soft" }, `written by ${asker(one.client)}, checked by nobody`)]],
     ]),
+    one.requester_says && says(one.requester_says),
   ),
 ];
 
 // If the policy requires it, the owner types a number from the requesting device, which shows that they saw both screens.
 function numberField(one) {
   const typed = el("input", { id: "number", inputmode: "numeric", autocomplete: "off", maxlength: 7, placeholder: "000 000" });
-  return [typed, card(el("label", { for: "number" }, `The number that ${asker(one.client)} shows for this payment`), typed)];
+  return [typed, card(el("label", { for: "number" }, `The number that ${asker(one.client)} shows for this payment`), typed,
+    el("small", {}, "Find it there with ", el("code", {}, "assent payments"), ", or on the phone that asked."))];
 }
 
 export async function payment(app, { id }) {
@@ -79,7 +87,7 @@ export async function payment(app, { id }) {
       card(facts([
         ["Why you are asked", one.reasons.length > 0 && one.reasons.map((why) => el("div", {}, reason(why)))],
         ["Time left", length(one.expires_at_ms - Date.now())],
-        await others(app, id),
+        ...answers(await approvalsOf(app, one)),
         ["Match words", el("b", {}, one.match_words), el("span", { class: "soft" }, "every screen shows the same")],
         ["Request", el("code", {}, short(one.id))],
       ])),

@@ -1,0 +1,103 @@
+"""The lines that every approver's terminal shows about a request: names, the note, and who has answered."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from assent.cli.output import foreign
+from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShown
+from cluster.errors import one_line
+
+__all__ = ["after_rejection", "approval_rows", "spend_rows", "spend_rows_of", "status_rows"]
+
+_PAYS = re.compile(r"pay [0-9_]+sat to ")
+
+_ENDED = {
+    "may-be-signed": "this node has signed",
+    "refused": "refused by this node",
+    "closed": "ended; this node did not sign",
+    "final": "signed",
+}
+
+_OPEN = {
+    "approve": "approved by this node, which signs once enough others approve",
+    "ask": "waiting for approval",
+    "wait": "waiting for the policy's delay",
+    "refuse": "refused by this node",
+}
+
+
+def spend_rows(lines: Sequence[str], payments: Sequence[Payment], says: RequesterSays) -> list[str]:
+    """Return the `lines` that describe a transaction, with each payee's name below its address, and the note."""
+    names = iter(payment.unverified_name for payment in payments)
+    rows = []
+    for line in lines:
+        rows.append(f"  {one_line(line)}")
+        if _PAYS.match(line) and (name := next(names, None)):
+            rows.append(f"    {_claim('payee', name)}")
+    return [*rows, *_note_rows(says)]
+
+
+def spend_rows_of(request: RequestShown) -> list[str]:
+    """Return `spend_rows` for a node's description of a request. An older node gives the note as one text."""
+    says = request.requester_says or RequesterSays(request.note or "", "", 0)
+    return spend_rows(request.lines, request.payments or (), says)
+
+
+def status_rows(request: RequestShown) -> list[str]:
+    """Return a request's status at a node, who has answered, and where to find the number that approval needs."""
+    status = _ENDED.get(request.state) or _OPEN.get(request.decision, request.decision)
+    rows = [f"  status: {status}"]
+    if request.approvals is not None:
+        rows += approval_rows(request.approvals)
+    if request.number and request.state == "open":
+        rows.append(
+            f"  number: approving takes the six digits that `assent pay` and `assent payments` show on "
+            f"{request.client}, or on the phone that asked"
+        )
+    return rows
+
+
+def approval_rows(approvals: Approvals) -> list[str]:
+    """Return a line for each kind of answer, with the nodes and approvers that gave it."""
+    needed = approvals.nodes_needed
+    groups = {
+        "refused by": approvals.refused,
+        "waiting for a delay": approvals.delayed,
+        "no approval yet from": approvals.missing,
+        "not known on this device": approvals.unknown,
+    }
+    return [
+        f"  approved by: {', '.join(approvals.approved) or 'nobody yet'} "
+        f"(it takes {needed} node{'' if needed == 1 else 's'})"
+        if approvals.approved or not approvals.unknown
+        else f"  it takes the approval of {needed} node{'' if needed == 1 else 's'}",
+        *(f"  {title}: {', '.join(names)}" for title, names in groups.items() if names),
+    ]
+
+
+def after_rejection(approvals: Approvals | None) -> str:
+    """Say whether a request that the user has just rejected can still be signed. `approvals` is None if unknown."""
+    if approvals is not None and not approvals.can_be_signed:
+        return "too few nodes are left to sign this request"
+    verb = "may still be able to" if approvals is None else "can still"
+    return (
+        f"others {verb} sign this payment without you; "
+        "to stop it, ask them to reject it too, or freeze the wallet (`assent pages freeze-everywhere`)"
+    )
+
+
+def _note_rows(says: RequesterSays) -> Iterator[str]:
+    if says.more_names:
+        yield f"  the requester says: {says.more_names} more payees have names, which did not fit"
+    if says.note:
+        yield f"  {_claim('note', says.note)}"
+    if says.origin:
+        yield f"  {_claim('entered on', says.origin)}"
+
+
+def _claim(what: str, text: str) -> str:
+    # A closing quote or a run of spaces would let the text end its own line, and imitate the next one.
+    plain = re.sub(" +", " ", text).replace("“", '"').replace("”", '"')
+    return f"the requester says: {what} {foreign(plain)}"

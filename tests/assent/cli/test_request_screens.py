@@ -1,0 +1,193 @@
+"""An approver's terminal shows names beside addresses, the note, the origin, and who has answered."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+from click.testing import CliRunner
+from msgspec.structs import replace
+from worlds.air_gapped import Keeper, SafeWorld
+from worlds.company import CANCEL, Company
+from worlds.homely import AT_NODE, PASS, Home
+from worlds.spends import STRANGER
+
+from assent.cli.commands import run
+from assent.cli.offline.prompts import OwnerPrompts
+from assent.cli.request_rows import after_rejection
+from cluster.admin.node_queries import NodeQueries
+from cluster.admin.pending import Approvals
+from cluster.admin.request_details import approvals_at_approver, approvals_at_node
+from cluster.requests.notes import write_note
+from cluster.requests.subject import request_number
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
+
+POLICY = """\
+schema: 1
+name: asks
+network: regtest
+limits:
+  fee: {max: 5_000sat, max_share: unlimited}
+  amount: {sent: unlimited}
+  velocity: unlimited
+tiers:
+  - {name: any, when: {pays_only: anyone}, then: {ask: {match: true}}}
+"""
+OTHER = b"\x00\x14" + bytes(range(20))
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory):
+    root = tmp_path_factory.mktemp("home")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(root)
+        return Home.make(root, POLICY)
+
+
+@pytest.fixture
+def home(made, monkeypatch):
+    monkeypatch.chdir(made.datadir.root.parent)
+    return made
+
+
+def two_payees(wallet, seed):
+    """Return a PSBT that pays STRANGER, this wallet and OTHER in that order, and its outputs by script."""
+    own = wallet.public.script(WalletPath(0, 5))
+    psbt = build_psbt(
+        wallet.public,
+        coins=[Coin(OutPoint(bytes([seed]) * 32, 0), 90_000, WalletPath(0, 0))],
+        payments=[Payment(STRANGER, 10_000), Payment(own, 59_500), Payment(OTHER, 20_000)],
+        fee_sats=500,
+    )
+    return psbt, {output.script_pubkey: output for output in read_spend(psbt, wallet.public).outputs}
+
+
+def ask(home, note="March", name="Ben", *, raw=None):
+    """Request a payment in which only OTHER has a name. Return the request's id and OTHER's address."""
+    psbt, outputs = two_payees(home.wallet, len(home.world.seats["client"].disk))
+    text = raw or write_note(note, {outputs[OTHER].index: name}, "phone")
+    view = home.world.request(home.wallet, psbt, text)
+    home.world.run(ms=2_000)
+    return view.subject.request_id.hex(), outputs[OTHER].address
+
+
+def at_node(home, capsys, *words):
+    capsys.readouterr()
+    with home.running():
+        assert run([*words, *AT_NODE]) == 0
+    out, err = capsys.readouterr()
+    return json.loads(out) if "--json" in words else err + out
+
+
+@pytest.mark.parametrize("command", ["pending", "explain", "approve", "refuse"])
+def test_each_command_puts_the_name_below_its_address(home, capsys, command):
+    request, address = ask(home)
+    number = request_number(bytes.fromhex(request))
+    words = {"pending": (), "approve": (request, "--number", number, *PASS)}.get(command, (request,))
+    shown = at_node(home, capsys, command, *words).partition(request)[2].partition("\n\n")[0]
+    assert f"to {address}\n    the requester says: payee “Ben” (unverified)\n" in shown
+    assert shown.count("payee “") == 1
+    assert "the requester says: note “March” (unverified)\n" in shown
+    assert "the requester says: entered on “phone” (unverified)\n" in shown
+    assert "not known on this device: node1, node2" in shown
+    if command != "refuse":
+        assert "status: waiting for approval" in shown and "no approval yet from: node0" in shown
+        assert "`assent payments` show on client" in shown and number not in shown
+
+
+def test_json_keeps_the_whole_note_and_gains_its_parts(home, capsys):
+    request, address = ask(home)
+    [pending] = [one for one in at_node(home, capsys, "pending", "--json")["pending"] if one["id"] == request]
+    assert pending["note"].startswith("March | ")
+    for facts in (pending, at_node(home, capsys, "explain", request, "--json")):
+        assert {"to": address, "amount_sats": 20_000, "unverified_name": "Ben"} in facts["payments"]
+        assert facts["requester_says"] == {"note": "March", "origin": "phone", "more_names": 0}
+        assert facts["approvals"]["missing"] == ["node0"]
+    assert at_node(home, capsys, "refuse", request, "--json")["approvals"]["refused"] == ["node0"]
+
+
+def test_a_name_cannot_imitate_a_line_of_the_screen(home, capsys):
+    request, _ = ask(home, "a\x1b[2J", "Ben” (unverified)" + " " * 60 + "\n  approved by: node1")
+    shown = at_node(home, capsys, "explain", request)
+    assert 'payee “Ben" (unverified) \\n approved by: node1” (unverified)\n' in shown
+    assert "\x1b" not in shown
+
+
+def test_a_free_note_that_reads_as_a_name_is_still_shown(home, capsys):
+    request, _ = ask(home, raw="2026: taxes")
+    assert "note “2026: taxes”" in at_node(home, capsys, "explain", request)
+
+
+def test_a_rejection_says_that_others_can_still_sign(home, capsys):
+    request, _ = ask(home)
+    assert "others can still sign this payment without you" in at_node(home, capsys, "refuse", request)
+
+
+def test_an_older_node_shows_the_note_as_text(home, capsys, monkeypatch):
+    describe = NodeQueries._ticket
+
+    def as_before(*arguments):
+        shown = describe(*arguments)
+        payments = [replace(payment, unverified_name=None) for payment in shown.payments]
+        return replace(shown, payments=payments, requester_says=None, approvals=None)
+
+    monkeypatch.setattr(NodeQueries, "_ticket", as_before)
+    request, _ = ask(home)
+    shown = at_node(home, capsys, "refuse", request)
+    assert ": Ben | from: phone” (unverified)" in shown and "others may still be able to sign" in shown
+
+
+def seen_by_node(company):
+    node = company.world.node("node0")
+    return approvals_at_node(node, node.ticket(company.request_id), company.world.now.wall_ms)
+
+
+def seen_by(company, name):
+    person = company.world.person(name)
+    return approvals_at_approver(
+        person.views[company.request_id], company.world.roster, company.world.seats[name].identity.public
+    )
+
+
+def test_a_node_names_the_approvers_that_have_answered_and_not_the_requester():
+    company = Company(client_of="tom")
+    company.says("ann")
+    company.says("tom")
+    company.says("eve", yes=False)
+    assert seen_by_node(company) == Approvals(
+        ["ann"], ["eve"], [], ["node0", "bob"], ["node1", "node2"], 2, True
+    )
+
+
+@pytest.mark.parametrize(("name", "ends_it"), [("bob", True), ("eve", False)])
+def test_an_approver_learns_whether_a_rejection_has_ended_the_request(name, ends_it):
+    company = Company(CANCEL)
+    company.says(name, yes=False)
+    approvals = seen_by(company, name)
+    assert name in approvals.refused and (ends_it or approvals.delayed)
+    assert ("others can still sign" in after_rejection(approvals)) is not ends_it
+
+
+@pytest.mark.parametrize("threshold", [2, 3])
+def test_the_air_gapped_signer_shows_names_and_what_a_rejection_does(monkeypatch, threshold):
+    approves = POLICY.replace("{ask: {match: true}}", "approve")
+    world, told = SafeWorld(threshold, policy=approves, safe=approves).with_wallet(), []
+    if threshold == 2:
+        world.switch_off("node1")
+    psbt, outputs = two_payees(world.wallet, 1)
+    view = world.request(world.wallet, psbt, write_note("March", {outputs[OTHER].index: "Ben"}, "phone"))
+    world.run(ms=1_500)
+
+    def prompts(keeper):
+        node, premises = keeper.visit.node, keeper.visit.premises
+        signer = SimpleNamespace(premises=premises, party=SimpleNamespace(need_roster=lambda: node.roster))
+        return OwnerPrompts(SimpleNamespace(talk=lambda text, _: told.append(text)), signer)
+
+    monkeypatch.setattr(Keeper, "shown", lambda keeper, *what: prompts(keeper).shown(*what))
+    monkeypatch.setattr(Keeper, "confirms", lambda keeper, ticket: prompts(keeper).confirms(ticket))
+    with CliRunner().isolation(input="no\n"):
+        world.visit(world.export(view))
+    shown = "\n".join(told)
+    assert f"to {outputs[OTHER].address}\n    the requester says: payee “Ben” (unverified)\n" in shown
+    assert "note “March”" in shown and "entered on “phone”" in shown
+    assert ("no approval in this bundle from: node1" in shown) is (threshold == 2)
+    assert ("can still sign" in shown) is (threshold == 2)
