@@ -26,6 +26,7 @@ CREATE TABLE IF NOT EXISTS swap_coin
     (script BLOB, txid BLOB, vout INTEGER, sats INTEGER, height INTEGER, PRIMARY KEY (script, txid, vout)) STRICT;
 CREATE TABLE IF NOT EXISTS swap_report (script BLOB PRIMARY KEY, id TEXT, status TEXT DEFAULT '',
     reason TEXT DEFAULT '', error TEXT DEFAULT '', asked_s INTEGER DEFAULT 0) STRICT;
+CREATE TABLE IF NOT EXISTS swap_scan (script BLOB PRIMARY KEY, server TEXT) STRICT;
 """
 """The SQL schema for swaps. `swap_coin` holds lockup outputs that a pruned node reported without their transaction."""
 
@@ -73,8 +74,7 @@ class Swaps:
 
     def _index(self, db: sqlite3.Connection, offered: StoredSwap) -> None:
         """Store how much a swap has locked."""
-        spent = self.spent(offered)
-        locked_sats = sum(sats for point, sats in self.lockups(offered).items() if point not in spent)
+        locked_sats = sum(self.locked(offered).values())
         db.execute("DELETE FROM swap_locked WHERE script = ?", (offered.script,))
         if locked_sats:
             db.execute("INSERT INTO swap_locked VALUES (?, ?)", (offered.script, locked_sats))
@@ -185,7 +185,8 @@ class Swaps:
         [(read, block)] = self._database.rows("SELECT read, block FROM swap WHERE script = ?", offered.script)
         first, newest = read + 1, source.hash_at(tip)
         from_start = not block or block != source.hash_at(read)
-        if from_start:
+        query = "SELECT 1 FROM swap_scan WHERE script = ? AND server <> ?"
+        if from_start or self._database.rows(query, offered.script, source.scanner):
             first = max(
                 source.first,
                 offered.offered_at - _SLACK if offered.offered_at else self._database.first_height,
@@ -209,10 +210,25 @@ class Swaps:
             for height, seen in related:
                 _store(db, offered, seen, height)
             db.execute("UPDATE swap SET read = ?, block = ? WHERE script = ?", (tip, newest, offered.script))
-            if not offered.provider and (amounts := self.lockups(offered).values()):
-                db.execute("UPDATE swap SET sats = ? WHERE script = ?", (max(amounts), offered.script))
+            db.execute("REPLACE INTO swap_scan VALUES (?, ?)", (offered.script, source.scanner))
+            if not offered.provider:
+                db.execute(
+                    "UPDATE swap SET sats = ? WHERE script = ?",
+                    (self._restored_sats(offered), offered.script),
+                )
             self._index(db, offered)
         return self.at(offered.script)[0]
+
+    def _restored_sats(self, offered: StoredSwap) -> int:
+        """Return the amount of a swap whose offer is lost: its largest lockup, preferably one that we paid."""
+        lockups = self.lockups(offered)
+        own = [sats for point, sats in lockups.items() if self._is_own(point.txid)]
+        return max(own or lockups.values(), default=max(offered.sats, offered.swap.invoice.amount_sats))
+
+    def start_rescan(self) -> None:
+        """Have the next `follow` of each swap scan all its blocks again, keeping what earlier scans found."""
+        with self._database.writing() as db:
+            db.execute("REPLACE INTO swap_scan SELECT script, '' FROM swap")
 
     def _read_claims_again(self, offered: StoredSwap, source: Source, heights: range) -> None:
         """Download the provider's claim transactions again if the backend first sent them without the preimage."""
@@ -247,7 +263,14 @@ class Swaps:
     def locked(self, offered: StoredSwap) -> dict[OutPoint, int]:
         """Return the swap's confirmed, unspent lockup outputs with their amounts."""
         spent = self.spent(offered)
-        return {point: sats for point, sats in self.coins(offered).items() if point not in spent}
+        return {point: sats for point, sats in self.lockups(offered).items() if point not in spent}
+
+    def refundable(self, offered: StoredSwap) -> dict[OutPoint, int]:
+        """Return the coins that a refund takes: the unspent lockups, or else whatever others paid to the address."""
+        spent = self.spent(offered)
+        return self.locked(offered) or {
+            point: sats for point, sats in self.coins(offered).items() if point not in spent
+        }
 
     def state(self, offered: StoredSwap) -> SwapState:
         """Return the swap's state. It is PAID only once the preimage is known, even if the provider took the coins."""
@@ -255,7 +278,7 @@ class Swaps:
             return SwapState.PAID
         if self.locked(offered) or self.claims_without_receipt(offered):
             return SwapState.LOCKED
-        return SwapState.REFUNDED if self.coins(offered) else SwapState.OFFERED
+        return SwapState.REFUNDED if self.lockups(offered) else SwapState.OFFERED
 
     def claims_without_receipt(self, offered: StoredSwap) -> list[bytes]:
         """Return the txids of transactions in which the provider took the swap's coins but no preimage was
@@ -285,8 +308,8 @@ class Swaps:
         """
         if len(self._database.own_outputs(seen.txid)) != len(seen.pays):
             return False
-        coins = self.coins(offered)
-        taken_sats = sum(coins.get(point, 0) for point in seen.spends)
+        lockups = self.lockups(offered)
+        taken_sats = sum(lockups.get(point, 0) for point in seen.spends)
         if 2 * sum(sats for _, sats in seen.pays) > taken_sats:
             return True
         # Our own refund may have paid most of a small swap as its fee.
@@ -301,7 +324,7 @@ class Swaps:
         return int(self._database.rows("SELECT read FROM swap WHERE script = ?", offered.script)[0][0])
 
     def coins(self, offered: StoredSwap) -> dict[OutPoint, int]:
-        """Return all the swap's confirmed lockup outputs, spent or not, with their amounts."""
+        """Return all confirmed outputs to the swap's address, spent or not, including dust from strangers."""
         pruned = self._database.rows(
             "SELECT txid, vout, sats FROM swap_coin WHERE script = ?", offered.script
         )

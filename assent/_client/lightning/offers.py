@@ -44,8 +44,10 @@ def sync_swaps(wallet: SyncedWallet) -> list[StoredSwap]:
 def lockup_notes(wallet: SyncedWallet) -> dict[str, str]:
     """Return a status line for each Lightning payment in the phone app's history, keyed by its on-chain txid."""
     swaps, offers = wallet.swaps, sync_swaps(wallet)
-    refresh_reports(wallet, [offer for offer in offers if swaps.coins(offer)], max_age_s=POLL_S)
-    return {coin.txid[::-1].hex(): summary(wallet, offer) for offer in offers for coin in swaps.coins(offer)}
+    refresh_reports(wallet, [offer for offer in offers if swaps.lockups(offer)], max_age_s=POLL_S)
+    return {
+        coin.txid[::-1].hex(): summary(wallet, offer) for offer in offers for coin in swaps.lockups(offer)
+    }
 
 
 def check_payable(wallet: SyncedWallet, invoice: Invoice) -> None:

@@ -137,7 +137,7 @@ def _refundable(wallet: SyncedWallet, offer: StoredSwap, lockups: Sequence[Chain
         )
     spent = wallet.swaps.spent(offer)
     given = {coin: sats for tx in lockups for coin, sats in locked_by(tx, offer).items() if coin not in spent}
-    if coins := given if lockups else wallet.swaps.locked(offer):
+    if coins := given if lockups else wallet.swaps.refundable(offer):
         return coins
     if wallet.source is None and not lockups:
         raise ChainError(
