@@ -127,6 +127,8 @@ def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) 
             raise UsageError(str(error)) from None
         record = UsedRecord(time.time_ns() // 1_000_000, *wallet.next_indexes)
         party.append_records(record, wallet_id=wallet.wallet_id)
+    with WalletDb.opened(datadir, wallet) as book, book.writing():
+        book.scans.recheck_handed_out()  # other software may have handed them out long ago
     return address_window(wallet)
 
 

@@ -19,13 +19,17 @@ ALL_SCRIPTS = (0, 0)
 
 @dataclass(frozen=True, slots=True)
 class ScanState:
-    """The row of the table `scan`. `restarts` lets a running scan notice that another process lowered `height`."""
+    """The row of the table `scan`. `restarts` lets a running scan notice that another process lowered `height`.
+
+    `requested_from` is the first block of an unfinished rescan that the user asked for.
+    """
 
     server: str
     height: int
     reached: int
     partial_to: int
     restarts: int
+    requested_from: int | None
 
 
 class Scans:
@@ -37,7 +41,9 @@ class Scans:
     @property
     def state(self) -> ScanState:
         """How far the scan is."""
-        return ScanState(*self._rows("SELECT server, height, reached, partial_to, restarts FROM scan")[0])
+        return ScanState(
+            *self._rows("SELECT server, height, reached, partial_to, restarts, requested_from FROM scan")[0]
+        )
 
     def missing_scripts(self) -> tuple[int, ...]:
         """Return the first index of each branch for which the next block must be scanned."""
@@ -66,6 +72,10 @@ class Scans:
     def use_server(self, server: str) -> None:
         """Record the server that scans from now on."""
         self._rows("UPDATE scan SET server = ?", server)
+
+    def note_request(self, first: int | None) -> None:
+        """Record that the user asked for a rescan from block `first`, or with None that it has finished."""
+        self._rows("UPDATE scan SET requested_from = ?", first)
 
     def cut_to(self, height: int) -> None:
         """Record that the blocks above `height` have left the chain."""

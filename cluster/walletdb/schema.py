@@ -43,11 +43,12 @@ CREATE INDEX coin_unspent ON coin (txid, vout) WHERE NOT spent AND NOT unlisted;
 CREATE INDEX script_place ON script (branch, place);
 
 -- `cluster.walletdb.scans` explains the next three tables.
-CREATE TABLE scan (server TEXT, height INTEGER, reached INTEGER, partial_to INTEGER, restarts INTEGER) STRICT;
+CREATE TABLE scan
+    (server TEXT, height INTEGER, reached INTEGER, partial_to INTEGER, restarts INTEGER, requested_from INTEGER) STRICT;
 CREATE TABLE scan_branch (branch INTEGER PRIMARY KEY, covered INTEGER, partial_from INTEGER) STRICT;
 CREATE TABLE scan_start
     (branch INTEGER, place INTEGER, height INTEGER, PRIMARY KEY (branch, place)) STRICT, WITHOUT ROWID;
-INSERT INTO scan SELECT '', coalesce(max(height), -1), coalesce(max(height), -1), -1, 0 FROM block;
+INSERT INTO scan SELECT '', coalesce(max(height), -1), coalesce(max(height), -1), -1, 0, NULL FROM block;
 INSERT INTO scan_branch SELECT column1, (SELECT count(*) FROM script WHERE branch = column1), 0 FROM (VALUES (0), (1));
 INSERT INTO scan_start SELECT branch, 0, 0 FROM scan_branch WHERE covered;
 UPDATE tx SET removed_at = (SELECT reached FROM scan) WHERE height IS NULL AND fee IS NULL;

@@ -54,6 +54,7 @@ def start_rescan(database: WalletDb, first: int) -> None:
     with database.writing():
         database.rebuild_indexes()
         database.scans.restart_all(first)
+        database.scans.note_request(first)
 
 
 @dataclass(slots=True)
@@ -180,6 +181,7 @@ class _Sync:
             database.mark_scanned(digests)
             if heights[-1] == self.tip:
                 transactions.revert_due(db, self.tip)
+                database.scans.note_request(None)
 
     def _unspent(self, below: int) -> dict[OutPoint, bytes]:
         """Return the script of each coin that was confirmed below a height and that no confirmed transaction spends."""

@@ -197,6 +197,30 @@ def test_evidence_from_one_node_is_enough(tmp_path):
         assert (one.mempool, other.mempool) == ([], [TX.id])
 
 
+def test_a_rebroadcast_sends_a_transaction_only_to_a_peer_that_lacks_it(tmp_path):
+    sent = []
+    with PaperPeer(FEW) as peer, connect(tmp_path, peer) as nodes:
+        peer.answers["tx"] = lambda raw: sent.append(raw) or ()
+        nodes.offer(RAW)
+        assert sent == [RAW]
+        nodes.offer(RAW)
+        assert sent == [RAW]
+
+
+def test_a_rebroadcast_has_its_own_short_wait_and_needs_evidence(tmp_path, monkeypatch):
+    monkeypatch.setattr("chain.broadcast.EVIDENCE_WAIT_S", None)
+    monkeypatch.setattr("chain.broadcast.REPEAT_WAIT_S", 0.3)
+    with CorePeer(FEW, refuses=True) as peer, connect(tmp_path, peer) as nodes, pytest.raises(NoEvidence):
+        nodes.offer(RAW)
+
+
+def test_whole_blocks_are_served_whatever_their_filters_say(tmp_path):
+    with CorePeer(FEW) as peer, connect(tmp_path, peer) as nodes:
+        nodes.follow()
+        served = [(height, seen[0].txid[::-1]) for height, seen in nodes.whole_blocks(1, 5)]
+        assert served == [(height, FEW[height].transactions[0].id) for height in range(1, 6)]
+
+
 def test_a_node_that_takes_no_transactions_is_named(tmp_path):
     with CorePeer(FEW, blocks_only=True) as one, connect(tmp_path, one) as nodes:
         assert "takes no transactions" in nodes.warnings()[0]

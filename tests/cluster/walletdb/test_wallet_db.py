@@ -57,6 +57,13 @@ class Recount:
         }
 
 
+def without(gone: ChainTx, waiting: list[ChainTx]) -> list[ChainTx]:
+    """Return `waiting` without a transaction and its descendants."""
+    for child in [one for one in waiting if any(point.txid == gone.txid for point in one.spends)]:
+        waiting = without(child, waiting)
+    return [one for one in waiting if one != gone]
+
+
 def a_history(book: WalletDb, seed: int) -> int:
     """Receive, spend, wait, replace and reorganise at random, checking the database after each block."""
     chain = PaperChain(seed)
@@ -81,9 +88,15 @@ def a_history(book: WalletDb, seed: int) -> int:
         ]
         chain.mine(made)
         read(book, chain)
+        for deposit in {one for one in waiting if one.txid in book.reverted()}:
+            assert not deposit.spends
+            assert all(deposit not in seen for _, seen in chain.made)
+            waiting = without(deposit, waiting)
         now = Recount(chain, waiting)
         assert {one.coin.outpoint: one.coin.amount_sats for one in book.coins()} == now.coins, seed
-        assert sum(one.change_sats for one in book.history()) == sum(now.coins.values()), seed
+        assert sum(one.change_sats for one in book.history() if not one.reverted) == sum(
+            now.coins.values()
+        ), seed
         ripe = sum(one.coin.amount_sats for one in book.coins() if one.ripe)
         assert book.totals() == (ripe, sum(now.coins.values()) - ripe), seed
         compared += len(now.coins)
