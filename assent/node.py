@@ -262,6 +262,22 @@ class Node(Process):
         """
         return self._call(requests.GetBundleJob(job.errand))
 
+    # The wallet service on the coordinator's device.
+
+    def start_wallet_call(
+        self, request: bytes, *, signer: Signer | None = None, token: bytes | None = None
+    ) -> replies.WalletCall:
+        """Have the node sign an encoded `PhoneRequest` and send it to the wallet service. Poll with `wallet_call`.
+
+        A request that pays or cancels needs the owner's `signer`, or a `token` that was registered with `unlock`.
+        """
+        call = requests.StartWalletCall(request, token)
+        return self._call(call) if signer is None else self._call_as_owner(call, signer)
+
+    def wallet_call(self, call_id: str) -> replies.WalletCall:
+        """Return the progress of a request to the wallet service. The final state is returned only once."""
+        return self._call(requests.GetWalletCall(_id(call_id)))
+
     # Unlocked terminals. `cluster.process.lending.LentKeys` makes the calls that use a token to sign as the client.
 
     def unlock(self, token: bytes, life_ms: int, signer: Signer) -> replies.Unlocked:

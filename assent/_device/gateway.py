@@ -8,7 +8,7 @@ from functools import partial
 from urllib.parse import urlsplit
 
 from assent._device.page_files import page_folder
-from cluster.errors import ConfigError, StateError, Waiting
+from cluster.errors import ConfigError
 from cluster.gateway.address import GatewayAddress
 from cluster.gateway.page import Page
 from cluster.gateway.phone_backups import PhoneBackups
@@ -16,11 +16,10 @@ from cluster.gateway.phones import Phones
 from cluster.gateway.push import Push
 from cluster.gateway.push_notifier import PushNotifier
 from cluster.gateway.server import Tls
-from cluster.process.control_socket import control_call
 from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig, listening
 from cluster.process.party import Party
+from cluster.process.service_calls import call_service
 from cluster.process.serving_coordinator import PhoneServices
-from cluster.storage.datadir import DataDir
 
 __all__ = ["gateway_address", "open_phones"]
 
@@ -64,29 +63,13 @@ def open_phones(
         if gateway is not None:
             address = gateway_address(gateway, roster.network)
             push = Push(party.datadir.path / PUSH_FILE, _contact(gateway.page_url), gateway.push_services)
-            parcels, phone_request = PhoneBackups(party.datadir.path), partial(_phone_request, party.datadir)
+            parcels, phone_request = PhoneBackups(party.datadir.path), partial(call_service, party.datadir)
             phones = stack.enter_context(
                 Phones(address, party.part.identity, names, push, parcels, phone_request)
             )
         push_notifier = PushNotifier(names, tell=party.config.tell, push=push, on_trouble=trouble)
         stack.callback(push_notifier.close)
         yield PhoneServices(phones, push_notifier.attend)
-
-
-def _phone_request(coordinator: DataDir, request: bytes) -> bytes:
-    """Forward a phone's request to the phone service on this device, and return the reply."""
-    client = DataDir(coordinator.root.parent, coordinator.network).beside("client")
-    try:
-        return bytes.fromhex(
-            str(control_call(client.control_socket, {"errand": request.hex()}, 50)["answer"])
-        )
-    except StateError:
-        raise StateError(
-            "the wallet service for phones is not running; run `assent run` on the device that ran `assent start`",
-            code="not-running",
-        ) from None
-    except Waiting:
-        raise Waiting("the wallet is still syncing with the chain; try again later", code="syncing") from None
 
 
 def _contact(page: str) -> str:

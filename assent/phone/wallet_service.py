@@ -15,7 +15,7 @@ from assent._client.remote_payment import Proposal
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
-from cluster.errors import ClusterError, Refused, StateError, one_line
+from cluster.errors import AuthenticationError, ClusterError, Refused, StateError, one_line
 from cluster.keys.seed import Keys
 from cluster.process.party import opened
 from cluster.requests.phone_requests import (
@@ -81,6 +81,8 @@ class PhoneWalletService:
     def answer(self, message: bytes) -> bytes:
         """Return the signed answer to a phone's request. Raise AuthenticationError if the request is not authentic."""
         sender, request = read_phone_request(message, self.roster)
+        if not isinstance(request.wish, GetBalance | DraftPayment | Pay):
+            raise AuthenticationError("the request is not from a device of this cluster")
         try:
             # A gateway that replays a request must not get a signed refusal of a payment that is in progress.
             result = (

@@ -9,6 +9,7 @@ revealing it.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, Protocol
 
 from msgspec import Struct
@@ -92,7 +93,9 @@ class NodeHandler:
             requests.UseAddresses: self._use_addresses,
             requests.StartBundleJob: lambda *args: bundles.start_job(node, *args),
         }
-        self.verbs = requests.by_verb(*self._queries, *self._commands)
+        self.verbs = requests.by_verb(
+            *self._queries, *self._commands, requests.StartWalletCall, requests.GetWalletCall
+        )
 
     def handle(self, request: Json, now: Now, entropy: bytes) -> Result:
         """Authenticate, parse and run one request."""
@@ -107,6 +110,8 @@ class NodeHandler:
         parsed = request_type.from_json(request)
         if isinstance(parsed, requests.Decide) and parsed.yes:
             self._authenticate_approval(parsed, request, now)
+        if isinstance(parsed, requests.StartWalletCall | requests.GetWalletCall):
+            return self._wallet_call(parsed, request, now, entropy)
         if request_type in self._queries:
             return self._queries[request_type](parsed, now), None
         return self._commands[request_type](parsed, now, entropy)
@@ -120,6 +125,19 @@ class NodeHandler:
         ticket = self._node.ticket(approval.id)
         if ticket is None or not ticket.judgement.unlocked:
             raise passphrase_required()
+
+    def _wallet_call(
+        self, call: requests.StartWalletCall | requests.GetWalletCall, request: Json, now: Now, entropy: bytes
+    ) -> Result:
+        from cluster.admin import wallet_relay  # imported late: most nodes never need it
+
+        if isinstance(call, requests.GetWalletCall):
+            return wallet_relay.poll_call(self._node, call), None
+        if call.token is None:
+            authenticate = partial(self._challenges.check, request, now)
+        else:
+            authenticate = partial(self._sessions.check_token, call.token, now)
+        return wallet_relay.start_call(self._node, call, authenticate, now, entropy)
 
     def _challenge(self, request: requests.GetChallenge, now: Now, entropy: bytes) -> Result:
         return replies.Challenge(self._challenges.fresh(now, entropy)), None

@@ -456,6 +456,18 @@ class BundleJobStatus(Struct, frozen=True):
     is_done: bool
 
 
+class WalletCall(Struct, frozen=True):
+    """The progress of an owner's request to the wallet service on the coordinator's device.
+
+    `state` is `sent`, or the state in the coordinator's latest `WalletRelayReply`. `data`, in hex, is the
+    signed request when the call starts, and the service's signed answer once the state is `answered`.
+    """
+
+    id: str
+    state: str
+    data: str
+
+
 class Unlocked(Struct, frozen=True):
     """The reply to `assent unlock`: how long the terminal's token remains valid."""
 

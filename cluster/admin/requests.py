@@ -323,6 +323,22 @@ class GetBundleJob(Request[replies.BundleJobStatus], frozen=True, tag="bundle-to
     errand: Text
 
 
+# Nodes: the wallet service on the coordinator's device.
+
+
+class StartWalletCall(Request[replies.WalletCall], frozen=True, tag="wallet-call"):
+    """Sign and send `request`, an encoded `PhoneRequest`. Paying and cancelling need the passphrase or `token`."""
+
+    request: Hex
+    token: OptionalHex = None
+
+
+class GetWalletCall(Request[replies.WalletCall], frozen=True, tag="wallet-call-state"):
+    """Get the progress of a request to the wallet service. The final state is returned only once."""
+
+    id: Id
+
+
 # Nodes: unlocked terminals.
 
 

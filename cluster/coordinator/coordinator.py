@@ -27,6 +27,7 @@ from cluster.coordinator.relays import (
     SwapForwarder,
 )
 from cluster.coordinator.signing import SigningHandler
+from cluster.coordinator.wallet_relay import WalletForwarder
 from cluster.machine.complaints import Complaints
 from cluster.machine.restoring import replaying
 from cluster.machine.scheduler import SIGNING, HandlerScheduler
@@ -46,6 +47,7 @@ from cluster.messages.kinds import (
     StatusQuery,
 )
 from cluster.messages.states import StatusState
+from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.records.clocks import BootRecord
 from cluster.records.journal import read
 from cluster.records.log import Body, Head
@@ -96,7 +98,9 @@ class Coordinator:
         self.policies = PolicyForwarder(roster, mailbox, self._known.nodes)
         self._freezes = FreezeForwarder(roster, mailbox)
         self.heads = HeadForwarder(roster)
+        self.wallet_requests = WalletForwarder()
         self._carriers: dict[Kind, Carrier] = {
+            Kind.WALLET_RELAY: self.wallet_requests,
             **dict.fromkeys(_POLICY_KINDS, self.policies),
             **dict.fromkeys((Kind.FREEZE, Kind.FREEZE_RECEIPT), self._freezes),
             **dict.fromkeys((Kind.CLOCK_ASK, Kind.CLOCK_SAID), ClockForwarder(roster)),
@@ -137,6 +141,14 @@ class Coordinator:
     def submit(self, message: bytes, signature: bytes, sender: bytes, now: Now, entropy: bytes) -> Step:
         """Handle a client's signed request that arrived as a file, as if it had come over the network."""
         return self.receive(sender, message, signature, now, entropy)
+
+    def answer_wallet_request(
+        self, request: Message, reply: WalletRelayReply, now: Now, entropy: bytes
+    ) -> Step:
+        """Send a node the wallet service's reply to a `request` that was taken from `wallet_requests`."""
+        turn = self._turn(now, entropy)
+        self.wallet_requests.finish(request, reply, turn)
+        return self._end(turn)
 
     def tick(self, now: Now, entropy: bytes) -> Step:
         """Run the timers: resend messages, skip silent nodes and expire requests."""

@@ -109,6 +109,7 @@ from cluster.messages.types import (
     SignedMessage,
     TaskSignatures,
 )
+from cluster.messages.wallet_relay import WalletRelay, WalletRelayReply
 
 __all__ = [
     "PROTOCOL_VERSION", "MAX_INPUTS", "MAX_PSBT_BYTES", "MAX_NOTE_CHARS", "MAX_NODES", "MAX_CODES",
@@ -216,6 +217,8 @@ class Kind(IntEnum):
     BUNDLE_ANSWER = 115
     POOL = 116
     INSTRUCTION = 120
+    WALLET_RELAY = 130
+    WALLET_RELAY_REPLY = 131
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -248,7 +251,7 @@ Body = (
     | HeldList | HeldAsk | HeldWallet | HeldRequest | HeldReply | HeldParts | HeldFinal
     | Heartbeat | Beats | HeadAsk | HeadReply | HeadRelay
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
-    | DryRunRelay | DryRunReply
+    | DryRunRelay | DryRunReply | WalletRelay | WalletRelayReply
     | SwapsAsk | SwapsRelay | SwapsReply
     | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool
 )  # fmt: skip
@@ -357,6 +360,8 @@ KINDS: dict[Kind, KindRule] = {
     Kind.SWAPS_ASK: _rule(SwapsAsk, 1024, "client", "nothing", "another answer"),
     Kind.SWAPS_RELAY: _rule(SwapsRelay, 232 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.SWAPS_SAID: _rule(SwapsReply, 228 * 1024, "node", "the swaps", "is ignored"),
+    Kind.WALLET_RELAY: _rule(WalletRelay, _LARGE, "node", "nothing", "is rejected"),
+    Kind.WALLET_RELAY_REPLY: _rule(WalletRelayReply, _LARGE, "coordinator", "nothing", "is rejected"),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
     Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),

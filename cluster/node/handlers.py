@@ -14,6 +14,7 @@ from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Identity, Message, MessageSigner, MessageVerifier
 from cluster.messages.kinds import Kind
+from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.node.chain import ChainHandler
 from cluster.node.drills import DrillHandler
 from cluster.node.dry_runs import DryRunHandler
@@ -68,7 +69,7 @@ class Handlers:
         address).
         """
         self.roster = roster
-        self.me = identity.public
+        self.me, self.identity = identity.public, identity
         self._roster_digest = roster_digest
         coordinators = [entry.identity for entry in roster.coordinators]
         self._rescuers = frozenset(rescuers) - frozenset(coordinators)
@@ -94,6 +95,8 @@ class Handlers:
         self.drills = DrillHandler(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
         self._reserving = ReserveHandler(self.signing, self.beats, self.policies.heard)
         self.courier = Courier()
+        self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
+        """The latest reply to each of the owner's open requests to the wallet service, by session id."""
         self._handlers = self._by_kind()
         self.complaints = Complaints(roster)
         self.head = Head()

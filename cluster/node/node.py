@@ -20,6 +20,7 @@ from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_message
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.messages.offline import BundleAsk, BundleReply, Reserve
+from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.node.granting import apply_grant_command
 from cluster.node.handlers import Handlers
 from cluster.node.owner_commands import (
@@ -171,7 +172,7 @@ class Node(Handlers):
         return self.visited(lambda turn: self.courier.ask(ask, turn.coordinators, turn), now, entropy)
 
     def visited(self, act: Callable[[Turn], None], now: Now, entropy: bytes) -> Step:
-        """Call `act` and return the records and messages that it produced. Only air-gapped signing uses this."""
+        """Call `act` and return the records and messages that it produced."""
         turn = self._turn(now, entropy)
         act(turn)
         return self._end(turn)
@@ -326,6 +327,9 @@ class Node(Handlers):
             self._reserving.receive(message, message.body, turn)
         elif isinstance(message.body, BundleReply):
             self.courier.receive(message, message.body)
+        elif isinstance(message.body, WalletRelayReply):
+            if message.header.session_id in self.wallet_calls:
+                self.wallet_calls[message.header.session_id] = message.body
         elif (
             kind is not Kind.PROPOSE
             or self.signing.has_early_final(message)

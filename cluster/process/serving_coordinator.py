@@ -6,6 +6,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
@@ -85,6 +86,7 @@ def serve_coordinator(
     optional gateway and notifier.
     """
     from cluster.admin.coordinator_handler import CoordinatorHandler
+    from cluster.process.service_calls import ServiceCalls, call_service
 
     roster = party.need_roster()
     entry = roster.coordinator(party.part.identity)
@@ -110,12 +112,23 @@ def serve_coordinator(
         if gateway is not None:
             links = BothLinks(gateway, links)
         memory = CommitPipeline(party.store, on_record)
+        calls = stack.enter_context(closing(ServiceCalls(coordinator, partial(call_service, party.datadir))))
+        notify: Callable[[], None] = (lambda: None) if services is None else _notifying(coordinator, services)
+
+        def on_carried() -> None:
+            memory.tell()
+            calls.start_new()
+
+        def on_turn() -> None:
+            calls.deliver(driver.do)
+            notify()
+
         driver = Driver(
             coordinator,
             memory,
-            links,
-            on_carried=memory.tell,
-            on_turn=(lambda: None) if services is None else _notifying(coordinator, services),
+            BothLinks(links, calls),
+            on_carried=on_carried,
+            on_turn=on_turn,
             idle=first_of(
                 address_lookahead(coordinator.keygen.wallets),
                 lambda: index_or_snapshot(archive, coordinator, driver),

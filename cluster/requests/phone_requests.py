@@ -1,44 +1,55 @@
-"""Requests from a phone to the wallet service, which tracks UTXOs on the device that ran `assent start`.
+"""Signed requests from a phone or a node's owner to the wallet service, on the device that ran `assent start`.
 
-Phone and service both sign their messages, so the gateway between them cannot forge any. Each reply is bound to
-its request. A payment needs a single-use token issued with its draft, so replay protection needs no clock.
+Device and service both sign their messages, so the coordinator between them cannot forge any. Each reply is bound
+to its request. This module has the requests that phone apps up to release 3 send; `wallet_payloads` has the rest.
 """
 
 from __future__ import annotations
 
 from typing import Annotated, TypeVar
 
-from msgspec import Meta, Struct
+from msgspec import Meta
 from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
-from cluster.errors import AuthenticationError, PeerError, Refused, one_line
+from cluster.errors import AuthenticationError, PeerError, Refused, error_of, one_line
 from cluster.messages.codec import Identity, decode, encode
 from cluster.messages.types import Bytes16, Bytes32, Bytes64, Count
+from cluster.requests.wallet_payloads import (
+    MAX_SATS,
+    Accepted,
+    AddressTaken,
+    ConfirmDraft,
+    DraftCancel,
+    Drafted,
+    DraftTransfer,
+    Failed,
+    GetOverview,
+    GetPayments,
+    GetToken,
+    Overview,
+    Payload,
+    PaymentList,
+    Sats,
+    Seconds,
+    ShortText,
+    TakeAddress,
+    Token,
+)
 from cluster.roster.roster import Roster
 from curve import tagged_hash
 
 MAX_HISTORY = 100
 """The most history entries in a reply."""
 
-MAX_SATS = 21 * 10**14
-
 _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer/v1\x00"
 
-Sats = Annotated[int, Meta(ge=0, le=MAX_SATS)]
-Seconds = Annotated[int, Meta(ge=0, le=2**36)]
-ShortText = Annotated[str, Meta(max_length=400)]
 
-
-class _Payload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    pass
-
-
-class GetBalance(_Payload, frozen=True, tag="look"):
+class GetBalance(Payload, frozen=True, tag="look"):
     """A request for the wallet's balance and history."""
 
 
-class DraftPayment(_Payload, frozen=True, tag="draw"):
+class DraftPayment(Payload, frozen=True, tag="draw"):
     """A request to draft a payment with a confirmation target of `within` blocks. No node is asked yet."""
 
     to: Annotated[str, Meta(max_length=8_192)]
@@ -46,21 +57,42 @@ class DraftPayment(_Payload, frozen=True, tag="draw"):
     within: Annotated[int, Meta(ge=1, le=1008)]
 
 
-class Pay(_Payload, frozen=True, tag="pay"):
+class Pay(Payload, frozen=True, tag="pay"):
     """A request to have the draft with this token signed and broadcast."""
 
     token: Bytes16
 
 
-class PhoneRequest(_Payload, frozen=True):
-    """A phone's request about one wallet. `nonce` keeps an older reply from passing as the reply to this request."""
+OldWish = GetBalance | DraftPayment | Pay
+Wish = (
+    OldWish | GetOverview | GetPayments | DraftTransfer | DraftCancel | ConfirmDraft | GetToken | TakeAddress
+)
+
+
+def needs_owner(wish: Wish) -> bool:
+    """Return True if a request starts or stops a payment, so that only the device's owner may have it signed."""
+    return not isinstance(
+        wish,
+        GetBalance
+        | DraftPayment
+        | GetOverview
+        | GetPayments
+        | DraftTransfer
+        | DraftCancel
+        | GetToken
+        | TakeAddress,
+    )
+
+
+class PhoneRequest(Payload, frozen=True):
+    """A device's request about one wallet. `nonce` keeps an older reply from passing as the reply to it."""
 
     wallet_id: Bytes32
     nonce: Bytes16
-    wish: GetBalance | DraftPayment | Pay
+    wish: Wish
 
 
-class Movement(_Payload, frozen=True):
+class Movement(Payload, frozen=True):
     """One history entry. `state` is `confirmed`, `waiting` (unconfirmed), or the state of a payment not yet
     broadcast.
     """
@@ -72,7 +104,7 @@ class Movement(_Payload, frozen=True):
     words: ShortText
 
 
-class Holdings(_Payload, frozen=True, tag="holdings"):
+class Holdings(Payload, frozen=True, tag="holdings"):
     """The balance and payment history (newest first) sent to a phone. `trouble` describes any chain backend error."""
 
     ready_sats: Sats
@@ -84,7 +116,7 @@ class Holdings(_Payload, frozen=True, tag="holdings"):
     history: Annotated[tuple[Movement, ...], Meta(max_length=MAX_HISTORY)]
 
 
-class PaymentDraft(_Payload, frozen=True, tag="drawn"):
+class PaymentDraft(Payload, frozen=True, tag="drawn"):
     """A drafted payment for the phone to check. `paid_s` is when an identical payment was last made (0: never)."""
 
     token: Bytes16
@@ -92,25 +124,28 @@ class PaymentDraft(_Payload, frozen=True, tag="drawn"):
     paid_s: Seconds
 
 
-class PaymentAccepted(_Payload, frozen=True, tag="taken"):
+class PaymentAccepted(Payload, frozen=True, tag="taken"):
     """The wallet service's confirmation that it has stored the payment and will complete it without the phone."""
 
 
-class Declined(_Payload, frozen=True, tag="declined"):
+class Declined(Payload, frozen=True, tag="declined"):
     """The wallet service's refusal of a phone's request, with the reason in one line."""
 
     words: ShortText
 
 
-Result = Holdings | PaymentDraft | PaymentAccepted | Declined
-Wanted = TypeVar("Wanted", Holdings, PaymentDraft, PaymentAccepted)
+Result = (
+    Holdings | PaymentDraft | PaymentAccepted | Declined
+    | Overview | PaymentList | Drafted | Accepted | Token | AddressTaken | Failed
+)  # fmt: skip
+Wanted = TypeVar("Wanted", bound=Result)
 
 
-class _Answer(_Payload, frozen=True):
+class _Answer(Payload, frozen=True):
     result: Result
 
 
-class _Signed(_Payload, frozen=True):
+class _Signed(Payload, frozen=True):
     sender: Bytes32
     body: bytes
     signature: Bytes64
@@ -144,24 +179,42 @@ def read_result(data: bytes, question: bytes, roster: Roster, kind: type[Wanted]
     """Verify a reply and return the client's identity key and the result.
 
     Raises:
-        Refused: the wallet declined the request.
+        ClusterError: the wallet service's error, as its own class.
         PeerError: the reply is malformed, of the wrong kind, or not signed by a client in the roster.
     """
+    client, result = open_result(data, question, roster)
+    return client, expect(result, kind)
+
+
+def open_result(data: bytes, question: bytes, roster: Roster) -> tuple[bytes, Result]:
+    """Verify a reply of any kind, also a failure. Raise PeerError unless a client signed it for this request."""
     try:
         signed = _verify(data, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
-        result = decode(signed.body, _Answer).result if roster.client(signed.sender) else None
+        if roster.client(signed.sender):
+            return signed.sender, decode(signed.body, _Answer).result
     except (ValueError, BadSignatureError):
-        result = None
+        pass
+    raise _malformed()
+
+
+def expect(result: Result, kind: type[Wanted]) -> Wanted:
+    """Return `result` if it is of `kind`. Raise the error that it reports, or else PeerError."""
     if isinstance(result, Declined):
         raise Refused(f"the first device declined: {one_line(result.words)}", code="phone-request-declined")
+    if isinstance(result, Failed):
+        raise error_of(result.kind, result.text, result.code)
     if not isinstance(result, kind):
-        raise PeerError(
-            "the reply is invalid or was not signed by the first device's wallet", code="malformed-reply"
-        )
-    return signed.sender, result
+        raise _malformed()
+    return result
 
 
-def _sign(payload: _Payload, identity: Identity, context: bytes) -> bytes:
+def _malformed() -> PeerError:
+    return PeerError(
+        "the reply is invalid or was not signed by the first device's wallet", code="malformed-reply"
+    )
+
+
+def _sign(payload: Payload, identity: Identity, context: bytes) -> bytes:
     body = encode(payload)
     return encode(_Signed(identity.public, body, identity.sign(context + body)))
 

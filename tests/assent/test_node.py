@@ -135,6 +135,8 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         *(lambda texts=texts: node.simulate(texts) for texts in (PLAIN, WITH_PAYEES)),
         lambda: node.start_bundle_job(BundleAsk()),
         lambda: node.bundle_job(BundleJobStatus("00", "", False)),
+        lambda: node.start_wallet_call(b"request"),
+        lambda: node.wallet_call(ID),
         lambda: node.unlock(b"token", 1_000, sign),
     ]
     for call in calls:

@@ -48,7 +48,16 @@ from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet
 
 SLOW_S = 2.0
-RARE = {Kind.GONE, Kind.BUSY, Kind.WITHDRAW, Kind.INTENT, Kind.KEYGEN_FAULT, Kind.KEYGEN_INVESTIGATION}
+RARE = {
+    Kind.WALLET_RELAY,
+    Kind.WALLET_RELAY_REPLY,
+    Kind.GONE,
+    Kind.BUSY,
+    Kind.WITHDRAW,
+    Kind.INTENT,
+    Kind.KEYGEN_FAULT,
+    Kind.KEYGEN_INVESTIGATION,
+}
 BY_HAND = {Kind.BUNDLE, Kind.BUNDLE_ANSWER, Kind.POOL}
 """These are only sent inside bundles. tests/cluster/offline/test_bad_bundles.py mutates them."""
 INNER = (

@@ -1,0 +1,63 @@
+"""Serves the commands with which a node's owner uses the wallet service on the coordinator's device."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from cluster.admin.replies import WalletCall
+from cluster.admin.requests import GetWalletCall, StartWalletCall
+from cluster.errors import StateError, UsageError
+from cluster.machine.step import Now, Step
+from cluster.machine.turn import Turn
+from cluster.messages.codec import decode
+from cluster.messages.kinds import Kind
+from cluster.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelay
+from cluster.node.node import Node
+from cluster.requests.phone_requests import PhoneRequest, needs_owner, write_phone_request
+
+__all__ = ["poll_call", "start_call"]
+
+MAX_CALLS = 32
+"""The most calls whose replies a node keeps. The oldest is dropped first."""
+
+
+def start_call(
+    node: Node, request: StartWalletCall, authenticate: Callable[[], None], now: Now, entropy: bytes
+) -> tuple[WalletCall, Step]:
+    """Sign a request to the wallet service as this node, and send it to the first coordinator.
+
+    `authenticate` must raise unless the caller is the owner. It is called if the request could move funds.
+    """
+    try:
+        parsed = decode(request.request, PhoneRequest)
+    except ValueError:
+        raise UsageError("request must be a request to the wallet service", code="invalid-field") from None
+    if needs_owner(parsed.wish):
+        authenticate()
+    question = write_phone_request(parsed, node.identity, node.roster)
+    if len(question) > MAX_RELAYED_BYTES:
+        raise UsageError("the payment is too large to relay; split it", code="relay-too-large")
+
+    def send(turn: Turn) -> None:
+        call_id = turn.random()
+        node.wallet_calls[call_id] = None
+        turn.send(Kind.WALLET_RELAY, turn.coordinators[0], WalletRelay(question), session_id=call_id)
+
+    step = node.visited(send, now, entropy)
+    while len(node.wallet_calls) > MAX_CALLS:
+        del node.wallet_calls[next(iter(node.wallet_calls))]
+    return WalletCall(next(reversed(node.wallet_calls)).hex(), "sent", question.hex()), step
+
+
+def poll_call(node: Node, request: GetWalletCall) -> WalletCall:
+    """Report the progress of a request to the wallet service. Raise StateError if the node no longer knows it."""
+    if request.id not in node.wallet_calls:
+        raise StateError(
+            "the node restarted before the first device answered; run the command again", code="relay-lost"
+        )
+    reply = node.wallet_calls[request.id]
+    if reply is None:
+        return WalletCall(request.id.hex(), "sent", "")
+    if reply.state != "forwarded":
+        del node.wallet_calls[request.id]
+    return WalletCall(request.id.hex(), reply.state, reply.answer.hex())

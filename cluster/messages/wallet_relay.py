@@ -1,0 +1,27 @@
+"""The messages that carry a node owner's request to the wallet service on the coordinator's device, and back."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from msgspec import Meta, Struct
+
+MAX_RELAYED_BYTES = 960 * 1024
+"""The size limit of a request to the wallet service, and of its answer."""
+
+_Payload = Annotated[bytes, Meta(max_length=MAX_RELAYED_BYTES)]
+
+RelayState = Literal["forwarded", "answered", "busy", "no-service", "timeout", "unreadable"]
+
+
+class WalletRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A node owner's signed request to the wallet service, in the format that phones use."""
+
+    request: _Payload
+
+
+class WalletRelayReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The progress of a relayed request: `forwarded` at once, then the service's signed `answer` or a failure."""
+
+    state: RelayState
+    answer: _Payload = b""

@@ -1,0 +1,75 @@
+"""The checks that a device makes on a draft from the wallet service, which may be compromised."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from cluster.errors import Misbehaviour, PeerError, Refused
+from cluster.messages.kinds import NO_ID, Request
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject, describe
+from cluster.wallets.wallet import Wallet
+from policy.profile.spend_words import HIGH_RATE
+from policy.profile.wording import rate, sats
+from taproot import CHANGE, Payment, Spend
+
+__all__ = ["check_cancel", "check_fee", "check_payees", "read_draft"]
+
+_FEE_SLACK_SATS = 1_000
+"""Change that is too small to be worth an output goes to the fee, so a fee may exceed its rate by this much."""
+
+
+def read_draft(wallet: Wallet, psbt: bytes, client: bytes) -> Subject:
+    """Parse a drafted PSBT as a node would, which proves that its inputs and change are the wallet's."""
+    try:
+        return describe(wallet, Request(psbt, "", NO_ID, None, ""), client)
+    except BadRequest as error:
+        raise PeerError(f"the first device sent an invalid draft: {error}", code="invalid-draft") from None
+
+
+def check_payees(spend: Spend, payees: Sequence[Payment], *, everything: bool = False) -> None:
+    """Raise Misbehaviour unless `spend` pays exactly `payees`, and the rest as change.
+
+    With `everything` the amounts are not compared, and there must be no change.
+    """
+    scripts = {payee.script for payee in payees}
+    paid = [
+        Payment(output.script_pubkey, output.amount_sats)
+        for output in spend.outputs
+        if everything
+        or output.path is None
+        or output.path.branch != CHANGE
+        or output.script_pubkey in scripts
+    ]
+
+    def counted(outputs: Sequence[Payment]) -> Counter[tuple[bytes, int]]:
+        return Counter((output.script, 0 if everything else output.amount_sats) for output in outputs)
+
+    if counted(paid) != counted(payees):
+        raise _mismatch("a different payment than you entered")
+
+
+def check_cancel(spend: Spend) -> None:
+    """Raise Misbehaviour unless `spend` pays only the wallet itself."""
+    if spend.outputs_to_others:
+        raise _mismatch("a cancellation that pays somebody")
+
+
+def check_fee(spend: Spend, rate_kvb: int) -> None:
+    """Raise Refused if `spend` pays more than `rate_kvb`, or, if that is 0, more than any estimate may be."""
+    limit_kvb = rate_kvb or HIGH_RATE
+    if spend.fee_sats > limit_kvb * spend.most_vsize // 1000 + _FEE_SLACK_SATS:
+        raise Refused(
+            f"the first device drafted a fee of {sats(spend.fee_sats)}, which is more than {rate(limit_kvb)}; "
+            "if it covers unconfirmed payments, try again after the next block",
+            code="draft-fee-too-high",
+        )
+
+
+def _mismatch(what: str) -> Misbehaviour:
+    return Misbehaviour(
+        f"the first device drafted {what}, so this device rejects it; "
+        "the first device may be compromised: freeze the wallet on all devices",
+        code="draft-mismatch",
+    )

@@ -1,0 +1,243 @@
+"""What a device can ask of the wallet service since release 4, and the answers. `phone_requests` signs them.
+
+Whatever changes the wallet carries a single-use token that the service issued, and a restart voids all tokens.
+A replayed request therefore changes nothing, whatever the clocks say.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from msgspec import Meta, Struct
+
+from cluster.messages.types import MAX_NODES, Bytes16, Code, Count, Note
+
+MAX_SATS = 21 * 10**14
+MAX_PAYEES = 4_000
+MAX_LISTED = 1_000
+"""The most payments, and the most transactions, in one answer."""
+
+Sats = Annotated[int, Meta(ge=0, le=MAX_SATS)]
+SignedSats = Annotated[int, Meta(ge=-MAX_SATS, le=MAX_SATS)]
+Seconds = Annotated[int, Meta(ge=0, le=2**36)]
+ShortText = Annotated[str, Meta(max_length=400)]
+LongText = Annotated[str, Meta(max_length=8_192)]
+HexText = Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")]
+Blocks = Annotated[int, Meta(ge=1, le=1008)]
+Limit = Annotated[int, Meta(ge=0, le=MAX_LISTED)]
+
+Status = Literal[
+    "queued", "awaiting_approval", "signed", "broadcast", "confirmed",
+    "cancelling", "cancelled", "withdrawn", "failed",
+]  # fmt: skip
+
+
+class Payload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The base class of the wallet service's requests and answers."""
+
+
+class Payee(Payload, frozen=True):
+    """One recipient of a payment. `to` is an address or a Lightning invoice, and `name` may be empty."""
+
+    to: LongText
+    sats: Sats
+    name: ShortText = ""
+
+
+Payees = Annotated[tuple[Payee, ...], Meta(max_length=MAX_PAYEES)]
+
+
+# Requests.
+
+
+class GetOverview(Payload, frozen=True, tag="get-overview"):
+    """A request for the balance, and for up to `limit` of the newest transactions and unsent payments."""
+
+    limit: Limit
+
+
+class GetPayments(Payload, frozen=True, tag="get-payments"):
+    """A request for the payment whose id or txid starts with `name`, or for the newest `limit` if it is empty."""
+
+    name: ShortText
+    limit: Limit = 1
+
+
+class DraftTransfer(Payload, frozen=True, tag="draft-transfer"):
+    """A request to draft a payment. Nothing is stored or reserved, and no node is asked.
+
+    The fields are the options of `assent pay`. If `rate_kvb` is 0, the rate is estimated for `within` blocks.
+    With `everything`, the only payee gets all available funds.
+    """
+
+    payees: Payees
+    note: Note = ""
+    key: ShortText = ""
+    rate_kvb: Count = 0
+    within: Blocks = 6
+    everything: bool = False
+    again: bool = False
+    replaces: ShortText = ""
+
+
+class DraftCancel(Payload, frozen=True, tag="draft-cancel"):
+    """A request to draft the cancellation of the payment `name`, or of this device's newest one if it is empty."""
+
+    name: ShortText
+    on_chain: bool = False
+    rate_kvb: Count = 0
+    within: Blocks = 2
+
+
+class ConfirmDraft(Payload, frozen=True, tag="confirm-draft"):
+    """The owner's instruction to carry out the drafted payment or cancellation that came with this token."""
+
+    token: Bytes16
+
+
+class GetToken(Payload, frozen=True, tag="get-token"):
+    """A request for the single-use token that `TakeAddress` needs."""
+
+
+class TakeAddress(Payload, frozen=True, tag="take-address"):
+    """A request to hand out a new receive address, and to give it `label` unless that is empty."""
+
+    token: Bytes16
+    label: ShortText = ""
+
+
+# Answers.
+
+
+class Approval(Payload, frozen=True):
+    """What a node or an approver has answered to a payment's signing request."""
+
+    name: ShortText
+    answer: Literal["approved", "refused", "missing"]
+
+
+class AttemptShown(Payload, frozen=True):
+    """One transaction that was drafted for a payment. `role` is `pay`, `bump` or `cancel`."""
+
+    role: Code
+    txid: HexText
+    fee_sats: Sats
+
+
+class PaymentShown(Payload, frozen=True):
+    """A payment as the first device reports it.
+
+    `txid`, `sent_sats` and `fee_sats` describe its current transaction. `request_id` names the open signing
+    request, if any. `is_own` is True if the payment was entered on the device that asks; only that device
+    displays the request's number.
+    """
+
+    id: HexText
+    key: ShortText
+    status: Status
+    reason: ShortText
+    final: bool
+    payees: Payees
+    note: Note
+    origin: ShortText
+    is_own: bool
+    created_s: Seconds
+    deadline_s: Seconds
+    txid: HexText
+    sent_sats: Sats
+    fee_sats: Sats
+    request_id: HexText
+    attempts: Annotated[tuple[AttemptShown, ...], Meta(max_length=MAX_LISTED)]
+    approvals: Annotated[tuple[Approval, ...], Meta(max_length=2 * MAX_NODES)]
+
+
+PaymentsShown = Annotated[tuple[PaymentShown, ...], Meta(max_length=MAX_LISTED)]
+
+
+class Funds(Payload, frozen=True):
+    """A wallet's balance. The first five sums count each coin once; the last two divide it by confirmations."""
+
+    available_sats: Sats
+    reserved_sats: Sats
+    unconfirmed_sats: Sats
+    frozen_sats: Sats
+    in_swaps_sats: Sats
+    ready_sats: Sats
+    waiting_sats: Sats
+
+
+class TransactionShown(Payload, frozen=True):
+    """One history entry. `sats` is its effect on the balance, and `height` is 0 unless it is confirmed."""
+
+    txid: HexText
+    sats: SignedSats
+    fee_sats: Sats | None
+    height: Count
+    at_s: Seconds
+    state: Code
+    label: ShortText
+    payment_id: HexText
+
+
+class Overview(Payload, frozen=True, tag="overview"):
+    """The balance, the payments that have no transaction on the network, and the history, both newest first.
+
+    If the chain backend is unreachable, `tip_s` is 0 and `trouble` says why. A wallet that was never synced
+    has no overview: the answer is `Failed`.
+    """
+
+    funds: Funds
+    height: Count
+    tip_s: Seconds
+    trouble: ShortText
+    payments: PaymentsShown
+    history: Annotated[tuple[TransactionShown, ...], Meta(max_length=MAX_LISTED)]
+    left_out: Count
+
+
+class PaymentList(Payload, frozen=True, tag="payments"):
+    """Payments, newest first."""
+
+    payments: PaymentsShown
+
+
+class Drafted(Payload, frozen=True, tag="drafted"):
+    """A draft for the device to check and show. `ConfirmDraft` with `token` carries it out.
+
+    `psbt` is empty if nothing would be signed. `payment` is the existing payment that would be continued or
+    cancelled. `paid_s` is when an equal payment was last made, or 0. `notices` are lines for the owner.
+    """
+
+    token: Bytes16
+    psbt: bytes
+    payment: PaymentShown | None
+    paid_s: Seconds
+    deadline_s: Seconds
+    notices: Annotated[tuple[ShortText, ...], Meta(max_length=32)]
+
+
+class Accepted(Payload, frozen=True, tag="accepted"):
+    """The service has stored the instruction, and will complete it without the device."""
+
+    payment: PaymentShown
+
+
+class Token(Payload, frozen=True, tag="token"):
+    """A single-use token."""
+
+    token: Bytes16
+
+
+class AddressTaken(Payload, frozen=True, tag="address"):
+    """The index of a receive address that no other request gets. The device derives the address itself."""
+
+    index: Count
+
+
+class Failed(Payload, frozen=True, tag="failed"):
+    """An error of the wallet service: its class name, code and text, and the payment that it concerns, if any."""
+
+    kind: ShortText
+    code: Code
+    text: LongText
+    payment: PaymentShown | None = None
