@@ -142,8 +142,16 @@ class BrowserPhone:
             "subscribe": lambda: phone.subscribe(arguments["subscription"]),
             "holdings": lambda: phone.paying.holdings(arguments["wallet"], fresh=arguments["fresh"]),
             "draft": lambda: phone.paying.draft(
-                arguments["wallet"], arguments["to"], arguments["amount"], arguments["within"]
+                arguments["wallet"],
+                arguments["to"],
+                arguments["amount"],
+                arguments["within"],
+                note=arguments.get("note", ""),
+                again=arguments.get("again", False),
             ),
+            "draft-cancel": lambda: phone.paying.draft_cancel(arguments["wallet"], arguments["payment"]),
+            "payment": lambda: phone.paying.payment(arguments["wallet"], arguments["payment"]),
+            "new-address": lambda: phone.paying.new_address(arguments["wallet"]),
             "pay": lambda: phone.pay(arguments["spend"], proof),
             "sit": lambda: phone.sit(arguments.get("link", ""), proof, arguments.get("name", "")),
             "agree": lambda: phone.agree(arguments.get("typed", {}), proof),

@@ -88,12 +88,14 @@ class PhoneNode:
         self._lent_until_ms = 0
         self._borrowers = 0
         self._held_until_ms = 0
+        self.expects_request = False
+        """True while the owner has approved a draft whose signing request has not arrived."""
         self._others = Others(roster)
         self._roster_exact = roster_exact
         self.sealing_key = keys.sealing_key()
         self._vault = LentVault(locked, keys.sealing_key())
         records = MemoryLog(journal.records)
-        judge = AskingJudge(roster, self.identity.public, profile_of_texts, records)
+        self.judge = judge = AskingJudge(roster, self.identity.public, profile_of_texts, records)
         judge.vault = self._vault
         self.node = Node(
             roster=roster,
@@ -209,6 +211,12 @@ class PhoneNode:
             self._borrowers -= 1
             self._lent_until_ms = self._world.now().monotonic_ms + LENT_MS
 
+    def has_approved_request(self) -> bool:
+        """Return True if the owner's approval still applies to a request that this node has not signed."""
+        tickets, now_ms = self.node.signing.tickets, self._world.now().wall_ms
+        answers = (tickets.words(ticket, now_ms).owner for ticket in tickets.live() if not ticket.signed)
+        return any(answer is not None and answer.yes for answer in answers)
+
     async def take_back(self) -> None:
         """Wipe the seed, shares and nonces. A request that is approved but not yet signed needs approval again."""
         if self._lent is None:
@@ -237,7 +245,7 @@ class PhoneNode:
         if self._world.now().monotonic_ms < self._held_until_ms:
             return True
         is_approved = any(ticket.judgement.approves for ticket in self.node.signing.tickets.live())
-        return is_approved and self._world.now().monotonic_ms < self._lent_until_ms
+        return (is_approved or self.expects_request) and self._world.now().monotonic_ms < self._lent_until_ms
 
     def _is_generating_key(self) -> bool:
         # An attempt that timed out stays in its stage, but is obsolete once a retry has made the wallet.

@@ -219,8 +219,10 @@ class Phone:
         seed = self._unsealed(secret)
         try:
             await self._start(seed)
-        finally:
+        except BaseException:
             seed.wipe()
+            raise
+        await self.paying.resume(seed)
         return {"needs_secret": False}
 
     async def ask(self, request: Mapping[str, object], secret: bytes | None) -> Facts:
@@ -247,7 +249,7 @@ class Phone:
         return self._carrying
 
     async def pay(self, draft_id: str, secret: bytes) -> Facts:
-        """Approve the payment draft that was displayed."""
+        """Approve the draft of a payment or cancellation that was displayed."""
         return await self.paying.pay(draft_id, self._unsealed(secret))
 
     async def keep(self) -> Facts:
@@ -297,6 +299,8 @@ class Phone:
         """Process a signed message from the gateway."""
         if self._running is not None:
             await self._running.receive(message)
+        if self._paying is not None:
+            await self._paying.apply_approvals()
 
     async def tick(self) -> int:
         """Lock the phone if it has been idle, and run timers. Return the milliseconds until the next call."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.errors import Misbehaviour, UsageError
-from cluster.requests.phone_requests import MAX_SATS
+from cluster.requests.wallet_payloads import MAX_SATS
 from policy.profile.units import SATS, NotAQuantity
 from taproot import CHANGE, NODE, Network, Spend, SpendOutput, address_to_script, script_to_address
 from taproot.invoices import NotProven, is_lightning, read_invoice

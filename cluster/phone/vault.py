@@ -75,7 +75,7 @@ class AskingJudge(PolicyJudge):
             return judgement
         question = "the policy allows this without approval, but a phone always asks you"
         if is_approved:
-            question = "your approval has expired and the key share is locked; approve again"
+            question = "you approved this, but the key share has locked since; approve again to unlock it"
         return replace(
             judgement,
             decision=Decision.ASK,

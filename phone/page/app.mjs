@@ -19,6 +19,7 @@ import { moved } from "./views/moved.mjs";
 import { pay, review } from "./views/pay.mjs";
 import { outcome } from "./views/outcome.mjs";
 import { payment } from "./views/payment.mjs";
+import { cancel, progress } from "./views/progress.mjs";
 import { proposal } from "./views/proposal.mjs";
 import { receive } from "./views/receive.mjs";
 import { recover } from "./views/recover.mjs";
@@ -26,8 +27,8 @@ import { signed } from "./views/signed.mjs";
 import { tab } from "./views/tab.mjs";
 
 const VIEWS = {
-  backup, bring, carried, change, codes, devices, frozen, home, join, limits, locked, money, moved, outcome, pay,
-  payment, policy, proposal, receive, recover, review, safety, signed, whither,
+  backup, bring, cancel, carried, change, codes, devices, frozen, home, join, limits, locked, money, moved, outcome,
+  pay, payment, policy, progress, proposal, receive, recover, review, safety, signed, whither,
 };
 
 class App {
@@ -109,6 +110,7 @@ class App {
     this.phone.addEventListener("step", () => this.refresh());
     this.phone.addEventListener("locked", () => this.lock());
     setInterval(() => this.refresh(), 10_000); // update the countdowns
+    setInterval(() => VIEWS[this.#at.name]?.polls && this.refresh(), 2_500);
     if (navigator.standalone === false) return show(tab());
     await alone(this.phone);
     show({ name: "starting", title: "Starting…", lead: "The first time this fetches the app; then it starts without the network.", body: [el("progress", { "aria-label": "Starting" })] });

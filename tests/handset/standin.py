@@ -65,6 +65,7 @@ class Worker:
             "lock": dict,
             "keep": dict,
             "holdings": lambda **_: {},
+            "new-address": lambda **_: {"index": 0, "is_reserved": True},
             **(acts or {}),
         }
         self._turn = threading.Lock()

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 from worlds.btcd import MINER
+from worlds.first_device import Drafts
 from worlds.paper_money import a_home
 from worlds.phone_owner import SocketWorld
 from worlds.spends import payment
@@ -18,13 +19,6 @@ from cluster.phone.recovering import again
 from cluster.phone.vault import locked
 from cluster.process.party import unseal_seed
 from cluster.records.journal import WalletRecord, note, read
-from cluster.requests.phone_requests import (
-    DraftPayment,
-    PaymentAccepted,
-    PaymentDraft,
-    read_phone_request,
-    write_result,
-)
 from taproot import Network, address_to_script
 
 
@@ -68,12 +62,7 @@ def rent(home, coin):
 def drafted(home, psbt):
     """Fake a first device that returns this draft and reports that it was never paid."""
 
-    async def carry(question):
-        wish = read_phone_request(question, home.world.roster)[1].wish
-        result = PaymentDraft(bytes(16), psbt, 0) if isinstance(wish, DraftPayment) else PaymentAccepted()
-        return write_result(result, question, home.world.keys["client"].identity())
-
-    paying = Paying(*as_phone(home), carry)
+    paying = Paying(*as_phone(home), Drafts(home, psbt))
     return paying, asyncio.run(paying.draft("vault", MINER, "40_000sat", 6))
 
 
@@ -96,5 +85,5 @@ def test_typing_it_again_takes_back_the_owners_no(home, monkeypatch):
     assert world.run(lambda: world.node("node0").ticket(request_id) is not None)
     world.answer("node0", Answer(request_id, False))
     paying, shown = drafted(home, psbt)
-    assert asyncio.run(paying.pay(shown["spend"], seed_of(home))) == {"id": request_id.hex()}
+    assert asyncio.run(paying.pay(shown["spend"], seed_of(home)))["id"] == request_id.hex()
     assert paying.running.node.ticket(request_id).state == "open"

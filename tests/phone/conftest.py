@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from handset.browser import Browser, Phone, missing
 from handset.host import Host
+from handset.viewer import SOLO, Viewer
 
 from cluster.errors import ConfigError
 
@@ -59,3 +60,17 @@ def looked(request: pytest.FixtureRequest) -> Callable[[Phone, str], None]:
         assert len(hosts) == 1, f"{name}: {hosts}"
 
     return look
+
+
+@pytest.fixture
+def handler(browser: Browser) -> Iterator[Callable[..., Viewer]]:
+    made: list[Viewer] = []
+
+    def make(policy: str = SOLO, **how: object) -> Viewer:
+        made.append(Viewer(browser, policy, **how))
+        return made[-1]
+
+    yield make
+    for one in made:
+        one.phone.close()
+        one.server.shutdown()

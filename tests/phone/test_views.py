@@ -9,30 +9,25 @@ import json
 import os
 import re
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from decimal import Decimal
-from pathlib import Path
 from queue import SimpleQueue
 from random import Random
 
 import pytest
 from btclib.script import ScriptPubKey
 from btclib.tx import Tx
-from handset.browser import Browser, Phone
+from handset.browser import Browser
 from handset.standin import MEMBER, Home, Server, Worker
-from worlds.spends import STRANGER, payment
+from handset.viewer import SOLO, Look, Viewer
+from worlds.spends import STRANGER
 
-from cluster.devices.client_views import SigningView
-from cluster.node.owner_commands import Answer
 from cluster.requests.subject import request_number
-from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 pytestmark = pytest.mark.slow
 
-Look = Callable[[Phone, str], None]
 
-SOLO = (Path(__file__).parents[2] / "configs" / "solo.yaml").read_text()
 NUMBER = SOLO.replace("then: ask\n", "then: {ask: {match: true}}\n")
 WAITS = SOLO.replace("then: ask\n", "then: {ask: owner, wait: {delay: 20min, expires: 50min}}\n")
 
@@ -44,65 +39,6 @@ Notification.requestPermission = async () => { localStorage.may = 'granted'; };
 PushManager.prototype.subscribe = async (wish) => wish;
 """
 """A stub for the browser vendor's push service."""
-
-MAKE_PASSKEY = "import('./passkey.mjs').then(({ make }) => make('phone')).then(({ passkey }) => [...passkey])"
-
-
-class Viewer:
-    """A wallet of three devices, one of which is the phone in the browser."""
-
-    def __init__(self, browser: Browser, policy: str = SOLO, **how: object) -> None:
-        self.world = Home(policy)
-        self.wallet: Wallet = self.world.make_wallet(name="savings")
-        self.worker = Worker(self.world)
-        self.server = Server(self.worker)
-        self.phone = browser.phone(self.server.url, **how)
-        self.phone.sees("Nothing waits for you")
-        self.worker.passkey = self.phone.run(MAKE_PASSKEY)
-        self.phone.reload()
-        self.phone.sees("Nothing waits for you")
-
-    def asks(
-        self, label: str = "rent", amount_sats: int = 600_000, psbt: bytes = b"", **how: object
-    ) -> SigningView:
-        """Make home's client request a payment, and notify the phone."""
-        views: list[SigningView] = []
-
-        def ask() -> None:
-            made = psbt or payment(
-                self.wallet, script=STRANGER, label=label, amount_sats=amount_sats, coins=8
-            )
-            views.append(self.world.request(self.wallet, made, f"{label} for January", **how))
-            self.world.run(ms=1_500)
-
-        self.worker.goes_on(ask)
-        self.phone.sees("This waits for you")
-        self.phone.press("home asks to pay")
-        self.phone.sees("home asks to pay")
-        return views[0]
-
-    def send(self, name: str, view: SigningView, *, yes: bool = True) -> None:
-        """Make the owner of another device reply."""
-
-        def answer() -> None:
-            self.world.answer(name, Answer(view.subject.request_id, yes))
-            self.world.run(ms=2_000)
-
-        self.worker.goes_on(answer)
-
-
-@pytest.fixture
-def handler(browser: Browser) -> Iterator[Callable[..., Viewer]]:
-    made: list[Viewer] = []
-
-    def make(policy: str = SOLO, **how: object) -> Viewer:
-        made.append(Viewer(browser, policy, **how))
-        return made[-1]
-
-    yield make
-    for one in made:
-        one.phone.close()
-        one.server.shutdown()
 
 
 def test_a_payment_is_approved_with_a_face_and_with_no_other(
@@ -200,6 +136,7 @@ def test_an_invoice_that_was_paid_before_is_warned_of(handler: Callable[..., Vie
         "fee_sats": 500,
         "change_sats": 99_500,
         "warnings": [],
+        "notices": [],
         "paid_s": 1_790_000_000,
     }
     at.phone.press("Pay")

@@ -5,7 +5,7 @@ import { carry } from "./carry.mjs";
 
 // An approver's phone holds no share, so it shows which nodes have received the reply.
 function spoken({ said, state, kept_by: kept }) {
-  if (state === "final") return ["good", "It is signed", "Enough devices approved, and the payment is complete."];
+  if (state === "final") return ["good", "It is signed", "Enough devices approved. It is paid only once the history shows it as confirmed."];
   if (state !== "open") return ["wait", "It has ended", "It was refused, or it expired. This phone heard of no signature."];
   const heard = kept.length ? `${names(kept)} ${kept.length > 1 ? "have" : "has"} your reply.` : "No device has your reply yet; it is still being delivered.";
   return said ? ["good", "You approved it", heard] : ["bad", "You rejected it", heard];
@@ -17,10 +17,10 @@ function words(one) {
   switch (one.state) {
     case "final":
       if (one.decision !== "approve") return ["wait", "It is signed by others", "Enough other devices approved, so it was signed without this one."];
-      return ["good", "It is signed", "Enough devices approved, and the payment is complete."];
+      return ["good", "It is signed", "Enough devices approved. It is paid only once the history shows it as confirmed."];
     case "may-be-signed":
-      if (one.decision === "ask") return ["wait", "It is not complete yet", "This device has signed. If another one dropped out, it must sign once more."];
-      return ["good", "You approved it", "This device has signed. The payment is complete once the others have, too."];
+      if (one.decision === "ask") return ["wait", "It is not fully signed yet", "This device has signed. If another one dropped out, it must sign once more."];
+      return ["good", "You approved it", "This device has signed. Nothing is paid until the others have signed too, and it is sent."];
     case "refused":
       return ["bad", "It was refused", "This device does not sign it. To make this payment, request it again."];
     case "closed":

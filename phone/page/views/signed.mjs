@@ -6,7 +6,7 @@ const item = (one) =>
   el("li", {}, card(
     el("p", { class: "line" }, el("b", {}, sats(one.payments.reduce((sum, paid) => sum + paid.amount_sats, 0))), el("time", {}, moment(one.at_ms))),
     one.payments.map(({ to }) => address(to)),
-    el("p", { class: "soft" }, `asked by ${asker(one.client) || "a client"}, fee ${sats(one.fee_sats)}, ${one.final ? "complete" : "not known to be complete"}, `, el("code", {}, short(one.id)))));
+    el("p", { class: "soft" }, `asked by ${asker(one.client) || "a client"}, fee ${sats(one.fee_sats)}, ${one.final ? "fully signed" : "not known to be fully signed"}, `, el("code", {}, short(one.id)))));
 
 export async function signed(app, { wallet }) {
   const found = (await app.ask({ do: "signed", wallet })).signed;

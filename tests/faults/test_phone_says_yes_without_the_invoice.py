@@ -13,6 +13,7 @@ from money.test_phone_remembers import as_phone, seed_of
 from msgspec.structs import replace
 from profiles.shipped import texts
 from worlds.btcd import MINER
+from worlds.first_device import Drafts
 from worlds.paper_money import POLICY, a_home
 from worlds.swaps import invoice, locking, swap_for, without_proof
 
@@ -25,13 +26,6 @@ from cluster.phone.host import Journal
 from cluster.phone.node import ANCHOR, AnchorRecord
 from cluster.phone.paying import Paying
 from cluster.records.log import Head
-from cluster.requests.phone_requests import (
-    DraftPayment,
-    PaymentAccepted,
-    PaymentDraft,
-    read_phone_request,
-    write_result,
-)
 from cluster.wallets.charter import LeafPlan
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
@@ -50,22 +44,13 @@ def _impatient_and_anchored(monkeypatch):
 
 def phone_with_drafts(home, *drafts):
     """Run the first node as a signing phone, with a first device that returns these drafts in turn."""
-    left = iter(drafts)
-
-    async def carry(question):
-        wish = read_phone_request(question, home.world.roster)[1].wish
-        result = (
-            PaymentDraft(bytes(16), next(left), 0) if isinstance(wish, DraftPayment) else PaymentAccepted()
-        )
-        return write_result(result, question, home.world.keys["client"].identity())
-
     node, journal, world = as_phone(home)
     asyncio.run(node.ask({"do": "confirm-clock"}, seed_of(home)))
     started = world.now
     world.now = lambda: replace(started(), monotonic_ms=started().monotonic_ms + OBJECTION_MS + 1)
     asyncio.run(node.tick())
     assert node.node.heads.settled
-    return Paying(node, journal, world, carry)
+    return Paying(node, journal, world, Drafts(home, *drafts))
 
 
 def ask(home, psbt, leaf=""):
@@ -139,7 +124,7 @@ def test_of_several_requests_for_one_transaction_the_shown_one_is_approved(home)
     paying = phone_with_drafts(home, shown)
     draft = asyncio.run(paying.draft("vault", text, "", 6))
     assert not draft["paid_s"]
-    assert asyncio.run(paying.pay(draft["spend"], seed_of(home))) == {"id": wanted.hex()}
+    assert asyncio.run(paying.pay(draft["spend"], seed_of(home)))["id"] == wanted.hex()
     assert decision(paying, wanted) is Decision.APPROVE
     assert [decision(paying, request_id) for request_id in others] == [Decision.ASK] * 2
 
@@ -156,7 +141,7 @@ def test_the_same_psbt_by_a_recovery_leaf_is_not_approved(home):
     by_leaf = ask(home, psbt, "blocks")
     paying = phone_with_drafts(home, psbt)
     draft = asyncio.run(paying.draft("vault", MINER, "40_000sat", 6))
-    assert asyncio.run(paying.pay(draft["spend"], seed_of(home))) == {"id": ""}
+    assert asyncio.run(paying.pay(draft["spend"], seed_of(home)))["id"] == ""
     assert decision(paying, by_leaf) is Decision.ASK
 
 

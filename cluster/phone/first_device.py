@@ -1,0 +1,151 @@
+"""A phone's requests to the wallet service on the first device, and its cache of the answers."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+
+from msgspec import Struct
+
+from cluster.errors import ClusterError, PeerError
+from cluster.messages.codec import decode, encode
+from cluster.phone.host import Journal, PhoneHost
+from cluster.phone.node import PhoneNode
+from cluster.phone.person import PhonePerson
+from cluster.requests.phone_requests import (
+    MAX_HISTORY,
+    GetBalance,
+    Holdings,
+    PhoneRequest,
+    Wanted,
+    Wish,
+    read_result,
+    write_phone_request,
+)
+from cluster.requests.subject import request_number
+from cluster.requests.wallet_payloads import GetOverview, Overview, PaymentShown
+from cluster.wallets.wallet import Wallet
+
+__all__ = ["Facts", "FirstDevice", "OlderRelease", "payment_facts"]
+
+HOLDINGS, OVERVIEW = "holdings/", "overview/"
+"""The storage key prefixes for what a first device of release 3, or a later one, last said. The wallet id follows."""
+
+_UNREADABLE = "a device of this cluster"
+"""Part of the text with which every release rejects a request that it cannot decode. Gateways send no codes."""
+
+Facts = dict[str, object]
+
+
+class HoldingsRecord(Struct, array_like=True, frozen=True):
+    """A wallet's cached balance and history (`said`), with the phone's time (`at_ms`) when they were fetched."""
+
+    at_ms: int
+    said: Holdings
+
+
+class OverviewRecord(Struct, array_like=True, frozen=True):
+    """A wallet's cached overview (`said`), with the phone's time (`at_ms`) when it was fetched."""
+
+    at_ms: int
+    said: Overview
+
+
+class OlderRelease(PeerError):
+    """The first device answers only the requests of release 3. `holdings` is its answer to one."""
+
+    def __init__(self, holdings: Holdings) -> None:
+        super().__init__("this needs a newer release on the first device; upgrade it", code="upgrade-needed")
+        self.holdings = holdings
+
+
+@dataclass(slots=True)
+class FirstDevice:
+    """The wallet service as a phone sees it. `carry` delivers a signed request and returns the signed answer."""
+
+    running: PhoneNode | PhonePerson
+    journal: Journal
+    world: PhoneHost
+    carry: Callable[[bytes], Awaitable[bytes]]
+
+    async def ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+        """Send a request, and return the answering client's identity key and its verified answer."""
+        question = self._question(wallet, wish)
+        return read_result(await self.carry(question), question, self.running.roster, kind)
+
+    async def ask_newer(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+        """Send a request that release 3 lacks. Raise OlderRelease if the first device runs that or an older one.
+
+        Such a device cannot say that it does not know a request, but it then answers an old one.
+        """
+        question = self._question(wallet, wish)
+        try:
+            answer = await self.carry(question)
+        except PeerError as error:
+            if _UNREADABLE not in str(error):
+                raise
+            raise await self._older_or(wallet, error) from None
+        return read_result(answer, question, self.running.roster, kind)
+
+    async def refresh(self, wallet: Wallet) -> Overview | None:
+        """Fetch and store the wallet's balance and history. Return None if the first device runs release 3."""
+        try:
+            _, overview = await self.ask_newer(wallet, GetOverview(MAX_HISTORY), Overview)
+        except OlderRelease as older:
+            await self._store(wallet, old=encode(HoldingsRecord(self.world.now().wall_ms, older.holdings)))
+            return None
+        await self._store(wallet, new=encode(OverviewRecord(self.world.now().wall_ms, overview)))
+        return overview
+
+    def cached(self, wallet: Wallet) -> Facts:
+        """Return the stored balance and history for the page, or {} if there are none."""
+        if raw := self.journal.things.get(OVERVIEW + wallet.wallet_id.hex()):
+            return _overview_facts(decode(raw, OverviewRecord))
+        if raw := self.journal.things.get(HOLDINGS + wallet.wallet_id.hex()):
+            return _holdings_facts(decode(raw, HoldingsRecord))
+        return {}
+
+    async def _store(self, wallet: Wallet, *, old: bytes = b"", new: bytes = b"") -> None:
+        wallet_id = wallet.wallet_id.hex()
+        await self.journal.commit(things={HOLDINGS + wallet_id: old, OVERVIEW + wallet_id: new})
+
+    async def _older_or(self, wallet: Wallet, error: PeerError) -> PeerError:
+        try:
+            return OlderRelease((await self.ask(wallet, GetBalance(), Holdings))[1])
+        except ClusterError:
+            return error
+
+    def _question(self, wallet: Wallet, wish: Wish) -> bytes:
+        request = PhoneRequest(wallet.wallet_id, self.world.random(16), wish)
+        return write_phone_request(request, self.running.identity, self.running.roster)
+
+
+def payment_facts(payment: PaymentShown) -> Facts:
+    """Return a payment for the page, with the `number` that approvers type if it was entered on this phone."""
+    has_number = payment.is_own and len(payment.request_id) == 64
+    number = request_number(bytes.fromhex(payment.request_id)) if has_number else ""
+    return {**_fields(payment), "number": number}
+
+
+def _overview_facts(cached: OverviewRecord) -> Facts:
+    said = cached.said
+    payments = [payment_facts(payment) for payment in said.payments]
+    return {**_fields(said), **_fields(said.funds), "payments": payments, "at_ms": cached.at_ms}
+
+
+def _holdings_facts(cached: HoldingsRecord) -> Facts:
+    said = cached.said
+    history = [{**_fields(entry), "label": entry.words, "payment_id": ""} for entry in said.history]
+    funds = {"available_sats": said.ready_sats, "unconfirmed_sats": said.waiting_sats}
+    return {**_fields(said), **funds, "payments": [], "history": history, "at_ms": cached.at_ms}
+
+
+def _fields(payload: Struct) -> Facts:
+    """Return a payload as nested dicts. `to_builtins` would give lists, because payloads encode as arrays."""
+
+    def plain(value: object) -> object:
+        if isinstance(value, tuple):
+            return [plain(item) for item in value]
+        return _fields(value) if isinstance(value, Struct) else value
+
+    return {name: plain(getattr(payload, name)) for name in payload.__struct_fields__}

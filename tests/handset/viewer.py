@@ -1,0 +1,63 @@
+"""The page in a browser, as one of three devices in a simulated world."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+from handset.browser import Browser, Phone
+from handset.standin import Home, Server, Worker
+from worlds.spends import STRANGER, payment
+
+from cluster.devices.client_views import SigningView
+from cluster.node.owner_commands import Answer
+from cluster.wallets.wallet import Wallet
+
+Look = Callable[[Phone, str], None]
+
+SOLO = (Path(__file__).parents[2] / "configs" / "solo.yaml").read_text()
+
+MAKE_PASSKEY = "import('./passkey.mjs').then(({ make }) => make('phone')).then(({ passkey }) => [...passkey])"
+
+
+class Viewer:
+    """A wallet of three devices, one of which is the phone in the browser."""
+
+    def __init__(self, browser: Browser, policy: str = SOLO, **how: object) -> None:
+        self.world = Home(policy)
+        self.wallet: Wallet = self.world.make_wallet(name="savings")
+        self.worker = Worker(self.world)
+        self.server = Server(self.worker)
+        self.phone = browser.phone(self.server.url, **how)
+        self.phone.sees("Nothing waits for you")
+        self.worker.passkey = self.phone.run(MAKE_PASSKEY)
+        self.phone.reload()
+        self.phone.sees("Nothing waits for you")
+
+    def asks(
+        self, label: str = "rent", amount_sats: int = 600_000, psbt: bytes = b"", **how: object
+    ) -> SigningView:
+        """Make home's client request a payment, and notify the phone."""
+        views: list[SigningView] = []
+
+        def ask() -> None:
+            made = psbt or payment(
+                self.wallet, script=STRANGER, label=label, amount_sats=amount_sats, coins=8
+            )
+            views.append(self.world.request(self.wallet, made, f"{label} for January", **how))
+            self.world.run(ms=1_500)
+
+        self.worker.goes_on(ask)
+        self.phone.sees("This waits for you")
+        self.phone.press("home asks to pay")
+        self.phone.sees("home asks to pay")
+        return views[0]
+
+    def send(self, name: str, view: SigningView, *, yes: bool = True) -> None:
+        """Make the owner of another device reply."""
+
+        def answer() -> None:
+            self.world.answer(name, Answer(view.subject.request_id, yes))
+            self.world.run(ms=2_000)
+
+        self.worker.goes_on(answer)

@@ -1,0 +1,137 @@
+"""A phone keeps its owner's approval of a draft until the request arrives, and checks what the first device says."""
+
+import asyncio
+
+import pytest
+from faults.test_phone_says_yes_without_the_invoice import ASKS, anchored, phone_with_drafts
+from money.test_phone_remembers import rent, seed_of
+from msgspec.structs import replace
+from worlds.btcd import MINER
+from worlds.first_device import Release3Drafts
+from worlds.paper_money import a_home
+
+from cluster.errors import ClusterError
+from cluster.messages.kinds import Decision, Kind, Propose
+from cluster.phone.paying import Paying
+from cluster.requests.wallet_payloads import ConfirmDraft
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory):
+    return a_home(tmp_path_factory.mktemp("home"), policy=ASKS)
+
+
+@pytest.fixture(autouse=True)
+def _impatient_and_anchored(monkeypatch):
+    monkeypatch.setattr("cluster.phone.paying.PATIENCE_MS", 0)
+    monkeypatch.setattr("money.test_phone_remembers.Journal", anchored)
+
+
+def approve_draft(home, paying):
+    draft = asyncio.run(paying.draft("vault", MINER, "40_000sat", 6))
+    return asyncio.run(paying.pay(draft["spend"], seed_of(home)))
+
+
+def reopened(home, paying):
+    """Lock the phone, and unlock it with nothing of `Paying` but what it stored."""
+    asyncio.run(paying.running.take_back())
+    paying.running.expects_request = False
+    again = Paying(paying.running, paying.journal, paying.world, paying._first.carry)
+    asyncio.run(again.resume(seed_of(home)))
+    return again
+
+
+def request_arrives(home, paying, psbt):
+    """Have the client request `psbt`, deliver that to the phone, and return the phone's ticket."""
+    world, node = home.world, paying.running
+    request_id = world.request(home.wallet, psbt).subject.request_id
+    assert world.run(lambda: world.node("node0").ticket(request_id) is not None)
+    propose = world.coordinator._message_signer.send(
+        Kind.PROPOSE,
+        node.identity.public,
+        Propose(world.node("node0").ticket(request_id).request),
+        wallet_id=home.wallet.wallet_id,
+        request_id=request_id,
+        expires_at_ms=2**50,
+    )
+    asyncio.run(node.receive(propose.signature + propose.letter))
+    asyncio.run(paying.apply_approvals())
+    return node.node.ticket(request_id)
+
+
+def error_code(call):
+    with pytest.raises(ClusterError) as raised:
+        asyncio.run(call)
+    return raised.value.code
+
+
+def test_a_request_that_arrives_after_the_phone_was_locked_gets_the_approval(home):
+    psbt = rent(home, "late")
+    paying = phone_with_drafts(home, psbt)
+    assert approve_draft(home, paying) == {"id": "", "payment": "ab" * 16}
+    paying = reopened(home, paying)
+    asyncio.run(paying.running.tick())
+    assert request_arrives(home, paying, rent(home, "another")).judgement.decision is Decision.ASK
+    assert request_arrives(home, paying, psbt).judgement.decision is Decision.APPROVE
+
+
+def test_unlocking_the_phone_renews_an_approval_that_waits_for_the_others(home):
+    psbt = rent(home, "slow partner")
+    paying = phone_with_drafts(home, psbt)
+    approve_draft(home, paying)
+    ticket = request_arrives(home, paying, psbt)
+    asyncio.run(paying.running.take_back())
+    assert ticket.judgement.decision is Decision.ASK
+    reopened(home, paying)
+    assert ticket.judgement.decision is Decision.APPROVE
+
+
+def test_unlocking_the_phone_leaves_the_share_locked_if_nothing_is_approved(home):
+    paying = phone_with_drafts(home)
+    request_arrives(home, paying, rent(home, "unanswered"))
+    assert not reopened(home, paying).running._vault.is_open
+
+
+@pytest.mark.parametrize("end", ["deadline", "freeze", "cancel"])
+def test_a_stored_approval_ends(home, end):
+    psbt = rent(home, end)
+    paying = phone_with_drafts(home, psbt, b"")
+    if end == "deadline":
+        paying._first.carry.deadline_s = paying.world.now().wall_ms // 1000 + 60
+    approve_draft(home, paying)
+    if end == "deadline":
+        clock = paying.world.now
+        paying.world.now = lambda: replace(
+            clock(), wall_ms=clock().wall_ms + 61_000, monotonic_ms=clock().monotonic_ms + 61_000
+        )
+    elif end == "freeze":
+        asyncio.run(paying.running.ask({"do": "freeze", "wallet": "vault"}))
+        asyncio.run(paying.running.ask({"do": "thaw", "wallet": "vault"}, seed_of(home)))
+    else:
+        draft = asyncio.run(paying.draft_cancel("vault", "ab" * 16))
+        asyncio.run(paying.pay(draft["spend"], seed_of(home)))
+    assert request_arrives(home, paying, psbt).judgement.decision is Decision.ASK
+
+
+def test_a_frozen_wallet_starts_no_payment(home):
+    paying = phone_with_drafts(home, *[rent(home, "frozen")] * 2)
+    draft = asyncio.run(paying.draft("vault", MINER, "40_000sat", 6))
+    asyncio.run(paying.running.ask({"do": "freeze", "wallet": "vault"}))
+    assert error_code(paying.pay(draft["spend"], seed_of(home))) == "wallet-frozen"
+    assert error_code(paying.draft("vault", MINER, "40_000sat", 6)) == "wallet-frozen"
+    assert not any(isinstance(wish, ConfirmDraft) for wish in paying._first.carry.wishes)
+
+
+def test_a_cancellation_that_pays_somebody_is_rejected(home):
+    paying = phone_with_drafts(home, rent(home, "theft"))
+    assert error_code(paying.draft_cancel("vault", "ab" * 16)) == "draft-mismatch"
+
+
+def test_beside_release_3_the_phone_pays_and_says_what_needs_an_upgrade(home):
+    phone = phone_with_drafts(home)
+    paying = Paying(phone.running, phone.journal, phone.world, Release3Drafts(home, rent(home, "older")))
+    assert asyncio.run(paying.holdings("vault", fresh=True))["available_sats"] == 70_000
+    assert asyncio.run(paying.new_address("vault")) == {"index": 4, "is_reserved": False}
+    assert error_code(paying.draft("vault", MINER, "40_000sat", 6, note="rent")) == "upgrade-needed"
+    assert error_code(paying.draft_cancel("vault", "ab" * 16)) == "upgrade-needed"
+    assert approve_draft(home, paying) == {"id": "", "payment": ""}

@@ -1,0 +1,55 @@
+"""A first device that may be compromised: it answers a phone with whatever drafts a test gives it."""
+
+from __future__ import annotations
+
+import time
+
+from msgspec.structs import replace
+
+from cluster.errors import PeerError
+from cluster.requests import phone_requests as old
+from cluster.requests import wallet_payloads as new
+from cluster.requests.phone_requests import read_phone_request, write_result
+
+PAYMENT = new.PaymentShown(
+    id="ab" * 16, key="", status="awaiting_approval", reason="", final=False, payees=(), note="",
+    origin="phone", is_own=True, created_s=0, deadline_s=0, txid="", sent_sats=0, fee_sats=0, request_id="",
+    attempts=(), approvals=(),
+)  # fmt: skip
+
+
+class Drafts:
+    """Returns `psbts` in turn as drafts, and accepts each. `wishes` lists what it was asked."""
+
+    def __init__(self, home, *psbts: bytes) -> None:
+        self.world, self._left, self.wishes = home.world, iter(psbts), []
+        self.payment, self.deadline_s = PAYMENT, int(time.time()) + 86_400
+
+    async def __call__(self, question: bytes) -> bytes:
+        wish = read_phone_request(question, self.world.roster)[1].wish
+        self.wishes.append(wish)
+        return write_result(self.result(wish), question, self.world.keys["client"].identity())
+
+    def result(self, wish):
+        match wish:
+            case new.DraftTransfer():
+                return new.Drafted(bytes(16), next(self._left), None, 0, self.deadline_s, ())
+            case new.DraftCancel():
+                drafted = new.Drafted(bytes(16), next(self._left), self.payment, 0, self.deadline_s, ())
+                self.payment = replace(self.payment, status="cancelling" if drafted.psbt else "withdrawn")
+                return drafted
+        return new.Accepted(self.payment)
+
+
+class Release3Drafts(Drafts):
+    """Knows only the requests of release 3, and rejects the others in that release's words."""
+
+    def result(self, wish):
+        match wish:
+            case old.GetBalance():
+                return old.Holdings(70_000, 5_000, 101, 1, "", 4, ())
+            case old.DraftPayment():
+                return old.PaymentDraft(bytes(16), next(self._left), 0)
+            case old.Pay():
+                return old.PaymentAccepted()
+        raise PeerError("the first device reports: this is not an errand of a device of this cluster")
