@@ -89,11 +89,3 @@ def _sats(amount: str) -> int | None:
     if sats > MAX_MONEY_SATS:
         raise ValueError(f"the link's amount `{amount[:40]}` exceeds the total supply of bitcoin")
     return sats or None  # some wallets write `amount=0` for no amount
-
-
-def asked_sats(text: str) -> int | None:
-    """Return the amount in a `bitcoin:` link in sats, or None if there is none or `text` is not a valid link."""
-    try:
-        return read_link(text).sats
-    except ValueError:
-        return None

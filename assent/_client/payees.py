@@ -16,9 +16,10 @@ from cluster.inputs.destinations import (
     looks_like_payee,
     names_invoice,
     parse_invoice,
+    payee_name,
     read_destination,
 )
-from cluster.walletdb.labels import MAX_LABEL_CHARS, Labels
+from cluster.walletdb.labels import Labels
 from policy.profile.wording import sats, shown
 from taproot import Network, least_sats, script_to_address
 from taproot.uri import is_link
@@ -173,9 +174,7 @@ def _sweep_sats(entry: Entry) -> int:
 
 
 def _name(entry: Entry, network: Network, labels: Labels) -> str:
-    """Return a payee's name on one line. It may still contain control characters, so escape it for display."""
-    name = entry.name or labels.get("addr", script_to_address(entry.script, network) or "")
-    return " ".join(name.encode(errors="replace").decode().split())[:MAX_LABEL_CHARS]
+    return payee_name(entry.name or labels.get("addr", script_to_address(entry.script, network) or ""))
 
 
 def _repeat_warnings(entries: Sequence[Entry]) -> Iterator[str]:

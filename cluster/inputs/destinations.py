@@ -18,6 +18,7 @@ __all__ = [
     "parse_invoice",
     "looks_like_payee",
     "names_invoice",
+    "payee_name",
     "read_destination",
     "read_policy_payee",
 ]
@@ -25,6 +26,7 @@ __all__ = [
 _SILENT_PAYMENT = re.compile(r"(sp|tsp|sprt)1[0-9a-z]{50,}", re.IGNORECASE)
 _LIGHTNING_ADDRESS = re.compile(r"[^@\s]+@[^@\s.]+\.[^@\s]+")
 _LIKE_ADDRESS = re.compile(r"(bitcoin:|node:|(bc|tb|bcrt)1).*|[0-9a-z]{26,}", re.IGNORECASE | re.DOTALL)
+_MAX_NAME_CHARS = 255
 _ASK = "ask the payee for an ordinary Bitcoin address or a Lightning invoice"
 _UNSUPPORTED_KEYS = {
     "sp": "a silent payment address (BIP 352)",
@@ -45,6 +47,11 @@ class Destination:
 def looks_like_payee(text: str) -> bool:
     """Return True if `text` is meant as some kind of address or link, valid or not, rather than as a name."""
     return bool(_LIKE_ADDRESS.fullmatch(text.strip()) or _LIGHTNING_ADDRESS.fullmatch(text.strip()))
+
+
+def payee_name(text: str) -> str:
+    """Return a name on one line and short enough to store. It may have control characters; escape it for display."""
+    return " ".join(text.encode(errors="replace").decode().split())[:_MAX_NAME_CHARS]
 
 
 def names_invoice(text: str) -> bool:
@@ -82,7 +89,7 @@ def read_destination(text: str, network: Network, where: str) -> Destination:
         raise UsageError(f"{where}: {_without_address(link)}", code="invalid-payment-link")
     # Every alternative must be valid, so that a damaged link is not paid.
     scripts = [_script(address, network, where) for address in link.addresses]
-    return Destination(scripts[0], link.sats, link.label)
+    return Destination(scripts[0], link.sats, payee_name(link.label))
 
 
 def read_policy_payee(text: str, network: Network, where: str) -> Destination:

@@ -129,7 +129,7 @@ class Paying:
             raise UsageError(
                 f"A note is one line of at most {MAX_NOTE_CHARS} characters.", code="invalid-note"
             )
-        wish = DraftTransfer((Payee(typed.to, typed.sats),), note, within=within, again=again)
+        wish = DraftTransfer((Payee(typed.to, typed.sats, typed.name),), note, within=within, again=again)
         shown = await self._fetch_draft(wallet, wish)
         if shown.subject is None:  # an equal payment is on the network
             return _draft_facts(shown, 0)

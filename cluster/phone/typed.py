@@ -5,11 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.errors import Misbehaviour, UsageError
+from cluster.inputs.amounts import agreed_sats, amount_sats
+from cluster.inputs.destinations import names_invoice, parse_invoice, read_destination
 from cluster.requests.wallet_payloads import MAX_SATS
-from policy.profile.units import SATS, NotAQuantity
-from taproot import CHANGE, NODE, Network, Spend, SpendOutput, address_to_script, script_to_address
-from taproot.invoices import NotProven, is_lightning, read_invoice
-from taproot.uri import asked_sats
+from taproot import CHANGE, NODE, Network, Spend, SpendOutput, script_to_address
 
 __all__ = ["Typed"]
 
@@ -21,6 +20,8 @@ class Typed:
     to: str
     script: bytes
     sats: int
+    name: str = ""
+    """The label of the link, if any. The payee wrote it, so escape it for display."""
 
     @classmethod
     def read(cls, to: str, amount: str, network: Network) -> Typed:
@@ -28,26 +29,21 @@ class Typed:
 
         The amount is empty for an invoice, and may be empty for a URI that includes one.
         """
-        if is_lightning(to):
+        if names_invoice(to):
             return cls._of_invoice(to, amount, network)
-        try:
-            script = address_to_script(to.strip(), network)
-        except ValueError as error:
-            raise UsageError(f"This address cannot be paid: {error}", code="invalid-address") from None
-        try:
-            sats = SATS.parse(amount) if amount else asked_sats(to)
-        except NotAQuantity as error:
-            raise UsageError(f"Invalid amount: {error}", code="invalid-amount") from None
+        destination = read_destination(to, network, "To")
+        # Many keypads have only a comma.
+        entered = amount_sats(amount, "Amount", decimal_comma=True) if amount else None
+        sats = agreed_sats("Amount", {"the link": destination.sats, "the form": entered})
         if not sats or sats > MAX_SATS:
             raise UsageError("Enter an amount above zero and at most 21 million BTC.", code="invalid-amount")
-        return cls(script_to_address(script, network) or "", script, sats)
+        return cls(
+            script_to_address(destination.script, network) or "", destination.script, sats, destination.label
+        )
 
     @classmethod
     def _of_invoice(cls, text: str, amount: str, network: Network) -> Typed:
-        try:
-            invoice = read_invoice(text, network)
-        except NotProven as error:
-            raise UsageError(f"This invoice cannot be paid: {error}", code="invalid-invoice") from None
+        invoice = parse_invoice(text, network)
         if amount or not invoice.amount_sats:
             raise UsageError(
                 "The invoice must include its amount. Leave the amount field empty.", code="invalid-amount"

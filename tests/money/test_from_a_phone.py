@@ -163,7 +163,7 @@ def test_a_phone_agrees_only_to_what_was_typed(home):
 
 @pytest.mark.parametrize(
     ("to", "amount"),
-    [(MINER, ""), (MINER, "1,5btc"), (MINER, "0sat"), (MINER, "-1sat"), ("", "1sat"), ("\ud800", "1sat")],
+    [(MINER, ""), (MINER, "1,500btc"), (MINER, "0sat"), (MINER, "-1sat"), ("", "1sat"), ("\ud800", "1sat")],
 )
 def test_what_is_typed_wrongly_is_said(to, amount):
     with pytest.raises(UsageError):

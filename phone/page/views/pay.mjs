@@ -14,8 +14,7 @@ export async function pay(app, { wallet, to = "", amount = "", unit = "sat", wit
   const scanned = async () => { document.getElementById("to").value = (await scan()) || typed("to"); };
   const draft = async () => {
     const form = { wallet, to: typed("to"), amount: typed("amount"), unit: typed("unit"), within: typed("within"), note: typed("note") };
-    // Many keypads have only a comma. After a leading zero it can only be a decimal separator.
-    const much = /\d$/.test(form.amount) ? `${form.amount.replace(/^0,/, "0.")}${form.unit}` : form.amount;
+    const much = /\d$/.test(form.amount) ? `${form.amount}${form.unit}` : form.amount;
     const order = { wallet, to: form.to, amount: much, within: Number(form.within), note: form.note };
     const found = await app.phone.act("draft", order);
     history.replaceState({ name: "pay", args: form }, "");
