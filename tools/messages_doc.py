@@ -53,7 +53,9 @@ def _table() -> str:
         "| no. | kind | from | size limit | stored before it is sent | if repeated |\n|---|---|---|---|---|---|\n"
     ]
     for kind, rule in KINDS.items():
-        senders = ", ".join(sorted(rule.senders)) or "inside another"
+        senders = ", ".join(sorted(rule.senders)) or (
+            "never sent" if kind is Kind.INSTRUCTION else "inside another"
+        )
         size = f"{rule.cap // 1024} KiB"
         rows.append(
             f"| {kind.value} | {_name(kind)} | {senders} | {size} | {rule.durable} | {rule.repeat} |\n"

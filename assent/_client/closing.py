@@ -2,23 +2,33 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
+from contextlib import suppress
 
 from assent._client.session import ClientSession
-from cluster.devices.client import WITHDRAWN
+from cluster.errors import AuthenticationError, PeerError
+from cluster.messages.closing import WITHDRAWN
 from cluster.process.device_connection import now
 from cluster.records.journal import ClosedRecord
 
 __all__ = ["close_requests"]
 
+_WAIT_S = 2.0
+
 
 def close_requests(client: ClientSession, wallet_id: bytes, request_ids: Sequence[bytes]) -> bool:
     """Record that these requests are closed, and tell the coordinators. Return True if one acknowledged them all.
 
-    A request that the nodes do not hear about stays open until it expires.
+    A request that the nodes do not hear about stays open until it expires. Calling this again is harmless.
     """
-    at_ms = now().wall_ms
-    records = [ClosedRecord(at_ms, request_id, WITHDRAWN) for request_id in request_ids]
-    if records:
-        client.party.append_records(*records, wallet_id=wallet_id)
+    if not request_ids:
+        return True
+    records = [ClosedRecord(now().wall_ms, request_id, WITHDRAWN) for request_id in request_ids]
+    client.party.append_records(*records, wallet_id=wallet_id)
+    with suppress(AuthenticationError, PeerError), client.line() as connection:
+        closing, step = connection.client.send_closes(wallet_id, request_ids, now(), os.urandom(32))
+        connection.send(step)
+        connection.wait(lambda: not closing.awaited, _WAIT_S)
+        return closing.is_acknowledged
     return False

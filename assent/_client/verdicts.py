@@ -30,6 +30,7 @@ from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
 from cluster.machine.clock_skew import format_skew
+from cluster.messages.closing import WITHDRAWN
 from cluster.messages.kinds import Decision
 from cluster.messages.states import StatusState
 from cluster.peers.heads import UNPROVEN
@@ -307,6 +308,8 @@ def _short_id(view: SigningView) -> str:
 def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
     codes = ", ".join(view.codes) or "no code"
     match view.state:
+        case StatusState.CLOSED | StatusState.REJECTED if WITHDRAWN in view.codes:
+            return Refused("the request was withdrawn by another command", code="request-withdrawn")
         case StatusState.REFUSED:
             refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
             return Refused(f"refused by {refusing}{_policy_advice(view)}", code="refused-by-nodes")

@@ -26,7 +26,16 @@ from curve import tagged_hash
 __all__ = ["LONGEST_MS", "SESSION_VERBS", "SIGNABLE_KINDS", "Sessions", "passphrase_required", "token_digest"]
 
 SIGNABLE_KINDS = frozenset(
-    {Kind.HELLO, Kind.REQUEST, Kind.COSIGNED, Kind.STATUS_QUERY, Kind.TRIAL, Kind.INSTRUCTION}
+    {
+        Kind.HELLO,
+        Kind.REQUEST,
+        Kind.COSIGNED,
+        Kind.STATUS_QUERY,
+        Kind.TRIAL,
+        Kind.INSTRUCTION,
+        Kind.CLOSE_REQUEST,
+        Kind.ACTIVITY_QUERY,
+    }
 )
 """The message kinds that the node signs for a token's holder. Wallet proposals and payment intents are excluded."""
 

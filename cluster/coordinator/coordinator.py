@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from cluster.coordinator.activity import ActivityHandler
+from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenHandler
@@ -34,6 +36,7 @@ from cluster.machine.scheduler import SIGNING, HandlerScheduler
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
+from cluster.messages.hello import REVISION
 from cluster.messages.kinds import (
     KINDS,
     NO_ID,
@@ -114,6 +117,10 @@ class Coordinator:
         packer = Packer(roster, self._known, self.keygen, self.people, self.policies)
         self._offline = OfflineHandler(packer, self._presence, self.signing, self._receive_offline)
         self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED), self._offline)
+        self._closing = ClosingHandler(roster, self._presence, self.signing)
+        self._carriers |= dict.fromkeys((Kind.CLOSE_REQUEST, Kind.CLOSE_RECEIPT), self._closing)
+        self._activity = ActivityHandler(roster, self._presence, self.signing.jobs, self.people)
+        self._carriers[Kind.ACTIVITY_QUERY] = self._activity
         self.complaints = Complaints(roster)
         self.head = Head()
         self._rest = HandlerScheduler()
@@ -175,7 +182,9 @@ class Coordinator:
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         """Pass a new or replayed log record to the handlers. Nothing else may change their durable state."""
         self.keygen.kept.apply(entry, wallet_id)
+        self._activity.apply(entry)
         self.signing.jobs.apply(entry, wallet_id)
+        self._closing.apply(entry, wallet_id)
         self.people.apply(entry)
         self.policies.apply(entry)
         self._known.apply(entry, wallet_id)
@@ -191,6 +200,8 @@ class Coordinator:
             self.signing.tick(turn),
             self.people.tick(turn),
             self._offline.tick(turn),
+            self._closing.tick(turn),
+            self._activity.tick(turn),
         )
         wakes = [wake for wake in ticks if wake is not None]
         self.head = turn.head
@@ -224,6 +235,8 @@ class Coordinator:
             self._freezes.greeted(sender, turn)
             self.policies.greeted(sender, turn)
         self._presence.receive_clock(opened, turn.now.wall_ms)
+        self._closing.observe(opened)
+        self._activity.observe(opened, turn)
         self._handle(opened, role, turn)
 
     def _receive_offline(self, message: Message, turn: Turn) -> None:
@@ -237,7 +250,8 @@ class Coordinator:
         if isinstance(message.body, Hello):
             self._hello(message, message.body, turn)
         elif kind is Kind.REQUEST:
-            self.signing.request(message, turn)
+            self.people.send_replies(message.header.request_id, message.header.sender, turn)
+            self.signing.request(message, turn, is_withdrawn=self._closing.is_withdrawn(message))
         elif isinstance(message.body, Cosigned):
             self.signing.cosigned(message, message.body, turn)
         elif kind is Kind.KEYGEN_REQUEST:
@@ -268,7 +282,8 @@ class Coordinator:
         was_greeted = self._presence.hello(sender) is not None
         mismatch = self._presence.greeted(sender, hello)
         self.signing.heard(sender)
-        turn.send(Kind.HELLO, sender, self._own_hello(turn))
+        self._presence.note_revision(message.header)
+        turn.send(Kind.HELLO, sender, self._own_hello(turn), session_id=REVISION)
         self.keygen.receive_stages(sender, hello.wallets, turn)
         if mismatch:
             raise BadMessage("version-mismatch", mismatch)
@@ -307,6 +322,7 @@ class Coordinator:
             return
         if message.header.request_id != NO_ID:
             if not self.keygen.query(message, turn):
+                self.people.send_replies(message.header.request_id, message.header.sender, turn)
                 self.signing.query(message, turn)
             return
         nodes = tuple(

@@ -116,6 +116,12 @@ class Job:
     held: dict[bytes, dict[bytes, Answered]] = field(default_factory=dict)
     told: dict[bytes, int] = field(default_factory=dict)
     holds_until_ms: int | None = None
+    withdrawn: bool = False
+
+    @property
+    def client(self) -> bytes:
+        """The identity key of the request's client."""
+        return self.subject.client
 
     @property
     def wallet_id(self) -> bytes:

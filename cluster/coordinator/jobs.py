@@ -20,6 +20,7 @@ from cluster.messages.kinds import Final, Kind, SignedMessage, SignerPart
 from cluster.records.journal import (
     ApproverReplyRecord,
     ClosedRecord,
+    ClosingRecord,
     ComplaintRecord,
     CosigningRecord,
     FinalRecord,
@@ -46,13 +47,15 @@ class JobTrace(Trace):
     """A compact entry for a signing request that has ended or, if `request` is set, has not been parsed yet.
 
     `next_indexes` are the wallet's next unused address indexes when the request arrived. They are saved so that
-    parsing the request at any later time recognises the same outputs as the wallet's own.
+    parsing the request at any later time recognises the same outputs as the wallet's own. `withdrawn` is True once the
+    client has closed the request.
     """
 
     request: SignedMessage | None = None
     next_indexes: tuple[int, int] = (0, 0)
     final: Final | None = None
     parts: tuple[SignerPart, ...] = ()
+    withdrawn: bool = False
 
 
 class Jobs(RequestStore[Job, JobTrace]):
@@ -121,7 +124,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         match entry:
             case RequestRecord(request=word) | ApproverReplyRecord(word=word):
                 request_id = header_of(word.letter).request_id
-            case CosigningRecord() | FinalRecord() | ClosedRecord():
+            case CosigningRecord() | FinalRecord() | ClosedRecord() | ClosingRecord():
                 request_id = entry.request_id
             case ComplaintRecord() | SnapshotRecord():
                 return False
@@ -174,6 +177,8 @@ class Jobs(RequestStore[Job, JobTrace]):
                 self._invalid_at_ms[client], self._last_invalid[client] = entry.at_ms, request_id
             case ClosedRecord(request_id=request_id, code=code):
                 self._fail(request_id, code, entry.at_ms)
+            case ClosingRecord(request_id=request_id, proof=proof) if proof.close is not None:
+                self._item(request_id).withdrawn = True
             case SnapshotRecord():
                 self.put_away(entry)
             case _:
@@ -231,4 +236,5 @@ def _trace(job: Job) -> JobTrace:
         state=job.state,
         codes=job.codes,
         final=job.final,
+        withdrawn=job.withdrawn,
     )

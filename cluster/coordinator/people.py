@@ -15,6 +15,7 @@ from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing_replies import REPEAT_MS, SigningReplies
 from cluster.machine.turn import Turn
+from cluster.messages.activity import MAX_VOTES, Activity, ActivityEntry
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     NO_ID,
@@ -175,6 +176,23 @@ class PeopleHandler:
         """Return the identity keys of the approvers who have replied to a request."""
         return frozenset(self._replies.get(request_id, {}))
 
+    def votes(self, job: Job, request: SignedMessage | None = None) -> ActivityEntry:
+        """Return an entry with `request`, and with each node's verdict and each approver's reply on `job`."""
+        replies = [mail.letter.signed for mail in self._replies.get(job.request_id, {}).values()]
+        verdicts = tuple(signed for _, signed in job.verdicts.values())
+        return ActivityEntry(job.request_id, request, verdicts, tuple(replies[:MAX_VOTES]), None)
+
+    def send_votes(self, job: Job, addressee: bytes, turn: Turn) -> None:
+        """Send a member the verdicts and replies on a request, unless its release cannot read them."""
+        if self._presence.is_revised(addressee):
+            turn.send_about(job, Kind.ACTIVITY, addressee, Activity((self.votes(job),), more=False))
+
+    def send_replies(self, request_id: bytes, asker: bytes, turn: Turn) -> None:
+        """Send the approvers' replies, if there are any, to a request's client or an approver that asks about it."""
+        job = self._jobs.whole.get(request_id) if request_id in self._replies else None
+        if job is not None and (asker == job.client or self._roster.person(asker) is not None):
+            self.send_votes(job, asker, turn)
+
     # Receipts from nodes.
 
     def receipt(self, message: Message, turn: Turn) -> None:
@@ -247,6 +265,7 @@ class PeopleHandler:
 
     def _send_status(self, job: Job, person: bytes, turn: Turn) -> None:
         """Send an approver a request's status, including which nodes have confirmed receiving their decision."""
+        self.send_replies(job.request_id, person, turn)
         nodes = tuple(
             NodeStatus(
                 member.identity,

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from cluster.machine.turn import MESSAGE_LIFE_MS
 from cluster.messages.codec import Message
-from cluster.messages.hello import RESTART_EVERY_MS
-from cluster.messages.kinds import PROTOCOL_VERSION, Heartbeat, Hello, SignedMessage
+from cluster.messages.hello import RESTART_EVERY_MS, is_revised
+from cluster.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
 from cluster.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
@@ -33,6 +33,7 @@ class Presence:
         self._schemes = schemes
         self._seen: dict[bytes, _Seen] = {}
         self._wrong_clocks: dict[bytes, SignedMessage] = {}
+        self._revised: dict[bytes, bool] = {}
 
     def receive_clock(self, message: Message, wall_ms: int) -> None:
         """Check the time in a node's heartbeat. If it is off by over MESSAGE_LIFE_MS, keep the heartbeat as proof."""
@@ -73,6 +74,14 @@ class Presence:
                 f"this coordinator uses {', '.join(self._schemes)}"
             )
         return seen.mismatch
+
+    def note_revision(self, hello: Header) -> None:
+        """Note from the header of a peer's `Hello` which kinds of message that peer reads."""
+        self._revised[hello.sender] = is_revised(hello.session_id)
+
+    def is_revised(self, who: bytes) -> bool:
+        """Return True if the peer's latest `Hello` said that it reads `CloseRelay` and `Activity`."""
+        return self._revised.get(who, False)
 
     def hello(self, who: bytes) -> Hello | None:
         """Return the peer's latest `Hello` since it started, or None."""

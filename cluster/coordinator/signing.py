@@ -19,6 +19,7 @@ from cluster.coordinator.presence import Presence
 from cluster.coordinator.sessions import Sessions
 from cluster.coordinator.signing_replies import REPEAT_MS, SigningReplies
 from cluster.machine.turn import Turn
+from cluster.messages.closing import WITHDRAWN, CloseRelay
 from cluster.messages.codec import BadMessage, Message, header_of
 from cluster.messages.kinds import (
     MAX_INPUTS,
@@ -37,7 +38,13 @@ from cluster.messages.kinds import (
     Verdict,
     Withdraw,
 )
-from cluster.records.journal import ClosedRecord, ComplaintRecord, CosigningRecord, RequestRecord
+from cluster.records.journal import (
+    ClosedRecord,
+    ClosingRecord,
+    ComplaintRecord,
+    CosigningRecord,
+    RequestRecord,
+)
 from cluster.records.past import RecordLog
 from cluster.requests.approvals import CLOCK_SKEW_MS, read_verdict
 from cluster.requests.bad_request import BadRequest
@@ -74,10 +81,13 @@ class SigningHandler:
 
     # Messages from clients.
 
-    def request(self, message: Message, turn: Turn) -> None:
+    def request(self, message: Message, turn: Turn, *, is_withdrawn: bool = False) -> None:
         """Store a client's signing request and forward it to the nodes. To save time, its PSBT may be parsed later."""
         header = message.header
         if self._send_status(message, turn):
+            return
+        if is_withdrawn:
+            self._replies.reject(header, WITHDRAWN, turn)
             return
         wallet = self._wallets.get(header.wallet_id)
         if wallet is None or not wallet.may_sign:
@@ -198,7 +208,8 @@ class SigningHandler:
         if message.header.wallet_id != job.subject.wallet.wallet_id:
             raise BadMessage("letter-wallet", "the message's wallet id differs from that of its request")
         if job.state != State.OPEN:
-            if isinstance(message.body, PartialSignatures):  # a late signature still counts
+            # A late signature still counts, unless the client no longer wants it.
+            if isinstance(message.body, PartialSignatures) and not job.withdrawn:
                 self.sessions.psigs(job, message, message.body, turn)
             return
         self._dispatch(job, message, turn)
@@ -261,12 +272,15 @@ class SigningHandler:
             self._replies.send_to_client(job, job.subject.client, turn)
 
     def _judge_refusals(self, job: Job, turn: Turn) -> None:
-        """Close the request if so many nodes refuse that no quorum remains."""
-        charter = job.subject.wallet.charter
-        refusing = (n for n, (verdict, _) in job.verdicts.items() if verdict.decision is Decision.REFUSE)
-        gone = charter.participants(refusing)
-        if job.state == State.OPEN and not job.subject.possible_without(gone):
-            self.sessions.close(job, "refused", turn)
+        """Close the request if so many nodes refuse that no quorum remains, and keep the proof for the others."""
+        refusals = {n: signed for n, (v, signed) in job.verdicts.items() if v.decision is Decision.REFUSE}
+        gone = job.subject.wallet.charter.participants(refusals)
+        if job.state != State.OPEN or job.subject.possible_without(gone):
+            return
+        if set(job.nodes) - refusals.keys():
+            proof = CloseRelay(job.client, None, tuple(refusals.values()))
+            turn.store(ClosingRecord(turn.now.wall_ms, job.request_id, proof), job.wallet_id)
+        self.sessions.close(job, "refused", turn)
 
     def _nonces(self, job: Job, message: Message, body: Nonces, turn: Turn) -> None:
         node = message.header.sender

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Unpack
 
+from cluster.devices.activity import ActivitySearch
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import (
     ENDED,
@@ -20,13 +21,17 @@ from cluster.devices.client_views import (
     check_versions,
 )
 from cluster.devices.client_wallets import ClientWallets
+from cluster.devices.closing import Closing
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
+from cluster.devices.exchanges import Exchanges
 from cluster.devices.swap_search import SwapSearch
 from cluster.devices.wallet_search import WalletSearch
 from cluster.machine.courier import Courier
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
+from cluster.messages.activity import Activity
+from cluster.messages.closing import WITHDRAWN, CloseReceipt
 from cluster.messages.codec import BadMessage, Message, encode, header_of
 from cluster.messages.drills import DrillFinal, DrillRequest
 from cluster.messages.kinds import (
@@ -71,8 +76,11 @@ from cluster.wallets.wallet import Wallet
 REQUEST_LIFE_MS = 24 * 3_600_000
 """The default time that a request may wait for its quorum."""
 
-WITHDRAWN = "request-withdrawn"
-"""The code with which a request is closed when its client no longer wants it signed."""
+_REPLY_KINDS = frozenset({
+    Kind.STATUS, Kind.BUSY, Kind.FINAL, Kind.PARTLY_SIGNED, Kind.KEYGEN_FINAL, Kind.DRILL_FINAL, Kind.OPEN_LIST,
+    Kind.WALLET_SHOWN, Kind.TRIAL_RELAY, Kind.SWAPS_RELAY,
+})  # fmt: skip
+"""The replies that name what they answer by their request id. Every process of a client receives all of them."""
 
 
 class Client(Device):
@@ -92,6 +100,7 @@ class Client(Device):
         self.courier = Courier()
         self.search: WalletSearch | None = None
         self._swaps: SwapSearch | None = None
+        self._exchanges = Exchanges(self._greetings)
 
     def start(self, now: Now, entropy: bytes) -> Step:
         """Greet the coordinator with a `Hello` message. Queries about open requests follow once it has replied."""
@@ -240,8 +249,22 @@ class Client(Device):
         turn = self._turn(now, entropy)
         for request_id in request_ids:
             turn.store(ClosedRecord(now.wall_ms, request_id, WITHDRAWN), wallet_id)
-            self.signing.pop(request_id, None)
+        self._begin_closing(wallet_id, request_ids, turn)
         return self._said(turn)
+
+    def send_closes(
+        self, wallet_id: bytes, request_ids: Sequence[bytes], now: Now, entropy: bytes
+    ) -> tuple[Closing, Step]:
+        """Ask every coordinator to close requests whose closing is already stored. `Closing` tracks the receipts."""
+        turn = self._turn(now, entropy)
+        return self._begin_closing(wallet_id, request_ids, turn), self._said(turn)
+
+    def look_at_activity(self, wallet_id: bytes, now: Now, entropy: bytes) -> tuple[ActivitySearch, Step]:
+        """Ask every coordinator for the other clients' requests. The returned search collects the replies."""
+        turn = self._turn(now, entropy)
+        search = ActivitySearch(wallet_id, turn.random(), self._turning.all)
+        self._begin(search, turn)
+        return search, self._said(turn)
 
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:
         """Return how far each coordinator's and online node's clock is ahead of this one, by identity key."""
@@ -258,6 +281,18 @@ class Client(Device):
                 self.signing[entry.request_id].asked.apply(entry)
             case _:
                 pass
+
+    def _begin_closing(self, wallet_id: bytes, request_ids: Sequence[bytes], turn: Turn) -> Closing:
+        for request_id in request_ids:
+            if (view := self.signing.pop(request_id, None)) is not None and view.final is None:
+                view.state, view.codes = StatusState.CLOSED, (WITHDRAWN,)
+        closing = Closing(wallet_id, request_ids, self._turning.all)
+        self._begin(closing, turn)
+        return closing
+
+    def _begin(self, exchange: Closing | ActivitySearch, turn: Turn) -> None:
+        for coordinator in self._exchanges.begin(exchange, turn):
+            self._greet(turn, coordinator)
 
     def _stalls(self) -> bool:
         """Return True if any request or drill (test signature) is open, so that a failover might help.
@@ -283,6 +318,8 @@ class Client(Device):
             self.search.ask(turn)
         if self._swaps is not None:
             self._swaps.ask(self._turning.all, turn)
+        for coordinator in self._exchanges.repeat(turn):
+            self._greet(turn, coordinator)
         unheard: list[SignedMessage] = []
         asked = []
         for request_id, view in self.signing.items():
@@ -302,12 +339,26 @@ class Client(Device):
         return [Outgoing(self.coordinator, message.letter, message.signature) for message in unheard]
 
     def _handle(self, message: Message, turn: Turn) -> None:
-        request_id, sender = message.header.request_id, message.header.sender
-        view, drill = self.signing.get(request_id), self.drills.get(request_id)
+        request_id = message.header.request_id
+        view = self.signing.get(request_id)
         match message.body:
             case Hello() as hello:
                 self.cluster.heard = self.cluster.greeted = True
                 check_versions(hello)
+                self._exchanges.receive(message, turn)
+            case Activity(entries=[entry]) if view is not None:
+                view.votes.add(entry, view.subject, self.roster, turn.now.wall_ms)
+            case Activity() | CloseReceipt():
+                self._exchanges.receive(message, turn)
+            case _ if message.header.kind in _REPLY_KINDS and not self._has_asked(request_id):
+                self.cluster.heard = True  # it answers another process of this client
+            case _:
+                self._receive_reply(message, turn)
+
+    def _receive_reply(self, message: Message, turn: Turn) -> None:
+        request_id, sender = message.header.request_id, message.header.sender
+        view, drill = self.signing.get(request_id), self.drills.get(request_id)
+        match message.body:
             case OpenList() | WalletShown() | Status() if self.search and request_id == self.search.question:
                 self.search.receive(message, turn)
             case Status() | Busy() as said if sender != self.coordinator:
@@ -333,6 +384,12 @@ class Client(Device):
                 self.trouble = "the coordinator is busy; retrying the request"
             case _:
                 raise BadMessage("letter-kind", f"unexpected {message.header.kind.name} message at a client")
+
+    def _has_asked(self, request_id: bytes) -> bool:
+        """Return True if a reply with this request id is meant for this process."""
+        questions = (search.question for search in (self.search, self._swaps) if search is not None)
+        tables = (self.signing, self.keygen, self.drills, self.trials)
+        return request_id in {NO_ID, *questions} or any(request_id in table for table in tables)
 
     def _receive(self, view: SigningView, reply: Status | PartlySigned | Final, turn: Turn) -> None:
         """Handle a coordinator's reply about a request. Signatures are verified, and stored only once."""

@@ -32,6 +32,7 @@ from cluster.requests.approvals import read_verdict
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.drills import proven
 from cluster.requests.subject import Signed, Subject, check_parts
+from cluster.requests.votes import Votes
 from cluster.wallets.charter import Charter
 from cluster.wallets.scheme import Blame, KeygenError, Known
 from cluster.wallets.scheme_table import SCHEMES
@@ -72,6 +73,7 @@ class SigningView:
 
     `given_up_by` maps each coordinator that reported a failure to the number of failovers made by then. `fault`
     is set if two independent PSBT parsers disagree about the request. No reply is accepted after that.
+    `votes.replies()` has the approvers' replies.
     """
 
     asked: ClientRequest
@@ -82,6 +84,7 @@ class SigningView:
     parts: tuple[SignerPart, ...] = ()
     given_up_by: dict[bytes, int] = field(default_factory=dict)
     fault: BadRequest | None = None
+    votes: Votes = field(default_factory=Votes)
     _is_read_twice: bool = False
 
     @property

@@ -13,11 +13,13 @@ from typing import ClassVar, TypedDict, Unpack
 from msgspec.structs import replace
 
 from cluster.devices.failover import Failover
+from cluster.devices.greetings import Greetings
 from cluster.errors import one_line
 from cluster.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
+from cluster.messages.hello import REVISION
 from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, StatusQuery
 from cluster.records.log import Body, Head
 from cluster.roster.roster import Roster
@@ -57,6 +59,7 @@ class Device(ABC):
         )
         self._verifier = MessageVerifier.of(self.roster.cluster_id, self._message_signer.public)
         self._said_at_ms: int | None = None
+        self._greetings = Greetings()
 
     @property
     def coordinator(self) -> bytes:
@@ -79,6 +82,9 @@ class Device(ABC):
             if isinstance(opened.body, Hello):
                 self._clocks.receive(sender, opened.body.clock_ms, now)
             self._verifier.check(opened.header, now.wall_ms)
+            has_restarted = self._greetings.heard(opened.header)
+            if has_restarted:  # it no longer knows which messages this device reads
+                self._greet(turn, sender)
             self._handle(opened, turn)
             self._turning.heard(sender, now.monotonic_ms)
         except BadMessage as bad:
@@ -126,9 +132,9 @@ class Device(ABC):
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         return Turn(now, entropy, Head(), self._message_signer, apply=self._apply)
 
-    def _greet(self, turn: Turn) -> None:
+    def _greet(self, turn: Turn, coordinator: bytes | None = None) -> None:
         hello = Hello(PROTOCOL_VERSION, SCHEMES, self._roster_digest, 0, NO_ID, turn.now.wall_ms, ())
-        turn.send(Kind.HELLO, self.coordinator, hello)
+        turn.send(Kind.HELLO, coordinator or self.coordinator, hello, session_id=REVISION)
 
     def _turn_away(self, turn: Turn) -> None:
         self._greet(turn)

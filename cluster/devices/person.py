@@ -12,13 +12,14 @@ from collections.abc import Iterable
 from typing import Unpack
 
 from cluster.devices.approver_records import ApproverRecords
-from cluster.devices.client_views import check_versions
+from cluster.devices.client_views import ENDED, check_versions
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.person_changes import PolicyChangeViews
 from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
+from cluster.messages.activity import Activity
 from cluster.messages.codec import (
     BadMessage,
     Message,
@@ -56,6 +57,9 @@ from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 MAX_FETCHED = 8
 """The maximum number of messages to fetch at once. Each can be 512 kB."""
+
+MAX_REFRESHED = 16
+"""The maximum number of fetched requests whose state is queried again with each list. The newest come first."""
 
 MAX_INDEX = 100_000
 """The highest used address index accepted from a coordinator, since every address up to it must be derived."""
@@ -221,14 +225,23 @@ class Person(Device):
             case Status() as status if request_id in self.views:
                 about = (self._message_signer.public, self.roster.cluster_id)
                 self.views[request_id].receive(status, sender, turn.now.wall_ms, *about)
+            case Activity(entries=[entry]) if request_id in self.views:
+                view = self.views[request_id]
+                view.votes.add(entry, view.subject, self.roster, turn.now.wall_ms)
             case FreezeRelay() as relay:
                 self.freezes.receive(relay)
             case PolicyRelay() as relay:
                 self.changes.receive(relay, turn.now.wall_ms)
-            case _ if sender != self.coordinator:
-                pass  # lists and requests are read only from the current coordinator
+            case _ if sender == self.coordinator:  # lists and requests are read only from the current one
+                self._receive_fetched(message, turn)
+        self._fetch(turn)
+        self.changes.ask(turn)
+
+    def _receive_fetched(self, message: Message, turn: Turn) -> None:
+        request_id = message.header.request_id
+        match message.body:
             case OpenList() as found:
-                self.listed, self._listed_wallets, self.has_listed = found.requests, found.wallets, True
+                self._receive_list(found, turn)
             case WalletShown() as shown:
                 self._receive_wallet(message.header.wallet_id, shown, turn)
             case Propose(request=request):
@@ -244,12 +257,26 @@ class Person(Device):
                     self.unread[request_id] = next(iter(status.codes), "rejected")
             case Busy():
                 self.trouble = "the coordinator is busy; retrying"
+            case Activity():
+                pass  # about a request that could not be read
             case _:
                 raise BadMessage(
                     "letter-kind", f"unexpected {message.header.kind.name} message at an approver"
                 )
-        self._fetch(turn)
-        self.changes.ask(turn)
+
+    def _receive_list(self, found: OpenList, turn: Turn) -> None:
+        """Keep the list of requests, note which fetched ones have ended, and ask for the votes on the others."""
+        was_asked_for = self.listed is None
+        self.listed, self._listed_wallets, self.has_listed = found.requests, found.wallets, True
+        for entry in found.requests:
+            view = self.views.get(entry.request_id)
+            if view is not None and entry.state in ENDED:
+                view.state = entry.state
+        ended = {*ENDED, StatusState.FINAL}
+        unanswered = [view for view in self.views.values() if view.said is None and view.state not in ended]
+        for view in unanswered[-MAX_REFRESHED:] if was_asked_for else ():
+            wallet_id, request_id = view.subject.wallet.wallet_id, view.subject.request_id
+            self._query("state", turn, self.coordinator, wallet_id=wallet_id, request_id=request_id)
 
     def _receive_wallet(self, wallet_id: bytes, shown: WalletShown, turn: Turn) -> None:
         """Store a wallet that every member has acknowledged. A stored wallet is never replaced."""

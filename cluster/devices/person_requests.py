@@ -9,6 +9,7 @@ from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage, Status
 from cluster.messages.states import StatusState
 from cluster.requests.subject import Subject
+from cluster.requests.votes import Votes
 
 
 @dataclass(slots=True)
@@ -21,6 +22,7 @@ class RequestView:
         taken_by: the coordinators that accepted the decision.
         faults: the error code from each coordinator that rejected the decision.
         ended_at: the coordinators that report that the request has ended.
+        votes: has the replies of all approvers, which arrive just before `nodes`.
     """
 
     subject: Subject
@@ -35,6 +37,7 @@ class RequestView:
     taken_by: set[bytes] = field(default_factory=set)
     faults: dict[bytes, str] = field(default_factory=dict)
     ended_at: set[bytes] = field(default_factory=set)
+    votes: Votes = field(default_factory=Votes)
 
     @property
     def expires_at_ms(self) -> int:

@@ -22,7 +22,10 @@ class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
 
 
 class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """The first message on a connection. It reports the sender's versions, roster hash, records, time and wallets."""
+    """The first message on a connection. It reports the sender's versions, roster hash, records, time and wallets.
+
+    The header's session id is the sender's revision, which says which newer kinds of message it reads.
+    """
 
     protocol: Count
     schemes: Annotated[tuple[Note, ...], Meta(max_length=8)]
@@ -35,3 +38,12 @@ class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 RESTART_EVERY_MS = 1_000
 """A peer's restarts are acted on at most once in this interval, because each one causes all state to be resent."""
+
+REVISION = (1).to_bytes(32, "big")
+"""The session id in a Hello's header, where releases 1 to 3 put zeros. They would record a complaint about the
+kinds from 120 on, so those go only to a peer that has announced revision 1 or higher."""
+
+
+def is_revised(session_id: bytes) -> bool:
+    """Return True if the sender of a Hello with this session id reads the message kinds from 120 on."""
+    return session_id >= REVISION

@@ -13,7 +13,9 @@ from enum import IntEnum
 
 from msgspec import Struct
 
+from cluster.messages.activity import Activity, ActivityQuery
 from cluster.messages.clocks import ClockAsk, ClockRelay, ClockReply
+from cluster.messages.closing import CloseReceipt, CloseRelay, CloseRequest
 from cluster.messages.drills import (
     DrillFinal,
     DrillNonces,
@@ -217,6 +219,11 @@ class Kind(IntEnum):
     BUNDLE_ANSWER = 115
     POOL = 116
     INSTRUCTION = 120
+    CLOSE_REQUEST = 121
+    CLOSE_RELAY = 122
+    CLOSE_RECEIPT = 123
+    ACTIVITY_QUERY = 124
+    ACTIVITY = 125
     WALLET_RELAY = 130
     WALLET_RELAY_REPLY = 131
 
@@ -239,7 +246,7 @@ class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 Body = (
     Hello | StatusQuery | Status
-    | Instruction
+    | Instruction | CloseRequest | CloseRelay | CloseReceipt | ActivityQuery | Activity
     | Request | Intent | Propose | Verdict | NonceRequest | Nonces | Order | PartialSignatures | Final
     | Gone | Busy | Withdraw | PartlySigned | Cosigned
     | KeygenRequest | KeygenPropose | KeygenConsent | KeygenStart | KeygenMessage | KeygenCertificate
@@ -283,6 +290,11 @@ KINDS: dict[Kind, KindRule] = {
     Kind.REQUEST: _rule(Request, 536 * 1024, "client", "nothing", "the stored state of that request"),
     Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is rejected: valid only inside a request"),
     Kind.INSTRUCTION: _rule(Instruction, 1024, "", "nothing", "is rejected: it is never sent"),
+    Kind.CLOSE_REQUEST: _rule(CloseRequest, 1024, "client", "the closing", "another receipt"),
+    Kind.CLOSE_RELAY: _rule(CloseRelay, 660 * 1024, "coordinator", "the closing", "another receipt"),
+    Kind.CLOSE_RECEIPT: _rule(CloseReceipt, 1024, "node coordinator", "the closing", "is ignored"),
+    Kind.ACTIVITY_QUERY: _rule(ActivityQuery, 1024, "client", "nothing", "another answer, rate-limited"),
+    Kind.ACTIVITY: _rule(Activity, _LARGE, "coordinator", "nothing", "as the inner messages"),
     Kind.PROPOSE: _rule(Propose, 540 * 1024, "coordinator", "the request", "the stored verdict"),
     Kind.VERDICT: _rule(Verdict, 5 * 1024, "node", "the request and the verdict", "replaces the older one"),
     Kind.NONCE_REQUEST: _rule(

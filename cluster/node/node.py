@@ -18,6 +18,7 @@ from cluster.machine.scheduler import SIGNING
 from cluster.machine.step import ApprovalPrompt, Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_message
+from cluster.messages.hello import REVISION
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.messages.offline import BundleAsk, BundleReply, Reserve
 from cluster.messages.wallet_relay import WalletRelayReply
@@ -247,7 +248,7 @@ class Node(Handlers):
         wakes = [rest_due, None if due is None else now.monotonic_ms + max(0, due - now.wall_ms)]
         if self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
             for coordinator in self._coordinators:
-                turn.send(Kind.HELLO, coordinator, self._hello(turn))
+                turn.send(Kind.HELLO, coordinator, self._hello(turn), session_id=REVISION)
             if self.heads.speaks:
                 self.beats.send(self.heads.deeds, turn, self.chain.tip)
             self._hello_at_ms = now.monotonic_ms + HELLO_EVERY_MS

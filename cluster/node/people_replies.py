@@ -7,7 +7,7 @@ message or its request, whichever is first.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cluster.judge.judgement import PersonReply
 from cluster.messages.codec import Message
@@ -63,6 +63,13 @@ class PeopleReplies:
     def forget(self, spend_id: bytes) -> None:
         """Drop approvers' replies about a spend. The spend must have no remaining request and no active rejection."""
         self._stated.pop(spend_id, None)
+
+    def expire(self, spend_id: bytes, psbt_id: bytes) -> None:
+        """End the validity of the approvals of one PSBT of a spend. Rejections never expire."""
+        stated = self._stated.get(spend_id, {})
+        stated |= {
+            who: replace(reply, until_ms=0) for who, reply in stated.items() if reply.psbt_id == psbt_id
+        }
 
     def is_newer(self, message: Message) -> bool:
         """Return True if this reply should replace the approver's stored one. On equal timestamps a rejection

@@ -22,8 +22,10 @@ from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue
 from taproot import Spend
 
-_NODE_RELAY_KINDS = frozenset({Kind.CLOCK_RELAY, Kind.BEATS, Kind.HEAD_RELAY})
-"""Kinds that only relay signed messages between nodes, which a rescue coordinator may also send."""
+_NODE_RELAY_KINDS = frozenset(
+    {Kind.CLOCK_RELAY, Kind.BEATS, Kind.HEAD_RELAY, Kind.CLOSE_RELAY, Kind.ACTIVITY}
+)
+"""Kinds that only relay other members' signed messages, which a rescue coordinator may also send."""
 
 
 def may_rescue(judge: Judge, wallet_id: bytes, spend: Spend) -> bool:

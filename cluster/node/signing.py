@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
+from cluster.messages.activity import Activity, ActivityEntry
+from cluster.messages.closing import CloseRelay
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import (
     NO_ID,
@@ -21,15 +23,17 @@ from cluster.messages.kinds import (
     Propose,
     SignedMessage,
 )
+from cluster.node.closing import receive_close
 from cluster.node.orders import Orders
 from cluster.node.people import People
-from cluster.node.ticket import State
+from cluster.node.ticket import State, Ticket
 from cluster.node.tickets import Tickets
 from cluster.node.vault import Vault
 from cluster.node.verdicts import Verdicts
 from cluster.peers.heads import ROLLBACK, UNPROVEN, HeadHandler
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.past import RecordLog
+from cluster.requests.votes import Votes
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
@@ -54,6 +58,7 @@ class SigningHandler:
         beats: BeatHandler,
         chain: RecordLog,
     ) -> None:
+        self._roster = roster
         self._judge = judge
         self._heads = heads
         self.tickets = Tickets(wallets, judge, chain)
@@ -90,10 +95,28 @@ class SigningHandler:
                 self.orders.final(message, message.body, turn)
             case PersonRelay(word=word):
                 self._people.receive(message, word, turn)
+            case CloseRelay():
+                receive_close(message, self.tickets, self.verdicts, turn)
+            case Activity(entries=entries):
+                self._receive_votes(entries, turn)
             case Busy() | Gone():
                 pass
             case _:
                 raise BadMessage("letter-kind", f"a node does not accept {message.header.kind.name} messages")
+
+    def _receive_votes(self, entries: tuple[ActivityEntry, ...], turn: Turn) -> None:
+        for entry in entries[
+            :1
+        ]:  # a node is sent one request at a time, and each costs many signature checks
+            if ticket := self.tickets.whole.get(entry.request_id):
+                ticket.votes.add(entry, ticket.subject, self._roster, turn.now.wall_ms)
+
+    def votes(self, ticket: Ticket, wall_ms: int) -> Votes:
+        """Return the votes on a request that coordinators have shown, with the replies that this node has stored."""
+        replies = self.tickets.people.letters(ticket.subject.spend_id, ticket.request_id)
+        stored = ActivityEntry(ticket.request_id, None, (), replies, None)
+        ticket.votes.add(stored, ticket.subject, self._roster, wall_ms)
+        return ticket.votes
 
     def has_early_final(self, message: Message) -> bool:
         """Return True if the finished transaction for this request has already arrived from the coordinator.

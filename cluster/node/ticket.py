@@ -1,9 +1,10 @@
 """A request's state at a node: a `Ticket` while it is in progress, and a `TicketTrace` once it has ended.
 
 A request starts as `open`, when its verdict can still change with the owner's reply, the budget or the clock.
-It becomes `refused` (the client must make a new request), `closed` (expired unsigned) or `may-be-signed`. The
-last means that this node has released a partial signature, so the request never expires, cannot be cancelled
-and stays charged to the budget. It is `final` once a verified transaction has been seen.
+It becomes `refused` (the client must make a new request), `closed` (expired, withdrawn by its client or refused by
+too many others) or `may-be-signed`. The last means that this node has released a partial signature, so the request
+never expires, and stays charged to the budget even if its client withdraws it. It is `final` once a verified
+transaction has been seen.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ from cluster.requests.approvals import VERDICT_LIFE_MS
 from cluster.requests.psbt_id import psbt_id
 from cluster.requests.request_store import MAY_BE_SIGNED, Trace, used_up
 from cluster.requests.subject import Subject, parse_request
+from cluster.requests.votes import Votes
 from cluster.wallets.wallet import Wallet
 from policy.judging.facts import ChainFacts
 
@@ -53,7 +55,9 @@ class Ticket:
 
     `judgement` is the current policy result, recomputed after a restart. `judged` is the last result written to
     the log, and `facts_kept` is the blockchain data behind it. `batches` holds each coordinator's unused
-    nonces, and `orders` counts the sessions signed for each. A restart loses those two fields.
+    nonces, and `orders` counts the sessions signed for each. A restart loses those two fields, and
+    `votes`, which are only displayed. `closed` is the code with which the request was closed, or "".
+    `reopened` is True if the owner took back a rejection.
     """
 
     letter: Message
@@ -72,6 +76,9 @@ class Ticket:
     orders: Counter[bytes] = field(default_factory=Counter)
     final: HeldFinal | None = None
     early_wait: WaitRecord | None = None
+    closed: str = ""
+    reopened: bool = False
+    votes: Votes = field(default_factory=Votes)
     _subject: Subject | None = None
     _psbt_id: bytes = b""
 
@@ -125,7 +132,7 @@ class Ticket:
         """Return the current judgement as a Verdict message."""
         judgement = self.judgement
         if self.state is State.CLOSED:
-            judgement = Judgement.refusal(("request-expired",), judgement.policy_digest)
+            judgement = Judgement.refusal((self.closed,), judgement.policy_digest)
         demands = judgement.conditions
         return Verdict(
             decision=judgement.decision,
@@ -162,7 +169,7 @@ class TicketTrace(Trace):
 
 def trace_of(ticket: Ticket) -> TicketTrace:
     """Return the summary to keep of an ended request."""
-    codes = {State.FINAL: ("request-final",), State.CLOSED: ("request-expired",)}
+    codes = {State.FINAL: ("request-final",), State.CLOSED: (ticket.closed,)}
     judged = ticket.judged
     return TicketTrace(
         request_id=ticket.request_id,

@@ -7,10 +7,11 @@ An ended request is reduced to a short summary (`cluster.node.ticket.TicketTrace
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cluster.judge.judgement import Judge, Judgement, OwnerReply, Replies
 from cluster.machine.turn import Turn
+from cluster.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.messages.codec import BadMessage, Message, header_of, stored_message
 from cluster.messages.held import HeldParts, HeldReply, HeldRequest
 from cluster.messages.kinds import (
@@ -258,7 +259,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 freezes = self._judge.holds.count_at(wallet_id, message.body.said_at_ms)
                 ticket = self.whole[message.header.request_id]
                 self._replied_spends[ticket.request_id] = message.body.spend_id
-                self.people.keep(message, entry.policy_ms, ticket.expires_at_ms, freezes, ticket.psbt_id)
+                until_ms = 0 if ticket.state is State.CLOSED else ticket.expires_at_ms
+                self.people.keep(message, entry.policy_ms, until_ms, freezes, ticket.psbt_id)
             case WaitRecord():
                 self._waits.start(entry, self.live())
             case NoticeRecord(request_id=request_id, text=text):
@@ -278,9 +280,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                     self.forgive(ticket.letter.header.sender, ticket.request_id)
                     self.end(ticket)
             case ClosedRecord():
-                ticket = self.whole[entry.request_id]
-                ticket.state = State.CLOSED
-                self._failed(ticket, entry.at_ms + FAILED_WINDOW_MS)
+                self._closed(self.whole[entry.request_id], entry)
             case SnapshotRecord():
                 self.put_away(entry)
             case _:
@@ -319,7 +319,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self._failed(ticket, max(until_ms, ticket.expires_at_ms) if ticket.said_no else until_ms)
 
     def _answered(self, ticket: Ticket, entry: AnswerRecord) -> None:
-        """Apply the owner's reply. An approval reopens a request that the owner had rejected."""
+        """Apply the owner's reply. An approval reopens a request that the owner had rejected, unless it is closed."""
         reply = OwnerReply(
             entry.yes, entry.policy_ms, entry.matched, unlocked=isinstance(entry, UnlockedAnswerRecord)
         )
@@ -333,10 +333,34 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         )
         self._replied_spends[ticket.request_id] = entry.spend_id
         ticket.said_no = not entry.yes
-        if entry.yes and ticket.state is State.REFUSED:
+        if entry.yes and ticket.state is State.REFUSED and not ticket.closed:
             ticket.state, ticket.judgement = State.OPEN, Judgement.nothing_yet()
+            ticket.reopened = True
             self.reopen(ticket.request_id)
             self.forgive(ticket.letter.header.sender, ticket.request_id)
+
+    def _closed(self, ticket: Ticket, entry: ClosedRecord) -> None:
+        """End a request for good. A refused one keeps its state, so that the owner can still take back a rejection."""
+        ticket.closed = entry.code
+        if ticket.state is State.REFUSED:
+            return
+        ticket.state = State.CLOSED
+        self._failed(ticket, entry.at_ms + FAILED_WINDOW_MS)
+        if entry.code in {WITHDRAWN, REFUSED_BY_OTHERS}:
+            self._expire_approvals(ticket)
+
+    def _expire_approvals(self, ticket: Ticket) -> None:
+        """End the approvals of a closed request's PSBT, which nobody could take back, unless another request has it."""
+        spend_id = (
+            self._replied_spends.get(ticket.request_id) if ticket.judged is None else ticket.judged.spend_id
+        )
+        others = (t for t in self.live() if t.judged is not None and t.judged.spend_id == spend_id)
+        if spend_id is None or any(other.psbt_id == ticket.psbt_id for other in others):
+            return
+        reply = self._answers.get(spend_id)
+        if reply is not None and reply.psbt_id == ticket.psbt_id:
+            self._answers[spend_id] = replace(reply, until_ms=0)
+        self.people.expire(spend_id, ticket.psbt_id)
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:
         """Count a refused or expired request against its client's quota, and stop the request's delay timer."""

@@ -310,7 +310,7 @@ class Verdicts:
                 else:
                     due.append(batch.expires_at_ms)
             if ticket.state is State.OPEN and ticket.expires_at_ms < turn.now.wall_ms:
-                self._close(ticket, "request-expired", turn)
+                self.close(ticket, "request-expired", turn)
                 continue
             if ticket.state is State.MAY_BE_SIGNED:
                 continue  # it never expires, so it has no deadline
@@ -385,7 +385,8 @@ class Verdicts:
 
     # Helpers.
 
-    def _close(self, ticket: Ticket, code: str, turn: Turn) -> None:
+    def close(self, ticket: Ticket, code: str, turn: Turn) -> None:
+        """Wipe a request's nonces and store that it has ended for the reason `code`."""
         self.drop_nonces(ticket)
         turn.store(ClosedRecord(turn.now.wall_ms, ticket.request_id, code), ticket.wallet.wallet_id)
 

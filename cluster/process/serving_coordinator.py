@@ -102,6 +102,7 @@ def serve_coordinator(
             keys.transport().secret,
             {peer.transport: peer.name for peer in peers.values()},
             endpoint=entry.endpoint,
+            shared=[client.transport for client in roster.clients],
         )
         stack.callback(endpoint.close)
         links: Links = CoordinatorLinks(

@@ -10,6 +10,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.messages.closing import CloseRelay
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import (
     Ack,
@@ -292,10 +293,17 @@ class CosigningRecord(Body, frozen=True):
 
 
 class ClosedRecord(Body, frozen=True):
-    """The request ended without this node's signature, for the reason `code`."""
+    """The request ended without a finished transaction, for the reason `code`."""
 
     request_id: Bytes32
     code: Code
+
+
+class ClosingRecord(Body, frozen=True):
+    """A coordinator's proof for the nodes that a request was withdrawn by its client or ended by refusals."""
+
+    request_id: Bytes32
+    proof: CloseRelay
 
 
 class ComplaintRecord(Body, frozen=True):
@@ -363,6 +371,7 @@ KINDS: dict[str, type[Body]] = {
     "cosigning": CosigningRecord,
     "final": FinalRecord,
     "closed": ClosedRecord,
+    "closing": ClosingRecord,
     "complaint": ComplaintRecord,
     "used": UsedRecord,
     "session": SessionRecord,

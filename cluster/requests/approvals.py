@@ -114,11 +114,16 @@ def read_verdict(
     `skew_ms` is how far the local clock may lag the sender's. The default is twice the usual tolerance, because
     the verdict passes through a coordinator with its own clock.
     """
-    message = _check_subject(open_inner(signed, Kind.VERDICT), charter, request_id)
+    message = check_verdict_about(signed, charter, request_id)
     assert isinstance(message.body, Verdict)
     if message.body.expires_at_ms > wall_ms + VERDICT_LIFE_MS + skew_ms:
         raise BadMessage("approval-life", "the verdict is valid for more than 15 minutes")
     return message
+
+
+def check_verdict_about(signed: SignedMessage, charter: Charter, request_id: bytes) -> Message:
+    """Verify and return a wallet member's verdict on a request, whatever its date. Raises BadMessage."""
+    return _check_subject(open_inner(signed, Kind.VERDICT), charter, request_id)
 
 
 def read_approval(

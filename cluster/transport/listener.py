@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 import zmq
@@ -31,6 +31,8 @@ __all__ = ["CoordinatorEndpoint", "Counters"]
 ROUTES_PER_PEER = 4
 """The number of connections per transport key that `send` tries, newest first."""
 
+ROUTES_PER_SHARED_KEY = 32
+"""The number of connections of one client that each get every message, since its commands run at the same time."""
 
 FLOODER_WAITS_S = 10.0
 """How long a flooding peer is barred from reconnecting."""
@@ -63,6 +65,7 @@ class CoordinatorEndpoint:
         allowed: Mapping[bytes, str],
         *,
         endpoint: str = "",
+        shared: Collection[bytes] = (),
         allowance: Allowance = DEFAULT_ALLOWANCE,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -73,6 +76,7 @@ class CoordinatorEndpoint:
             secret_key: our secret transport key, 32 bytes.
             allowed: the 32-byte transport keys that may connect, each with a display label.
             endpoint: the public endpoint, if it differs from `bind`. An onion service gets a longer handshake timeout.
+            shared: the transport keys that several processes may use at once.
             allowance: the rate limit for each peer.
             clock: returns seconds on a monotonic clock.
 
@@ -84,6 +88,7 @@ class CoordinatorEndpoint:
         self.counters = Counters()
         self.public_key = crypto_scalarmult_base(secret_key)
         self._allowed = AllowSet(allowed, clock)
+        self._shared = frozenset(shared)
         self._allowance = allowance
         self._clock = clock
         self._routes: dict[bytes, list[bytes]] = {}
@@ -150,7 +155,7 @@ class CoordinatorEndpoint:
         return frames
 
     def send(self, peer: bytes, letter: bytes, signature: bytes) -> bool:
-        """Queue a message on the peer's newest connection, without blocking.
+        """Queue a message on the peer's newest connection, or on all those of a shared key, without blocking.
 
         Return False if the peer is not connected, is revoked, or has a full queue.
 
@@ -158,19 +163,22 @@ class CoordinatorEndpoint:
             Oversize: the message exceeds the size limit.
         """
         check_size(letter, signature)
+        is_sent = False
         for route in tuple(self._routes.get(peer, ())) if peer in self._allowed else ():
             try:
                 send_message(self._socket, route, letter, signature)
+                is_sent = True
             except zmq.Again:
-                break
+                pass
             except zmq.ZMQError:
                 # EHOSTUNREACH (ROUTER_MANDATORY): this connection has closed, but an older one may still be
                 # open.
                 self._routes[peer].remove(route)
-            else:
-                return True
-        self.counters.unsent += 1
-        return False
+                continue
+            if peer not in self._shared:
+                break
+        self.counters.unsent += not is_sent
+        return is_sent
 
     def close(self) -> None:
         """Close the socket and all connections. Safe to call twice."""
@@ -221,7 +229,7 @@ class CoordinatorEndpoint:
         if route in routes:
             routes.remove(route)
         routes.insert(0, route)
-        del routes[ROUTES_PER_PEER:]
+        del routes[ROUTES_PER_SHARED_KEY if peer in self._shared else ROUTES_PER_PEER :]
 
 
 def _peer_of(part: zmq.Frame) -> bytes | None:

@@ -13,7 +13,7 @@ from worlds.world import TestIdentity
 
 from cluster.coordinator.policies import MAX_KEPT_BYTES, RETENTION_MS
 from cluster.devices.person_changes import ChangeView, PolicyChangeViews
-from cluster.messages.codec import MessageSigner, open_message, seal_message
+from cluster.messages.codec import MessageSigner, header_of, open_message, seal_message
 from cluster.messages.kinds import (
     NO_ID,
     Body,
@@ -415,7 +415,7 @@ def test_of_each_node_only_so_many_are_looked_at_and_only_so_many_at_once() -> N
     with patch.object(evil.world, "run"):  # no time passes
         evil.tell(Kind.CHANGE_LIST, ChangeList(tuple(entries)))
     assert len(evil.seen.listed or ()) == 2 * MAX_ANNOUNCED
-    assert 0 < len(said) - before <= 4
+    assert 0 < sum(header_of(sent.letter).kind is Kind.STATUS_QUERY for sent in said[before:]) <= 4
 
 
 # Malicious approvers and nodes, facing the coordinator.

@@ -18,7 +18,7 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 
 from cluster.machine.step import Outgoing
-from cluster.messages.codec import SIGNATURE_DOMAIN, MessageSigner, encode, open_message
+from cluster.messages.codec import SIGNATURE_DOMAIN, MessageSigner, encode, header_of, open_message
 from cluster.messages.kinds import (
     KINDS,
     MAX_MESSAGE_BYTES,
@@ -49,6 +49,7 @@ from cluster.wallets.wallet import Wallet
 
 SLOW_S = 2.0
 RARE = {
+    Kind.INSTRUCTION,
     Kind.WALLET_RELAY,
     Kind.WALLET_RELAY_REPLY,
     Kind.GONE,
@@ -113,6 +114,7 @@ class Stage:
         self.change_policies()
         self.start_trial(wallet)
         self.export()
+        self.list_and_close(wallet)
         self.drill_and_freeze(wallet)
         self.charter = encode(self.world.propose(self.world.charter(1, "other")).charter)
         self.world.run(ms=4_000)
@@ -175,6 +177,17 @@ class Stage:
         search, step = world.client.look_for_swaps(wallet, world.now, world.entropy())
         world.perform("client", step)
         assert world.run(lambda: not search.waiting)
+
+    def list_and_close(self, wallet: Wallet) -> None:
+        """Ask for the wallet's activity, and close the finished request."""
+        world, ids = self.world, [header_of(self.finished.letter).request_id]
+        world.perform(
+            "client", world.client.look_at_activity(wallet.wallet_id, world.now, world.entropy())[1]
+        )
+        world.perform(
+            "client", world.client.close_requests(wallet.wallet_id, ids, world.now, world.entropy())
+        )
+        world.run(ms=1_000)
 
     def export(self) -> None:
         """Export a bundle, as if the last node were air-gapped."""

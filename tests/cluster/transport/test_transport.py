@@ -463,6 +463,20 @@ def test_answers_go_to_the_newest_connection_and_fall_back(net: Net) -> None:
     assert len(coordinator._routes[public_of(HOME)]) == listener.ROUTES_PER_PEER
 
 
+def test_every_process_with_a_shared_key_gets_every_answer() -> None:
+    with ExitStack() as stack:
+        coordinator = CoordinatorEndpoint(LOOPBACK, SERVER, ALLOWED, shared=[public_of(HOME)])
+        stack.callback(coordinator.close)
+        processes = [Net(stack).node(coordinator.address) for _ in range(10)]
+        for process in processes:
+            until(partial(process.send, b"hello", SIGNATURE))
+        take(coordinator, len(processes))
+        processes.pop().close()
+        assert coordinator.send(public_of(HOME), b"answer", SIGNATURE)
+        assert [take(process)[0].letter for process in processes] == [b"answer"] * 9
+        assert (coordinator.counters.flooded, coordinator.counters.unsent) == (0, 0)
+
+
 def test_a_stolen_routing_id_takes_nothing_over(net: Net) -> None:
     coordinator = net.coordinator()
     victim = net.raw(coordinator.address, HOME, ROUTING_ID=b"same")

@@ -1,0 +1,145 @@
+"""Shows who has answered a request, and lists for a client what the wallet's other clients are paying.
+
+Everything shown is signed by its author, and the receiver verifies it. Machines of older releases are sent nothing.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+
+from cluster.coordinator.job import Job, State
+from cluster.coordinator.jobs import Jobs
+from cluster.coordinator.people import PeopleHandler
+from cluster.coordinator.presence import Presence
+from cluster.machine.turn import Turn
+from cluster.messages.activity import MAX_ENTRIES, Activity, ActivityEntry, ActivityQuery
+from cluster.messages.codec import Message, encode
+from cluster.messages.kinds import KINDS, Kind, SignedMessage
+from cluster.records.journal import FinalRecord
+from cluster.records.log import Body
+from cluster.roster.roster import Roster
+
+PAGE_BYTES = KINDS[Kind.ACTIVITY].cap - 1_024
+"""The most bytes of entries in one message, which leaves room for its header."""
+
+MAX_SIGNED, MAX_SIGNED_BYTES = 256, 4 * 1024 * 1024
+"""How many of a client's newest signed requests, and how many bytes of them, are kept for listing."""
+
+MAX_QUERIES = 32
+"""The most queries that are answered for one client in a second."""
+
+ROUND_MS, PER_ROUND = 250, 16
+"""New votes are sent after 250 ms, by when most requests are signed, and for at most 16 requests per receiver."""
+
+MISSED_HELLO_MS = 7_500
+"""A node whose greetings are this far apart has missed one, and so may have missed votes too."""
+
+_VOTING_KINDS = frozenset({Kind.VERDICT, Kind.PERSON_SAYS, Kind.HELD_WORD})
+
+
+class ActivityHandler:
+    """The part of the coordinator that sends `Activity` messages to nodes and clients."""
+
+    def __init__(self, roster: Roster, presence: Presence, jobs: Jobs, people: PeopleHandler) -> None:
+        self._has_several_clients = len(roster.clients) > 1
+        self._presence = presence
+        self._jobs = jobs
+        self._people = people
+        self._signed: dict[bytes, dict[bytes, SignedMessage]] = {}
+        self._queries: dict[bytes, tuple[int, int]] = {}
+        self._unsent: dict[bytes, dict[bytes, None]] = {}
+        self._hello_at_ms: dict[bytes, int] = {}
+        self._due_ms: int | None = None
+
+    # The list of requests.
+
+    def apply(self, entry: Body) -> None:
+        """Keep the request that a new or replayed record completes. Call this before `Jobs.apply` discards it."""
+        if not isinstance(entry, FinalRecord) or not self._has_several_clients:
+            return
+        item = self._jobs.whole.get(entry.request_id) or self._jobs.unread.get(entry.request_id)
+        if item is not None and item.request is not None:
+            kept = self._signed.setdefault(item.client, {})
+            kept[entry.request_id] = item.request
+            while (
+                len(kept) > MAX_SIGNED
+                or sum(len(signed.letter) for signed in kept.values()) > MAX_SIGNED_BYTES
+            ):
+                del kept[next(iter(kept))]
+
+    def carry(self, message: Message, turn: Turn) -> None:
+        """Answer a client's query with one page of the other clients' open and recently signed requests."""
+        query, header = message.body, message.header
+        assert isinstance(query, ActivityQuery)
+        if not self._may_ask(header.sender, turn.now.monotonic_ms):
+            return
+        ids = sorted(i for i in self._listed(header.wallet_id, header.sender) if i > query.after)
+        page, size, more = list[ActivityEntry](), 0, False
+        for entry in map(self._entry, ids):
+            entry_size = len(encode(entry))
+            if entry_size > PAGE_BYTES:
+                continue
+            more = len(page) == MAX_ENTRIES or size + entry_size > PAGE_BYTES
+            if more:
+                break
+            page.append(entry)
+            size += entry_size
+        turn.reply(message, Kind.ACTIVITY, Activity(tuple(page), more))
+
+    def _may_ask(self, client: bytes, now_ms: int) -> bool:
+        second, count = self._queries.get(client, (0, 0))
+        count = count + 1 if second == now_ms // 1_000 else 1
+        self._queries[client] = now_ms // 1_000, count
+        return count <= MAX_QUERIES
+
+    def _listed(self, wallet_id: bytes, asker: bytes) -> list[bytes]:
+        jobs = self._jobs
+        unsigned = [job for job in jobs.whole.values() if job.state in {State.OPEN, State.COSIGNING}]
+        signed = [jobs.ended[i] for kept in self._signed.values() for i in kept if i in jobs.ended]
+        return [
+            item.request_id
+            for items in (unsigned, signed)
+            for item in items
+            if item.wallet_id == wallet_id and item.client != asker and not item.withdrawn
+        ]
+
+    def _entry(self, request_id: bytes) -> ActivityEntry:
+        job = self._jobs.whole.get(request_id)
+        if job is not None:
+            return self._people.votes(job, job.request)
+        trace = self._jobs.ended[request_id]
+        return ActivityEntry(request_id, self._signed[trace.client][request_id], (), (), trace.final)
+
+    # Votes.
+
+    def observe(self, message: Message, turn: Turn) -> None:
+        """Schedule the sending of votes if `message` may have changed them, or shows that a node has missed some."""
+        header, now_ms = message.header, turn.now.monotonic_ms
+        if header.kind in _VOTING_KINDS and (job := self._jobs.whole.get(header.request_id)):
+            has_replies = header.kind is not Kind.VERDICT  # a client gets the verdicts with its status
+            self._schedule(job, (*job.nodes, job.client) if has_replies else job.nodes, now_ms)
+        elif header.kind is Kind.HEARTBEAT:  # only nodes send these, one with each greeting
+            if now_ms - self._hello_at_ms.get(header.sender, -MISSED_HELLO_MS) >= MISSED_HELLO_MS:
+                for job in self._jobs.open():
+                    self._schedule(job, (header.sender,) if header.sender in job.nodes else (), now_ms)
+            self._hello_at_ms[header.sender] = now_ms
+
+    def _schedule(self, job: Job, receivers: tuple[bytes, ...], now_ms: int) -> None:
+        for receiver in receivers:
+            self._unsent.setdefault(receiver, {})[job.request_id] = None
+        self._due_ms = self._due_ms or now_ms + ROUND_MS
+
+    def tick(self, turn: Turn) -> int | None:
+        """Send the changed votes on open requests to their nodes and clients. Return the next wake-up time."""
+        now_ms = turn.now.monotonic_ms
+        if self._due_ms is not None and now_ms >= self._due_ms:
+            for receiver, request_ids in self._unsent.items():
+                jobs = [
+                    job for i in request_ids if (job := self._jobs.whole.get(i)) and job.state == State.OPEN
+                ]
+                waiting = jobs if self._presence.serves(receiver, now_ms) else []
+                for job in islice(waiting, PER_ROUND):
+                    self._people.send_votes(job, receiver, turn)
+                self._unsent[receiver] = dict.fromkeys(job.request_id for job in waiting[PER_ROUND:])
+            self._due_ms = now_ms + ROUND_MS if any(self._unsent.values()) else None
+        return self._due_ms

@@ -1,0 +1,118 @@
+"""Fetches and verifies what a wallet's other clients are paying.
+
+A coordinator can omit a request, or show one that was withdrawn. It cannot invent or alter one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+
+from cluster.machine.turn import Topic, Turn
+from cluster.messages.activity import Activity, ActivityEntry, ActivityQuery
+from cluster.messages.codec import BadMessage, Message, open_inner
+from cluster.messages.kinds import NO_ID, Kind, Request
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Signed, Subject, read_once
+from cluster.requests.votes import Votes
+from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
+
+__all__ = ["ActivitySearch", "ListedRequest", "read_activity"]
+
+MAX_PAGES = 16
+"""The most pages to fetch from one coordinator, which could otherwise send them endlessly."""
+
+
+@dataclass(frozen=True, slots=True)
+class ListedRequest:
+    """A verified request of a client in the roster. `transaction` is its signed transaction, or None if unsigned."""
+
+    subject: Subject
+    expires_at_ms: int
+    votes: Votes
+    transaction: bytes | None
+
+
+class ActivitySearch:
+    """A download of a wallet's `Activity` from each coordinator, page by page.
+
+    `entries` are unverified, and `read_activity` checks them. `complete` holds the coordinators that sent their
+    whole list, and `too_old` those whose release has none.
+    """
+
+    def __init__(self, wallet_id: bytes, question: bytes, coordinators: Iterable[bytes]) -> None:
+        self._wallet_id, self._question = wallet_id, question
+        self._cursors = {coordinator: [NO_ID] for coordinator in coordinators}
+        self._asked: set[bytes] = set()
+        self.entries: list[ActivityEntry] = []
+        self.complete: set[bytes] = set()
+        self.too_old: set[bytes] = set()
+
+    @property
+    def awaited(self) -> list[bytes]:
+        """The coordinators from which more is expected."""
+        return list(self._cursors)
+
+    def send(self, coordinator: bytes, turn: Turn, *, again: bool) -> None:
+        """Ask a coordinator for its next page, unless that was already done. With `again`, ask anyway."""
+        if again or coordinator not in self._asked:
+            self._asked.add(coordinator)
+            after, topic = self._cursors[coordinator][-1], Topic(self._wallet_id, self._question)
+            # The reply repeats the session id, which tells a duplicate page from the next one.
+            turn.send_about(topic, Kind.ACTIVITY_QUERY, coordinator, ActivityQuery(after), session_id=after)
+
+    def skip(self, coordinator: bytes) -> None:
+        """Stop waiting for a coordinator whose release has no such list."""
+        del self._cursors[coordinator]
+        self.too_old.add(coordinator)
+
+    def receive(self, message: Message) -> None:
+        """Keep a page that was asked for, and ignore any other message."""
+        header, page, coordinator = message.header, message.body, message.header.sender
+        cursors = self._cursors.get(coordinator)
+        if not isinstance(page, Activity) or cursors is None:
+            return
+        if (header.request_id, header.session_id) != (self._question, cursors[-1]):
+            return
+        self.entries += page.entries
+        self._asked.discard(coordinator)
+        if not page.more:
+            self.complete.add(coordinator)
+        if page.more and page.entries and len(cursors) < MAX_PAGES:
+            cursors.append(page.entries[-1].request_id)
+        else:
+            del self._cursors[coordinator]
+
+
+def read_activity(
+    entries: Iterable[ActivityEntry], wallet: Wallet, roster: Roster, wall_ms: int
+) -> list[ListedRequest]:
+    """Return each valid request for `wallet` among `entries` once, unless it expired unsigned. Drop the rest."""
+    listed: dict[bytes, ListedRequest] = {}
+    for entry in entries:
+        old = listed.get(entry.request_id)
+        if old is None or (old.transaction is None and entry.final is not None):
+            with suppress(BadMessage, BadRequest):
+                listed[entry.request_id] = _read_entry(entry, wallet, roster)
+        if (request := listed.get(entry.request_id)) is not None:
+            request.votes.add(entry, request.subject, roster, wall_ms)
+    return [item for item in listed.values() if item.transaction is not None or item.expires_at_ms >= wall_ms]
+
+
+def _read_entry(entry: ActivityEntry, wallet: Wallet, roster: Roster) -> ListedRequest:
+    if entry.request is None:
+        raise BadMessage("activity-request", "the entry has no request")
+    message = open_inner(entry.request, Kind.REQUEST)
+    header, body = message.header, message.body
+    assert isinstance(body, Request)
+    is_ours = (header.cluster_id, header.wallet_id) == (roster.cluster_id, wallet.wallet_id)
+    if not is_ours or roster.client(header.sender) is None:
+        raise BadMessage("request-stranger", "the request is not from a client of this cluster and wallet")
+    subject = read_once(wallet, body, header.sender)
+    if not subject.request_id == header.request_id == entry.request_id:
+        raise BadRequest("request-id", "the request id does not match the PSBT, client and note")
+    final = entry.final
+    transaction = None if final is None else subject.finalise(Signed(final.signatures, final.signers))
+    return ListedRequest(subject, header.expires_at_ms, Votes(), transaction)

@@ -1,0 +1,56 @@
+"""Runs a client's exchanges that coordinators of older releases must not be sent: closings and activity queries.
+
+Each starts once a coordinator's `Hello` has shown that it reads these messages.
+"""
+
+from __future__ import annotations
+
+from cluster.devices.activity import ActivitySearch
+from cluster.devices.closing import Closing
+from cluster.devices.greetings import Greetings
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Message
+
+CLOSING_LIFE_MS = 24 * 3_600_000
+"""How long a process retries a closing at an unreachable coordinator."""
+
+SEARCH_LIFE_MS = 10_000
+"""How long a process retries an activity query."""
+
+
+class Exchanges:
+    """A client's unfinished closings and activity queries, each with the monotonic time at which it is given up."""
+
+    def __init__(self, greetings: Greetings) -> None:
+        self._greetings = greetings
+        self._until_ms: dict[Closing | ActivitySearch, int] = {}
+
+    def begin(self, exchange: Closing | ActivitySearch, turn: Turn) -> list[bytes]:
+        """Start an exchange. Return the coordinators that must be greeted first."""
+        life_ms = CLOSING_LIFE_MS if isinstance(exchange, Closing) else SEARCH_LIFE_MS
+        self._until_ms[exchange] = turn.now.monotonic_ms + life_ms
+        return self._send(turn, again=False)
+
+    def repeat(self, turn: Turn) -> list[bytes]:
+        """Resend the unanswered messages. Return the coordinators that must be greeted first."""
+        return self._send(turn, again=True)
+
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Pass a coordinator's greeting or reply to every exchange, and send what can be sent next."""
+        for exchange in self._until_ms:
+            exchange.receive(message)
+        self._send(turn, again=False)
+
+    def _send(self, turn: Turn, *, again: bool) -> list[bytes]:
+        now_ms, silent = turn.now.monotonic_ms, dict[bytes, None]()
+        self._until_ms = {item: ms for item, ms in self._until_ms.items() if item.awaited and ms > now_ms}
+        for exchange in self._until_ms:
+            for coordinator in exchange.awaited:
+                match self._greetings.is_revised(coordinator):
+                    case None:
+                        silent[coordinator] = None
+                    case True:
+                        exchange.send(coordinator, turn, again=again)
+                    case False:
+                        exchange.skip(coordinator)
+        return list(silent)

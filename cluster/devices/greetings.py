@@ -1,0 +1,27 @@
+"""Tracks what each coordinator's `Hello` said about the messages that it can read."""
+
+from __future__ import annotations
+
+from cluster.messages.hello import is_revised
+from cluster.messages.kinds import Header, Kind
+
+
+class Greetings:
+    """The header of each coordinator's latest `Hello`, forgotten when that coordinator restarts."""
+
+    def __init__(self) -> None:
+        self._headers: dict[bytes, Header] = {}
+
+    def heard(self, header: Header) -> bool:
+        """Note the header of a coordinator's verified message. Return True if it restarted and has not greeted."""
+        if header.kind is Kind.HELLO:
+            self._headers[header.sender] = header
+        elif header.sender in self._headers and self._headers[header.sender].boot_id != header.boot_id:
+            del self._headers[header.sender]
+            return True
+        return False
+
+    def is_revised(self, coordinator: bytes) -> bool | None:
+        """Return whether a coordinator reads `CloseRequest` and `ActivityQuery`, or None until it has greeted."""
+        header = self._headers.get(coordinator)
+        return None if header is None else is_revised(header.session_id)

@@ -1,0 +1,59 @@
+"""A node's closing of a request that its client has withdrawn, or that other nodes' refusals have ended.
+
+The coordinator must prove either with signed messages, or one coordinator could close what another would complete.
+"""
+
+from __future__ import annotations
+
+from cluster.machine.turn import Turn
+from cluster.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN, CloseReceipt, CloseRelay
+from cluster.messages.codec import BadMessage, Message, open_inner
+from cluster.messages.kinds import Decision, Kind, SignedMessage, Verdict
+from cluster.node.ticket import State, Ticket
+from cluster.node.tickets import Tickets
+from cluster.node.verdicts import Verdicts
+from cluster.requests.approvals import check_verdict_about
+
+
+def receive_close(message: Message, tickets: Tickets, verdicts: Verdicts, turn: Turn) -> None:
+    """Close the request that a `CloseRelay` names, and send a receipt. Raise BadMessage if its proof is invalid."""
+    relay, coordinator = message.body, message.header.sender
+    assert isinstance(relay, CloseRelay)
+    ticket = tickets.whole.get(message.header.request_id)
+    if ticket is not None and not ticket.closed and ticket.letter.header.sender == relay.client:
+        if relay.close is not None:
+            _check_close(relay.close, ticket)
+            verdicts.close(ticket, WITHDRAWN, turn)
+        # An approval that took back a rejection is meant for the next request, and closing would end it.
+        elif ticket.state is State.OPEN and not ticket.reopened:
+            _check_refusals(relay.refusals, ticket)
+            verdicts.close(ticket, REFUSED_BY_OTHERS, turn)
+        for other in turn.coordinators if ticket.state is State.CLOSED else ():
+            if other != coordinator:  # it may not know of the closing, and would wait for this node
+                verdicts.send_verdict(ticket, other, turn)
+    turn.reply(message, Kind.CLOSE_RECEIPT, CloseReceipt(relay.client))
+
+
+def _check_close(close: SignedMessage, ticket: Ticket) -> None:
+    """Raise BadMessage unless the request's own client signed `close`. Its age is irrelevant: ids are never reused."""
+    header, request = open_inner(close, Kind.CLOSE_REQUEST).header, ticket.letter.header
+    if (header.sender, header.cluster_id, header.request_id) != (
+        request.sender,
+        request.cluster_id,
+        request.request_id,
+    ):
+        raise BadMessage(
+            "close-stranger", "the closing is not from this request's client, or is for another request"
+        )
+
+
+def _check_refusals(refusals: tuple[SignedMessage, ...], ticket: Ticket) -> None:
+    """Raise BadMessage unless `refusals` leave no quorum. Expired ones count, since this node may have been offline."""
+    charter, refusing = ticket.wallet.charter, set()
+    for signed in refusals:
+        message = check_verdict_about(signed, charter, ticket.request_id)
+        assert isinstance(message.body, Verdict)
+        if message.body.decision is Decision.REFUSE:
+            refusing.add(message.header.sender)
+    if ticket.subject.possible_without(charter.participants(refusing)):
+        raise BadMessage("close-unproven", "the refusals leave a quorum that could still sign")
