@@ -12,6 +12,17 @@ _TABLES = """
 CREATE TABLE IF NOT EXISTS event (number INTEGER PRIMARY KEY AUTOINCREMENT, depth INTEGER, facts TEXT) STRICT;
 CREATE INDEX IF NOT EXISTS event_depth ON event (depth, number);
 CREATE TABLE IF NOT EXISTS told (depth INTEGER, txid BLOB, PRIMARY KEY (depth, txid)) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS told_txid ON told (txid);
+CREATE TABLE IF NOT EXISTS told_without (depth INTEGER, txid BLOB, vout INTEGER) STRICT;
+CREATE TRIGGER IF NOT EXISTS late_coin AFTER INSERT ON coin
+    WHEN NEW.branch = 0 AND EXISTS (SELECT 1 FROM tx WHERE txid = NEW.txid)
+    BEGIN INSERT INTO told_without SELECT depth, txid, NEW.vout FROM told WHERE txid = NEW.txid; END;
+"""
+"""`told_without` holds the outputs that a rescan found in a transaction that had been reported already."""
+
+_LATE = """
+SELECT DISTINCT txid, vout, place, sats, height, at_s FROM told_without CROSS JOIN coin USING (txid, vout)
+    CROSS JOIN tx USING (txid) WHERE depth = ? AND height IS NOT NULL ORDER BY height, txid, vout
 """
 
 _NEW = """
@@ -42,10 +53,17 @@ class Events:
             for (txid,) in gone:
                 db.execute("DELETE FROM told WHERE depth = ? AND txid = ?", (self._depth, txid))
                 self._append(db, {"event": "undone", "txid": txid[::-1].hex()})
+            self._gather_late(db)
             for txid, at, at_s, fee in db.execute(_NEW, (self._depth, height - self._depth + 1)).fetchall():
                 db.execute("INSERT INTO told VALUES (?, ?)", (self._depth, txid))
                 for facts in self._events_of(db, txid, fee):
                     self._append(db, {**facts, "txid": txid[::-1].hex(), "height": at, "time": at_s})
+
+    def _gather_late(self, db: Connection) -> None:
+        for txid, vout, index, sats, height, at_s in db.execute(_LATE, (self._depth,)).fetchall():
+            facts = {"event": "received", "index": vout, "address_index": index, "sats": sats}
+            self._append(db, {**facts, "txid": txid[::-1].hex(), "height": height, "time": at_s})
+        db.execute("DELETE FROM told_without WHERE depth = ?", (self._depth,))
 
     def _events_of(self, db: Connection, txid: bytes, fee: int | None) -> Iterator[dict[str, object]]:
         """Yield a transaction's events: one per received output, and one for the amount sent."""

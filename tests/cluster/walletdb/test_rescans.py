@@ -156,6 +156,18 @@ def test_an_interrupted_rescan_changes_nothing_and_resumes(book, chain, cause):
     assert (book.coins(), book.history(), list(events.after(0))) == before
 
 
+def test_a_further_output_of_a_reported_transaction_is_reported_once(book, chain):
+    chain.mine([chain.tx([OutPoint(bytes(32), 0)], [(own(0), 100), (own(30), 200)])])
+    events = Events(book, 1)
+    for used in (0, 31, 31):
+        sync.start_rescan(book, 0)
+        events.gather(read(book, chain, used).height)
+    assert [(facts["event"], facts["sats"]) for _, facts in events.after(0)] == [
+        ("received", 100),
+        ("received", 200),
+    ]
+
+
 def test_a_rescan_that_another_process_starts_is_not_skipped(book, chain):
     chain.hidden = {chain.deposit(0, 100)}
     read(book, chain)
