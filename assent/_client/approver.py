@@ -117,7 +117,7 @@ class OpenRequest:
     @classmethod
     def of(cls, connection: PersonConnection, view: RequestView) -> OpenRequest:
         """Add to a downloaded request what this device knows about it."""
-        approvals = approvals_at_approver(view, connection.person.roster, connection.identity)
+        approvals = approvals_at_approver(connection.person, view)
         return cls(view, tuple(connection.replaced_by(view.subject.spend)), approvals)
 
 

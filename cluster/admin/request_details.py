@@ -12,7 +12,9 @@ from msgspec.structs import replace
 
 from cluster.admin.app_views import payments_of
 from cluster.admin.pending import Approvals, Payment, RequesterSays
+from cluster.judge.judgement import Judgement
 from cluster.messages.kinds import Decision, Verdict
+from cluster.messages.states import StatusState
 from cluster.node.node import Node
 from cluster.node.ticket import Ticket
 from cluster.requests.notes import read_note
@@ -21,6 +23,7 @@ from cluster.roster.roster import Roster
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
 if TYPE_CHECKING:
+    from cluster.devices.person import Person
     from cluster.devices.person_requests import RequestView
 
 __all__ = ["approvals_at_approver", "approvals_at_node", "named_payments", "requester_says"]
@@ -44,64 +47,64 @@ def requester_says(subject: Subject) -> RequesterSays:
     return RequesterSays(" | ".join(filter(None, [note.text, *unplaced])), note.origin, note.more)
 
 
-def approvals_at_node(
-    node: Node, ticket: Ticket, wall_ms: int, peer_verdicts: Mapping[bytes, Verdict] | None = None
-) -> Approvals:
-    """Return who has answered a request, as a node knows it. Only a phone receives `peer_verdicts`."""
-    decisions: dict[bytes, Decision | None] = {}
-    if peer_verdicts is not None:
-        decisions = _decisions(ticket.subject, peer_verdicts)
-    decisions[node.me] = Decision(ticket.judgement.decision)
-    replies: dict[bytes, bool | None] = dict.fromkeys(person.identity for person in node.roster.people)
-    replies |= {reply.identity: reply.yes for reply in node.signing.tickets.words(ticket, wall_ms).people}
-    codes = set(ticket.judgement.codes).union(*(verdict.codes for verdict in (peer_verdicts or {}).values()))
-    return _approvals(ticket.subject, node.roster, decisions, codes, replies)
+def approvals_at_node(node: Node, ticket: Ticket, wall_ms: int) -> Approvals:
+    """Return who has answered a request, as a node knows it. An older coordinator does not show the other nodes."""
+    roster, shown = node.roster, ticket.votes.verdicts(wall_ms)
+    verdicts: dict[str, Verdict | Judgement | None] = {}
+    if shown:
+        verdicts = {entry.name: shown.get(entry.name) for entry in roster.nodes}
+    verdicts[roster.name_of(node.me)] = ticket.judgement
+    # Only the replies that this node counts: a freeze voids approvals that the coordinator still shows.
+    counted = node.signing.tickets.words(ticket, wall_ms).people
+    replies: dict[str, bool | None] = dict.fromkeys(person.name for person in roster.people)
+    replies |= {roster.name_of(reply.identity): reply.yes for reply in counted}
+    return _approvals(ticket.subject, roster, verdicts, replies)
 
 
-def approvals_at_approver(view: RequestView, roster: Roster, me: bytes) -> Approvals:
-    """Return who has answered a request, as the approver with the identity key `me` knows it."""
-    verdicts = {node: seen.verdict for node, seen in view.nodes.items() if seen.verdict is not None}
-    codes = {code for verdict in verdicts.values() for code in verdict.codes}
-    own = view.body or max(view.receipts.values(), key=lambda receipt: receipt.said_at_ms, default=None)
-    replies = {me: None if own is None else own.yes}
-    decisions = _decisions(view.subject, verdicts) if view.nodes else {}
-    return _approvals(view.subject, roster, decisions, codes, replies)
-
-
-def _decisions(subject: Subject, verdicts: Mapping[bytes, Verdict]) -> dict[bytes, Decision | None]:
-    silent = dict.fromkeys(member.identity for member in subject.wallet.charter.members)
-    return silent | {node: Decision(verdict.decision) for node, verdict in verdicts.items()}
+def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
+    """Return who has answered a request, as an approver knows it. An older coordinator shows no other approvers."""
+    roster = person.roster
+    verdicts = {roster.name_of(node): seen.verdict for node, seen in view.nodes.items()}
+    replies: dict[str, bool | None] = {person.name: None}
+    if person.is_shown_replies and view.nodes:
+        replies = dict.fromkeys(entry.name for entry in roster.people)
+    replies |= view.votes.replies()
+    if own := view.body or max(view.receipts.values(), key=lambda receipt: receipt.said_at_ms, default=None):
+        replies[person.name] = own.yes
+    approvals = _approvals(view.subject, roster, verdicts, replies)
+    # The status of a signed request has no verdicts, so the last ones seen are outdated.
+    return replace(approvals, delayed=[], missing=[]) if view.state == StatusState.FINAL else approvals
 
 
 def _approvals(
     subject: Subject,
     roster: Roster,
-    decisions: Mapping[bytes, Decision | None],
-    codes: set[str],
-    replies: Mapping[bytes, bool | None],
+    verdicts: Mapping[str, Verdict | Judgement | None],
+    replies: Mapping[str, bool | None],
 ) -> Approvals:
-    """Sort nodes and approvers by their answers.
+    """Sort nodes and approvers by their answers, which are given by name.
 
-    None in `decisions` or `replies` means no answer yet. Whoever is left out may have answered unseen.
+    None means no answer yet. Whoever is left out may have answered unseen.
     """
     members, route = subject.wallet.charter.members, subject.route
-    nodes = {members[index].identity: index for index in sorted(route.nodes)}
-    refusing = frozenset(index for node, index in nodes.items() if decisions.get(node) is Decision.REFUSE)
+    nodes = {roster.name_of(members[index].identity): index for index in sorted(route.nodes)}
+    decisions = {name: Decision.ASK if item is None else item.decision for name, item in verdicts.items()}
+    refusing = frozenset(index for name, index in nodes.items() if decisions.get(name) is Decision.REFUSE)
     approvals = Approvals([], [], [], [], [], route.approvals, subject.possible_without(refusing))
     groups = {
         Decision.APPROVE: approvals.approved,
         Decision.REFUSE: approvals.refused,
         Decision.WAIT: approvals.delayed,
         Decision.ASK: approvals.missing,
-        None: approvals.missing,
     }
-    for node in nodes:
-        (groups[decisions[node]] if node in decisions else approvals.unknown).append(roster.name_of(node))
+    for name in nodes:
+        (groups[decisions[name]] if name in decisions else approvals.unknown).append(name)
+    asks_people = any({ASK_PEOPLE, ASK_DISTINCT} & set(item.codes) for item in verdicts.values() if item)
     for person in roster.people:
         # Nobody's approval counts for a request from their own client.
-        may_approve, reply = person != roster.person_of(subject.client), replies.get(person.identity)
+        may_approve, reply = person != roster.person_of(subject.client), replies.get(person.name)
         if reply is False or (reply and may_approve):
             (approvals.approved if reply else approvals.refused).append(person.name)
-        elif may_approve and codes & {ASK_PEOPLE, ASK_DISTINCT}:
-            (approvals.missing if person.identity in replies else approvals.unknown).append(person.name)
+        elif may_approve and asks_people:
+            (approvals.missing if person.name in replies else approvals.unknown).append(person.name)
     return approvals

@@ -143,6 +143,16 @@ class Person(Device):
         return self.freezes.freeze(wallet, wanted_ms, turn), self._end(turn)
 
     @property
+    def name(self) -> str:
+        """This approver's name in the roster."""
+        return self.roster.name_of(self._message_signer.public)
+
+    @property
+    def is_shown_replies(self) -> bool:
+        """True if the current coordinator's release shows the other approvers' replies to a request."""
+        return bool(self._greetings.is_revised(self.coordinator))
+
+    @property
     def is_loaded(self) -> bool:
         """True once every listed wallet and every wanted request has been downloaded or rejected as invalid."""
         return self.listed is not None and not self._missing_wallets() and not self._missing_requests()

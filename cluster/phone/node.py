@@ -17,12 +17,13 @@ from cluster.errors import AuthenticationError
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
 from cluster.messages.codec import decode, encode
+from cluster.messages.kinds import Kind
 from cluster.messages.types import Bytes32, SignedMessage
 from cluster.node.node import Node
 from cluster.node.wallet_proposals import Stage
 from cluster.phone.backup import Papers
 from cluster.phone.host import Journal, PhoneHost
-from cluster.phone.others import Others, is_verdict
+from cluster.phone.others import Others, kind_of
 from cluster.phone.running import SIGNATURE_BYTES, Running
 from cluster.phone.vault import AskingJudge, LentVault, locked
 from cluster.records.listed import MemoryLog
@@ -168,9 +169,13 @@ class PhoneNode:
     async def receive(self, message: bytes) -> None:
         """Process a message from the gateway: either one for this node, or a copy of another node's verdict."""
         signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
-        if not is_verdict(msg):
+        kind = kind_of(msg)
+        if kind is Kind.VERDICT:
+            is_news = self._others.receive(SignedMessage(msg, signature))
+        else:
             await self.running.receive(message)
-        elif self._others.receive(SignedMessage(msg, signature)):
+            is_news = kind is Kind.ACTIVITY  # it stores nothing, but changes who is shown to have answered
+        if is_news:
             self._world.tell("step", {})
 
     @property

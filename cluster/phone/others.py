@@ -6,17 +6,17 @@ from cluster.messages.codec import BadMessage, header_of, open_inner
 from cluster.messages.kinds import Decision, Kind, SignedMessage, Verdict
 from cluster.roster.roster import Roster
 
-__all__ = ["Others", "is_verdict"]
+__all__ = ["Others", "kind_of"]
 
 MOST = 4_096
 
 
-def is_verdict(message: bytes) -> bool:
-    """Return True if `message` is another node's verdict on a request, which the phone only displays."""
+def kind_of(message: bytes) -> Kind | None:
+    """Return the kind that an unverified message claims to be, or None if its header is malformed."""
     try:
-        return header_of(message).kind is Kind.VERDICT
+        return header_of(message).kind
     except BadMessage:
-        return False
+        return None
 
 
 class Others:

@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from msgspec import to_builtins
 
 from cluster.admin.app_views import invoices_of
-from cluster.admin.pending import Approvals
 from cluster.admin.request_details import approvals_at_approver, named_payments, requester_says
 from cluster.admin.request_fields import text_of
 from cluster.admin.wallet_facts import wallet_facts
@@ -82,13 +81,10 @@ class PhonePerson:
 
     def _shown(self) -> object:
         views = [
-            (key, view.state, view.acknowledged_nodes(), self._approvals(view))
+            (key, view.state, view.acknowledged_nodes(), approvals_at_approver(self.person, view))
             for key, view in self.person.views.items()
         ]
         return views, len(self.person.wallets), len(self.person.unread)
-
-    def _approvals(self, view: RequestView) -> Approvals:
-        return approvals_at_approver(view, self.roster, self.identity.public)
 
     def _others(self, view: RequestView) -> dict[str, str]:
         verdicts = {node: reply.verdict for node, reply in view.nodes.items() if reply.verdict is not None}
@@ -203,7 +199,7 @@ class PhonePerson:
             "client": self.roster.name_of(subject.client),
             "note": subject.note,
             "requester_says": to_builtins(requester_says(subject)),
-            "approvals": to_builtins(self._approvals(view)),
+            "approvals": to_builtins(approvals_at_approver(self.person, view)),
             "sent_sats": spend.sent_sats,
             "fee_sats": spend.fee_sats,
             "change_sats": spend.change_sats,

@@ -215,7 +215,6 @@ class PersonConnection(_Connection):
         During an emergency sweep, `gatherer` is the sweep's temporary coordinator, and only it is contacted.
         """
         self._party, self.datadir = party, party.datadir
-        self.identity = party.part.identity
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
         try:
             self.person = Person(

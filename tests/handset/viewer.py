@@ -35,7 +35,12 @@ class Viewer:
         self.phone.sees("Nothing waits for you")
 
     def asks(
-        self, label: str = "rent", amount_sats: int = 600_000, psbt: bytes = b"", **how: object
+        self,
+        label: str = "rent",
+        amount_sats: int = 600_000,
+        psbt: bytes = b"",
+        note: str = "",
+        **how: object,
     ) -> SigningView:
         """Make home's client request a payment, and notify the phone."""
         views: list[SigningView] = []
@@ -44,7 +49,7 @@ class Viewer:
             made = psbt or payment(
                 self.wallet, script=STRANGER, label=label, amount_sats=amount_sats, coins=8
             )
-            views.append(self.world.request(self.wallet, made, f"{label} for January", **how))
+            views.append(self.world.request(self.wallet, made, note or f"{label} for January", **how))
             self.world.run(ms=1_500)
 
         self.worker.goes_on(ask)

@@ -1,6 +1,7 @@
 // The outcome of a request, with a text for each state.
-import { address, button, card, el, facts, notice } from "../dom.mjs";
+import { button, card, el, facts, notice } from "../dom.mjs";
 import { asker, btc, length, names, reason, sats, short } from "../words.mjs";
+import { afterRejection, answers, approvalsOf, payee } from "./answers.mjs";
 import { carry } from "./carry.mjs";
 
 // An approver's phone holds no share, so it shows which nodes have received the reply.
@@ -22,9 +23,9 @@ function words(one) {
       if (one.decision === "ask") return ["wait", "It is not fully signed yet", "This device has signed. If another one dropped out, it must sign once more."];
       return ["good", "You approved it", "This device has signed. Nothing is paid until the others have signed too, and it is sent."];
     case "refused":
-      return ["bad", "It was refused", "This device does not sign it. To make this payment, request it again."];
+      return ["bad", "It was refused", "This device does not sign it."];
     case "closed":
-      return ["wait", "It has ended", "It expired, or was given up. This phone heard of no signature; look at the history before you pay again."];
+      return ["wait", "It has ended", "It expired, was withdrawn, or was refused by too many others. This phone heard of no signature; look at the history before you pay again."];
     default:
   }
   switch (one.decision) {
@@ -39,14 +40,6 @@ function words(one) {
   }
 }
 
-const SAID = { approve: "approves", ask: "needs an approval", wait: "waits for a delay", refuse: "refuses" };
-
-// A row with the other devices' signed verdicts.
-export async function others(app, id) {
-  const said = Object.entries((await app.ask({ do: "others", id })).others);
-  return ["The others", said.length ? said.map(([name, decision]) => el("div", {}, `${name} ${SAID[decision]}`)) : "have not answered yet"];
-}
-
 // The last details shown for each request, because a node keeps few once a request has ended.
 export const seen = new Map();
 
@@ -56,15 +49,18 @@ export async function outcome(app, { id }) {
   if (!found) return { title: "This request is gone", lead: "This device knows nothing of it any more.", acts: [button("Done", app.home)] };
   const [kind, title, lead] = words(one);
   const canStop = one.state === "open" && one.decision !== "refuse" && one.said !== false;
+  const approvals = await approvalsOf(app, found);
+  const isRejected = one.state === "refused" || (one.state === "open" && one.said === false);
   const isAsked = (await app.ask({ do: "pending" })).pending.some((known) => known.id === id);
   return {
     title,
     body: [
       notice(kind, lead),
-      card(one.payments?.length === 1 && address(one.payments[0].to), facts([
+      isRejected && afterRejection(approvals),
+      card(one.payments?.length === 1 && payee(one.payments[0]), facts([
         ["Amount", one.sent_sats !== undefined && [sats(one.sent_sats), el("span", { class: "soft" }, btc(one.sent_sats))]],
         ["Asked by", asker(one.client)],
-        canStop ? await others(app, id) : [],
+        ...(["final", "closed"].includes(one.state) ? [] : answers(approvals)),
         ["Match words", one.match_words],
         ["Time left", canStop && length(one.expires_at_ms - Date.now())],
         ["Request", el("code", {}, short(id))],

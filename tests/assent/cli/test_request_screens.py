@@ -17,6 +17,9 @@ from assent.cli.request_rows import after_rejection
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.pending import Approvals
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
+from cluster.coordinator.presence import Presence
+from cluster.devices.greetings import Greetings
+from cluster.node.owner_commands import Answer
 from cluster.requests.notes import write_note
 from cluster.requests.subject import request_number
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
@@ -61,13 +64,16 @@ def two_payees(wallet, seed):
     return psbt, {output.script_pubkey: output for output in read_spend(psbt, wallet.public).outputs}
 
 
-def ask(home, note="March", name="Ben", *, raw=None):
-    """Request a payment in which only OTHER has a name. Return the request's id and OTHER's address."""
+def ask(home, note="March", name="Ben", *, raw=None, yes=True):
+    """Request a payment in which only OTHER has a name, and answer it on node1. Return its id and OTHER's address."""
     psbt, outputs = two_payees(home.wallet, len(home.world.seats["client"].disk))
     text = raw or write_note(note, {outputs[OTHER].index: name}, "phone")
     view = home.world.request(home.wallet, psbt, text)
     home.world.run(ms=2_000)
-    return view.subject.request_id.hex(), outputs[OTHER].address
+    request_id = view.subject.request_id
+    home.world.answer("node1", Answer(request_id, yes, request_number(request_id)))
+    home.world.run(ms=1_000)
+    return request_id.hex(), outputs[OTHER].address
 
 
 def at_node(home, capsys, *words):
@@ -88,9 +94,9 @@ def test_each_command_puts_the_name_below_its_address(home, capsys, command):
     assert shown.count("payee “") == 1
     assert "the requester says: note “March” (unverified)\n" in shown
     assert "the requester says: entered on “phone” (unverified)\n" in shown
-    assert "not known on this device: node1, node2" in shown
+    assert "approved by: node1 (it takes 2 nodes)" in shown
     if command != "refuse":
-        assert "status: waiting for approval" in shown and "no approval yet from: node0" in shown
+        assert "status: waiting for approval" in shown and "no approval yet from: node0, node2" in shown
         assert "`assent payments` show on client" in shown and number not in shown
 
 
@@ -101,7 +107,7 @@ def test_json_keeps_the_whole_note_and_gains_its_parts(home, capsys):
     for facts in (pending, at_node(home, capsys, "explain", request, "--json")):
         assert {"to": address, "amount_sats": 20_000, "unverified_name": "Ben"} in facts["payments"]
         assert facts["requester_says"] == {"note": "March", "origin": "phone", "more_names": 0}
-        assert facts["approvals"]["missing"] == ["node0"]
+        assert facts["approvals"]["missing"] == ["node0", "node2"]
     assert at_node(home, capsys, "refuse", request, "--json")["approvals"]["refused"] == ["node0"]
 
 
@@ -120,6 +126,12 @@ def test_a_free_note_that_reads_as_a_name_is_still_shown(home, capsys):
 def test_a_rejection_says_that_others_can_still_sign(home, capsys):
     request, _ = ask(home)
     assert "others can still sign this payment without you" in at_node(home, capsys, "refuse", request)
+
+
+def test_a_rejection_that_leaves_no_quorum_says_so(home, capsys):
+    request, _ = ask(home, yes=False)
+    shown = at_node(home, capsys, "refuse", request)
+    assert "refused by: node0, node1" in shown and "too few nodes are left" in shown
 
 
 def test_an_older_node_shows_the_note_as_text(home, capsys, monkeypatch):
@@ -142,20 +154,39 @@ def seen_by_node(company):
 
 
 def seen_by(company, name):
-    person = company.world.person(name)
-    return approvals_at_approver(
-        person.views[company.request_id], company.world.roster, company.world.seats[name].identity.public
-    )
+    world, person = company.world, company.world.person(name)
+    world.perform(name, person.look(None, world.now, world.entropy()))
+    world.run(ms=1_000)
+    return approvals_at_approver(person, person.views[company.request_id])
 
 
-def test_a_node_names_the_approvers_that_have_answered_and_not_the_requester():
+def test_nodes_and_approvers_see_who_has_answered_and_not_the_requester():
     company = Company(client_of="tom")
     company.says("ann")
     company.says("tom")
     company.says("eve", yes=False)
-    assert seen_by_node(company) == Approvals(
-        ["ann"], ["eve"], [], ["node0", "bob"], ["node1", "node2"], 2, True
-    )
+    expected = Approvals(["ann"], ["eve"], [], ["node0", "node1", "node2", "bob"], [], 2, True)
+    assert seen_by(company, "bob") == seen_by_node(company) == expected
+
+
+def test_nobody_is_missing_from_a_signed_request():
+    company = Company()
+    company.says("ann")
+    company.says("bob")
+    assert company.signed()
+    approvals = seen_by(company, "bob")
+    assert {"ann", "bob"} <= set(approvals.approved) and not approvals.missing
+
+
+def test_what_an_older_coordinator_does_not_show_is_unknown_and_not_missing(monkeypatch):
+    monkeypatch.setattr(Presence, "is_revised", lambda *_: False)
+    monkeypatch.setattr(Greetings, "is_revised", lambda *_: False)
+    company = Company()
+    company.says("ann")
+    at_node, at_bob = seen_by_node(company), seen_by(company, "bob")
+    assert (at_node.approved, at_node.unknown) == (["ann"], ["node1", "node2"])
+    assert (at_bob.missing, at_bob.unknown) == (["node0", "node1", "node2", "bob"], ["ann", "eve", "tom"])
+    assert seen_by(company, "ann").approved == ["ann"]
 
 
 @pytest.mark.parametrize(("name", "ends_it"), [("bob", True), ("eve", False)])
