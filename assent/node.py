@@ -280,12 +280,17 @@ class Node(Process):
 
     # Unlocked terminals. `cluster.process.lending.LentKeys` makes the calls that use a token to sign as the client.
 
-    def unlock(self, token: bytes, life_ms: int, signer: Signer) -> replies.Unlocked:
-        """Make the node accept a random `token` in place of the passphrase for `life_ms`, at most one hour."""
+    def unlock(
+        self, token: bytes, life_ms: int, signer: Signer, *, shell: str | None = None
+    ) -> replies.Unlocked:
+        """Make the node accept a random `token` in place of the passphrase for `life_ms`, at most one hour.
+
+        If `shell` comes from `cluster.process.shells.current_shell`, the token also ends when that shell exits.
+        """
         from cluster.admin.sessions import token_digest
 
         challenge = self._call(requests.GetSessionChallenge())
-        return self._call_with_proof(requests.Unlock(token_digest(token), life_ms), challenge, signer)
+        return self._call_with_proof(requests.Unlock(token_digest(token), life_ms, shell), challenge, signer)
 
     def lock(self) -> None:
         """Invalidate the tokens of all unlocked terminals."""

@@ -11,6 +11,7 @@ from assent.node import Node, Signer
 from cluster.admin.sessions import LONGEST_MS
 from cluster.errors import UsageError
 from cluster.process.lending import TOKEN_BYTES, store_token, token_file
+from cluster.process.shells import current_shell
 
 __all__ = ["UnlockedTerminal", "lock_terminals", "unlock_terminal"]
 
@@ -28,7 +29,8 @@ class UnlockedTerminal(Struct, frozen=True):
 def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Signer]) -> UnlockedTerminal:
     """Let commands in the current terminal skip the passphrase for `duration_s` seconds.
 
-    They use a random token instead, which is registered with the node and saved in a file for this terminal.
+    They use a random token instead, which is registered with the node and saved in a file for this terminal's
+    shell.
     `owner_signer` may prompt for the passphrase, so it is called only if the arguments are valid.
 
     Raises UsageError if stdin is not a terminal, or if the duration is over one hour.
@@ -41,7 +43,7 @@ def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Sign
     if duration_s * 1000 > LONGEST_MS:
         raise UsageError("--for must be at most one hour", code="duration-too-long")
     token = os.urandom(TOKEN_BYTES)
-    node.unlock(token, duration_s * 1000, owner_signer())
+    node.unlock(token, duration_s * 1000, owner_signer(), shell=current_shell())
     store_token(path, token)
     return UnlockedTerminal(duration_s, can_pay=node.datadir.beside("client").config_file.exists())
 

@@ -16,6 +16,11 @@ from cluster.storage.datadir import DataDir
 
 __all__ = ["as_client", "client_datadir"]
 
+_OLDER_NODE = (
+    "this terminal is unlocked, but the running node is older than this command, so the passphrase is needed; "
+    "restart the node with `assent stop` and `assent run`"
+)
+
 
 def client_datadir(call: Call) -> DataDir:
     """Return the data directory of this device's client.
@@ -46,7 +51,11 @@ def as_client(
         keys: ConnectionKeys | None = None
         if call.passphrase.asks:
             party.leave()
-            keys = lent_keys(party.datadir, party.part.identity) if pays else None
+            keys = (
+                lent_keys(party.datadir, party.part.identity, lambda: call.output.talk(_OLDER_NODE))
+                if pays
+                else None
+            )
         keys = keys or party.keys(call.unlock(party.datadir))
         party.enter()
         yield ClientSession(call.output.report, party, keys, wallets_of_client(party))

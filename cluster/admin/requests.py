@@ -347,11 +347,15 @@ class GetSessionChallenge(Request[replies.Challenge], frozen=True, tag="session-
 
 
 class Unlock(Request[replies.Unlocked], frozen=True, tag="unlock"):
-    """Let a terminal use a token instead of the passphrase for `life_ms`. `digest` is the token's hash."""
+    """Let a terminal use a token instead of the passphrase for `life_ms`. `digest` is the token's hash.
+
+    `shell` identifies the terminal's shell, whose exit ends the token too.
+    """
 
     needs_proof = True
     digest: Hex
     life_ms: Millis
+    shell: OptionalText = None
 
 
 class Lock(Request[replies.Locked], frozen=True, tag="lock"):

@@ -1,7 +1,8 @@
 """Tracks the terminals in which `assent unlock` was run, which may then act for a while without the passphrase.
 
 The owner enters the passphrase once to register a fresh token. The terminal stores the token, and the node keeps the
-token's hash in memory until it expires. Neither stores the passphrase or the seed. With the token, a terminal can
+token's hash in memory until it expires or the terminal's shell
+exits. Neither stores the passphrase or the seed. With the token, a terminal can
 request payments as the device's client (the policies still apply), and can approve payments whose policy tier says
 `unlocked: true`.
 """
@@ -9,6 +10,7 @@ request payments as the device's client (the policies still apply), and can appr
 from __future__ import annotations
 
 import hmac
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from msgspec import Struct
@@ -21,29 +23,25 @@ from cluster.errors import AuthenticationError, UsageError
 from cluster.machine.step import Now
 from cluster.messages.codec import SIGNATURE_DOMAIN, BadMessage, Identity, header_of
 from cluster.messages.kinds import Kind
+from cluster.messages.offline import ROUND_TRIP_MS
 from curve import tagged_hash
 
 __all__ = ["LONGEST_MS", "SESSION_VERBS", "SIGNABLE_KINDS", "Sessions", "passphrase_required", "token_digest"]
 
-SIGNABLE_KINDS = frozenset(
-    {
-        Kind.HELLO,
-        Kind.REQUEST,
-        Kind.COSIGNED,
-        Kind.STATUS_QUERY,
-        Kind.TRIAL,
-        Kind.INSTRUCTION,
-        Kind.CLOSE_REQUEST,
-        Kind.ACTIVITY_QUERY,
-    }
-)
+SIGNABLE_KINDS = frozenset({
+    Kind.HELLO, Kind.REQUEST, Kind.COSIGNED, Kind.INSTRUCTION, Kind.CLOSE_REQUEST, Kind.BUNDLE_ASK,
+    Kind.STATUS_QUERY, Kind.TRIAL, Kind.ACTIVITY_QUERY, Kind.SWAPS_ASK,
+})  # fmt: skip
 """The message kinds that the node signs for a token's holder. Wallet proposals and payment intents are excluded."""
 
 LONGEST_MS = 60 * 60 * 1000
 
 MAX_MESSAGE_LIFE_MS = 24 * 60 * 60 * 1000
-"""The longest validity of a message signed for a token, equal to a request's default lifetime. Without this limit, a
-thief of a token could get messages signed that still request payments long after the terminal was locked."""
+"""The longest validity of a message signed for a token. Without a limit, a thief of a token could get messages signed
+that still request payments long after the terminal was locked."""
+
+MAX_REQUEST_LIFE_MS = ROUND_TRIP_MS + 60_000
+"""The longest validity of a request signed for a token: a week for an air-gapped signer, and a minute for rounding."""
 
 MAX_CLOCK_DRIFT_MS = 5_000
 """If the wall and monotonic clocks drift further apart, tokens expire: the machine slept or its clock was set."""
@@ -55,6 +53,7 @@ SESSION_VERBS = by_verb(GetSessionChallenge, Unlock, Lock, GetClientSecret, Sign
 class _Lifetime:
     life_ms: int
     start: Now
+    shell: str
 
     def has_expired(self, now: Now) -> bool:
         elapsed_ms = now.monotonic_ms - self.start.monotonic_ms
@@ -68,12 +67,13 @@ class Sessions:
     all.
 
     `owner` is the node's identity key. If this device also runs a client, `client` and `transport_secret` are
-    that client's keys.
+    that client's keys. `is_running` tells whether the shell that an `Unlock` named still runs.
     """
 
     owner: bytes
     client: Identity | None = None
     transport_secret: bytes = field(default=b"", repr=False)
+    is_running: Callable[[str], bool] = lambda _: False
     _lifetimes: dict[bytes, _Lifetime] = field(default_factory=dict)
     _challenges: Challenges = field(init=False)
 
@@ -104,7 +104,11 @@ class Sessions:
     def check_token(self, token: bytes, now: Now) -> None:
         """Raise AuthenticationError unless the token is registered and has not expired."""
         digest = token_digest(token)
-        self._lifetimes = {key: life for key, life in self._lifetimes.items() if not life.has_expired(now)}
+        self._lifetimes = {
+            key: life
+            for key, life in self._lifetimes.items()
+            if not life.has_expired(now) and (not life.shell or self.is_running(life.shell))
+        }
         if not any(hmac.compare_digest(known, digest) for known in self._lifetimes):
             raise AuthenticationError(
                 "this terminal is locked; give the passphrase, or run `assent unlock`", code="terminal-locked"
@@ -113,7 +117,9 @@ class Sessions:
     def _unlock(self, request: Unlock, now: Now) -> replies.Unlocked:
         if not 0 < request.life_ms <= LONGEST_MS:
             raise UsageError("life_ms must be positive and at most one hour", code="invalid-field")
-        self._lifetimes[request.digest] = _Lifetime(request.life_ms, now)
+        # A node in a container cannot see the shell. Then only the name of the token's file binds it to that shell.
+        shell = request.shell if request.shell and self.is_running(request.shell) else ""
+        self._lifetimes[request.digest] = _Lifetime(request.life_ms, now, shell)
         return replies.Unlocked(request.life_ms)
 
     def _client_for(self, token: bytes, now: Now) -> Identity:
@@ -129,11 +135,12 @@ def _check_signable(message: bytes, now: Now, client: bytes) -> None:
         header = header_of(message.removeprefix(SIGNATURE_DOMAIN))
     except BadMessage:
         raise passphrase_required() from None
+    life_ms = MAX_REQUEST_LIFE_MS if header.kind is Kind.REQUEST else MAX_MESSAGE_LIFE_MS
     if (
         not message.startswith(SIGNATURE_DOMAIN)
         or header.sender != client
         or header.kind not in SIGNABLE_KINDS
-        or header.expires_at_ms > now.wall_ms + MAX_MESSAGE_LIFE_MS
+        or header.expires_at_ms > now.wall_ms + life_ms
     ):
         raise passphrase_required()
 

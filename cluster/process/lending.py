@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from cluster.admin.requests import GetClientSecret, R, Request, SignAsClient
-from cluster.admin.sessions import SESSION_VERBS, Sessions, token_digest
+from cluster.admin.sessions import LONGEST_MS, SESSION_VERBS, Sessions, token_digest
 from cluster.errors import AuthenticationError, StateError
 from cluster.keys.seed import Keys, TransportKey
 from cluster.messages.codec import Identity
+from cluster.messages.kinds import NO_ID
 from cluster.process.control_socket import Reply, control_call
 from cluster.process.driver import system_clock
 from cluster.process.party import Party
+from cluster.process.shells import current_shell, is_shell_running
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
 
@@ -30,8 +34,8 @@ def terminals(party: Party, keys: Keys) -> Sessions:
     """
     client = keys.beside("client")
     if party.need_roster().client(client.identity().public) is None:
-        return Sessions(party.part.identity)
-    return Sessions(party.part.identity, client.identity(), client.transport().secret)
+        return Sessions(party.part.identity, is_running=is_shell_running)
+    return Sessions(party.part.identity, client.identity(), client.transport().secret, is_shell_running)
 
 
 def lending(sessions: Sessions) -> dict[str, Callable[[Mapping[str, object]], Reply]]:
@@ -56,7 +60,7 @@ class LentKeys:
         return self
 
     def sign(self, message: bytes) -> bytes:
-        """Have the node sign a payment request or status query. Raise AuthenticationError for other messages."""
+        """Have the node sign a payment request, instruction or query. Raise AuthenticationError for other messages."""
         return bytes.fromhex(self._call(SignAsClient(message, self._token)).signature)
 
     def transport(self) -> TransportKey:
@@ -68,24 +72,30 @@ class LentKeys:
 
 
 def token_file(node: DataDir) -> Path | None:
-    """Return the path of this terminal's `assent unlock` token, or None if stdin is not a terminal.
+    """Return the path of this terminal's `assent unlock` token, or None if stdin is not a terminal with a live shell.
 
-    The file is in XDG_RUNTIME_DIR, which is normally in memory, or else in the node's data directory.
+    The name depends on the shell too, because the next terminal reuses a closed one's device name. The file is in
+    XDG_RUNTIME_DIR, which is normally in memory, or else in the node's data directory.
     """
     try:
         terminal = os.ttyname(sys.stdin.fileno())
     except (OSError, ValueError):
         return None
+    shell = current_shell()
+    if not shell:
+        return None
     runtime = Path(os.environ.get("XDG_RUNTIME_DIR", ""))
     folder = runtime if runtime.is_absolute() and runtime.is_dir() else node.path
-    return (
-        folder
-        / f"assent-{node.network}-{token_digest(str(node.path).encode() + terminal.encode()).hex()[:16]}"
-    )
+    name = token_digest(os.fsencode("\0".join((str(node.path), terminal, shell)))).hex()[:16]
+    return folder / f"assent-{node.network}-{name}"
 
 
 def store_token(path: Path, token: bytes) -> None:
-    """Store an `assent unlock` token for this terminal's later commands."""
+    """Store an `assent unlock` token for this terminal's later commands, and delete the expired ones beside it."""
+    for old in path.parent.glob(path.name[:-16] + "[0-9a-f]" * 16):
+        with suppress(OSError):
+            if time.time() - old.stat().st_mtime > LONGEST_MS / 1000:
+                old.unlink()
     write_private(path, token)
 
 
@@ -95,8 +105,16 @@ def stored_token(node: DataDir) -> bytes:
     return read_private(path) if path is not None and path.exists() else b""
 
 
-def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
-    """Return an object that signs through the running node, or None if this terminal has not been unlocked."""
+def lent_keys(
+    client: DataDir, public: bytes, on_older_node: Callable[[], None] = lambda: None
+) -> LentKeys | None:
+    """Return an object that signs through the running node, or None if this terminal has not been unlocked.
+
+    A node that still runs release 3 or older cannot sign all that a command needs. Then `on_older_node` is called
+    and None is returned, so that the command asks for the passphrase before it starts.
+    """
+    from cluster.requests.instructions import sign_instruction  # imported late: a node never needs it
+
     node = DataDir(client.root.parent, client.network)
     if client.root.name != "client" or not node.config_file.exists():
         return None
@@ -105,8 +123,20 @@ def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
         return None
     keys = LentKeys(node, read_private(path), public)
     try:
-        keys.transport()
+        sign_instruction(keys, NO_ID, NO_ID, NO_ID)  # authorises nothing, since no cluster has this id
     except (AuthenticationError, StateError):
-        path.unlink(missing_ok=True)
+        if _lends_transport_key(keys):
+            on_older_node()
+        else:
+            path.unlink(missing_ok=True)
         return None
     return keys
+
+
+def _lends_transport_key(keys: LentKeys) -> bool:
+    """Return True if the node accepts the token. Older nodes' errors have no code that would tell."""
+    try:
+        keys.transport()
+    except (AuthenticationError, StateError):
+        return False
+    return True

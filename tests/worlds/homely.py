@@ -23,6 +23,7 @@ from cluster.node.vault import Vault
 from cluster.process.control_socket import ControlServer
 from cluster.process.party import opened, unseal_seed
 from cluster.process.serving_node import _evidence_of_node
+from cluster.process.shells import is_shell_running
 from cluster.records.journal import RosterRecord, WalletRecord, note, read
 from cluster.records.log import Record
 from cluster.roster.public_part import entry_of
@@ -92,7 +93,9 @@ class Home:
         inner = self.world.watch.judges["node0"].inner
         exact, disk = encode(self.world.roster), self.world.seats["node0"].disk
         client = self.world.keys["client"]
-        sessions = Sessions(self.world.node("node0").me, client.identity(), client.transport().secret)
+        sessions = Sessions(
+            self.world.node("node0").me, client.identity(), client.transport().secret, is_shell_running
+        )
         handler = NodeHandler(self.world.node("node0"), exact, inner, lambda: disk, sessions)
 
         def handle(request: Mapping[str, object]) -> Mapping[str, object]:

@@ -16,13 +16,13 @@ __all__ = ["open_relay"]
 
 @contextmanager
 def open_relay(call: Call) -> Iterator[Relay]:
-    """Yield a connection to the coordinators through this device's node or client. A client needs its passphrase."""
+    """Yield a connection to the coordinators through this device's node or client. A client must be unlocked."""
     datadir = call.locate()
     role = read_config(datadir).role
     if role == "node":
         yield Relay.through_node(datadir)
     elif role == "client":
-        with as_client(call) as client:
+        with as_client(call, pays=True) as client:
             yield Relay.through_client(client)
     else:
         raise ConfigError(

@@ -23,7 +23,7 @@ def at(minutes: float, apart_ms: int = 0) -> Now:
     return Now(int(minutes * MINUTE) + apart_ms, int(minutes * MINUTE))
 
 
-def unlock(node: Sessions, *, life_ms: int = 15 * MINUTE, owner: IdentityKey = OWNER) -> bytes:
+def unlock(node: Sessions, *, life_ms: int = 15 * MINUTE, owner: IdentityKey = OWNER, **more: str) -> bytes:
     token = os.urandom(32)
     challenge = node.handle({"do": "session-challenge"}, at(0), os.urandom(32)).challenge
     request = {
@@ -31,6 +31,7 @@ def unlock(node: Sessions, *, life_ms: int = 15 * MINUTE, owner: IdentityKey = O
         "digest": token_digest(token).hex(),
         "life_ms": life_ms,
         "challenge": challenge,
+        **more,
     }
     node.handle(proof_of(request, owner.sign), at(0), b"")
     return token
@@ -95,11 +96,23 @@ def test_nothing_else_is_signed(node):
         says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST, OWNER.public), at(1))
 
 
-def test_no_message_counts_long_after_the_terminal_is_locked(node):
-    token, day = unlock(node), 24 * 60 * MINUTE
-    assert says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST, expires_at_ms=day + MINUTE), at(1))
+@pytest.mark.parametrize(("kind", "minutes"), [(Kind.REQUEST, 7 * 24 * 60 + 1), (Kind.COSIGNED, 24 * 60)])
+def test_no_message_counts_long_after_the_terminal_is_locked(node, kind, minutes):
+    token, latest_ms = unlock(node), (1 + minutes) * MINUTE
+    assert says(node, token, SIGNATURE_DOMAIN + message(kind, expires_at_ms=latest_ms), at(1))
     with pytest.raises(AuthenticationError, check=lambda error: error.code == "passphrase-required"):
-        says(node, token, SIGNATURE_DOMAIN + message(Kind.REQUEST, expires_at_ms=day + MINUTE + 1), at(1))
+        says(node, token, SIGNATURE_DOMAIN + message(kind, expires_at_ms=latest_ms + 1), at(1))
+
+
+def test_a_token_ends_with_its_shell_if_the_node_can_see_that_shell():
+    running = {"7:100"}
+    node = Sessions(OWNER.public, CLIENT, b"line", running.__contains__)
+    seen, unseen = unlock(node, shell="7:100"), unlock(node, shell="8:200")
+    node.check_token(seen, at(1))
+    running.clear()
+    node.check_token(unseen, at(1))
+    with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
+        node.check_token(seen, at(1))
 
 
 def test_only_the_owner_unlocks_and_for_an_hour_at_most(node):

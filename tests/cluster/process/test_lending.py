@@ -1,0 +1,76 @@
+"""A terminal's token is tied to its shell, and is not used at a node that is too old for it."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from worlds.homely import Home
+from worlds.policed import FRIENDS
+
+from assent.node import Node
+from cluster.admin import sessions
+from cluster.messages.kinds import Kind
+from cluster.process import lending, shells
+from cluster.process.shells import is_shell_running
+from cluster.storage.datadir import DataDir
+
+PRINTS_ITS_SHELL = (
+    "from cluster.process.shells import current_shell; print(current_shell(), flush=True); input()"
+)
+
+
+def test_a_shell_runs_until_it_exits_and_its_session_id_alone_is_not_enough() -> None:
+    command = [sys.executable, "-c", PRINTS_ITS_SHELL]
+    with subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True
+    ) as leader:
+        shell = leader.stdout.readline().strip()
+        session, _, started = shell.partition(":")
+        assert (int(session), is_shell_running(shell)) == (leader.pid, True)
+        assert not is_shell_running(f"{session}:{started}1")
+        leader.stdin.write("\n")
+        leader.stdin.close()
+        os.waitid(os.P_PID, leader.pid, os.WEXITED | os.WNOWAIT)
+        assert not is_shell_running(shell)
+    assert not any(map(is_shell_running, (shell, "", "0:1", "-1:1", "²:1", "9" * 30)))
+
+
+@pytest.mark.skipif(not Path("/bin/ps").exists(), reason="this system has no ps")
+def test_systems_without_proc_get_a_stable_start_time() -> None:
+    assert shells._start_from_ps(os.getpid()) == shells._start_from_ps(os.getpid()) != ""
+
+
+def test_storing_a_token_deletes_only_expired_tokens(tmp_path: Path) -> None:
+    old, recent, new = (tmp_path / f"assent-regtest-{digit * 16}" for digit in "123")
+    other = tmp_path / "assent-regtest-notes"
+    for path in (old, recent, other):
+        path.touch()
+    for path in (old, other):
+        os.utime(path, (0, 0))
+    lending.store_token(new, b"token")
+    assert set(tmp_path.iterdir()) == {recent, new, other}
+
+
+def test_an_older_node_means_the_passphrase_but_keeps_the_token(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    home, token, older = Home.make(tmp_path, FRIENDS), tmp_path / "token", []
+    monkeypatch.setattr(lending, "token_file", lambda _: token)
+    client, keys = DataDir(home.datadir.root / "client", "regtest"), home.world.keys
+
+    def lent() -> lending.LentKeys | None:
+        return lending.lent_keys(client, keys["client"].identity().public, lambda: older.append(True))
+
+    with home.running():
+        Node(home.datadir).unlock(b"t" * 32, 60_000, keys["node0"].identity().sign)
+        lending.store_token(token, b"t" * 32)
+        assert lent() is not None
+        monkeypatch.setattr(sessions, "SIGNABLE_KINDS", {Kind.HELLO, Kind.REQUEST})
+        assert (lent(), older, token.exists()) == (None, [True], True)
+        Node(home.datadir).lock()
+        assert (lent(), older, token.exists()) == (None, [True], False)
