@@ -1,6 +1,7 @@
 """The errors that workflows raise. Each has a stable `code` and the `exit_code` of the command line."""
 
 from cluster.errors import (
+    AlreadyPaid,
     AuthenticationError,
     ChainError,
     ClusterError,
@@ -32,4 +33,5 @@ __all__ = [
     "Misbehaviour",
     "ChainError",
     "NonceError",
+    "AlreadyPaid",
 ]

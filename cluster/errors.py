@@ -21,6 +21,7 @@ __all__ = [
     "Misbehaviour",
     "ChainError",
     "NonceError",
+    "AlreadyPaid",
     "error_of",
     "one_line",
 ]
@@ -37,6 +38,8 @@ class ClusterError(Exception):
     Args:
         text: the message.
         code: the specific cause, such as `insufficient-funds`. The default is the code of the class.
+
+    `facts` holds further fields for a JSON reply, such as the payment that the error is about.
     """
 
     exit_code = 1
@@ -44,6 +47,7 @@ class ClusterError(Exception):
 
     def __init__(self, text: str, *, code: str = "") -> None:
         super().__init__(one_line(text))
+        self.facts: dict[str, object] = {}
         if code:
             self.code = code
 
@@ -137,6 +141,13 @@ class NonceError(ClusterError):
     code = "nonce"
 
 
+class AlreadyPaid(ClusterError):
+    """The payment was made earlier, so this command neither paid nor cancelled anything."""
+
+    exit_code = 11
+    code = "already-paid"
+
+
 _KINDS: tuple[type[ClusterError], ...] = (
     ClusterError,
     UsageError,
@@ -152,6 +163,7 @@ _KINDS: tuple[type[ClusterError], ...] = (
     Misbehaviour,
     ChainError,
     NonceError,
+    AlreadyPaid,
 )
 _BY_NAME = {kind.__name__: kind for kind in _KINDS}
 

@@ -50,6 +50,8 @@ class Terms:
     leaf: Leaf | None = None
     locktime: int = 0
     """The nLockTime of a normal spend. A recovery leaf sets its own."""
+    extra_sats: int = 0
+    """An addition to the fee, which pays for unconfirmed ancestors that have a lower fee rate."""
 
     @property
     def witness_bytes(self) -> int:
@@ -66,7 +68,7 @@ class Terms:
 
     def fee(self, inputs: int, scripts: Sequence[bytes]) -> int:
         """Return the fee in sats for a transaction with `inputs` inputs and these output scripts."""
-        return -(-self.vsize(inputs, scripts) * self.rate_kvb // 1000)
+        return -(-self.vsize(inputs, scripts) * self.rate_kvb // 1000) + self.extra_sats
 
     def worth(self, coins: Sequence[Coin]) -> list[Coin]:
         """Return the coins whose amount exceeds the fee for spending them."""

@@ -7,16 +7,17 @@ import os
 from msgspec import Struct
 
 from assent._client.events import SpendPrepared
-from assent._client.payment import read_payment
+from assent._client.payments.drafting import read_payment
+from assent._client.payments.plan import Plan
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.devices.dry_run import DryRunVerdicts
-from cluster.errors import AuthenticationError, PeerError
+from cluster.errors import AuthenticationError, PeerError, UsageError
 from cluster.messages.kinds import Decision, DryRunReply
 from cluster.process.device_connection import ClientConnection, now
-from taproot.choose import Draft
+from taproot import CHANGE
 
-__all__ = ["Forecast", "Preview", "preview_draft"]
+__all__ = ["Forecast", "Preview", "preview_plan"]
 
 _ANSWER_S = 3.0
 """How long to wait for the nodes that the coordinator reports as online."""
@@ -49,10 +50,19 @@ class Preview(Struct, frozen=True):
     trouble: str
 
 
-def preview_draft(client: ClientSession, wallet: SyncedWallet, draft: Draft, leaf: str = "") -> Preview:
-    """Ask each node for the verdict it would give on an unsigned payment. Nothing is stored anywhere."""
-    subject = read_payment(client, wallet, wallet.psbt_of(draft), leaf)
-    client.progress(SpendPrepared(subject.spend))
+def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Preview:
+    """Ask each node for the verdict it would give on a plan's transaction. Nothing is stored anywhere.
+
+    Raise UsageError if the plan only follows an earlier payment.
+    """
+    attempt = plan.attempt
+    if attempt is None:
+        raise UsageError(
+            "this payment has already started, so it cannot be previewed", code="already-started"
+        )
+    subject = read_payment(wallet, attempt.psbt, attempt.leaf)
+    for event in (SpendPrepared(subject.spend), *plan.notices):
+        client.progress(event)
     trial, trouble = DryRunVerdicts(subject), ""
     try:
         with client.line() as connection:
@@ -63,8 +73,12 @@ def preview_draft(client: ClientSession, wallet: SyncedWallet, draft: Draft, lea
         trouble = str(error)
     roster = client.party.need_roster()
     forecasts = tuple(_forecast(roster.name_of(node), trial.said.get(node)) for node in trial.nodes)
-    coins = tuple(str(coin.outpoint) for coin in draft.coins)
-    return Preview(coins, draft.fee_sats, draft.change_sats, draft.vsize, forecasts, trouble)
+    spend = subject.spend
+    coins = tuple(str(coin.outpoint) for coin in spend.inputs)
+    change_sats = sum(
+        output.amount_sats for output in spend.outputs if output.path and output.path.branch == CHANGE
+    )
+    return Preview(coins, attempt.fee_sats, change_sats, attempt.vsize, forecasts, trouble)
 
 
 def _all_answered(connection: ClientConnection, trial: DryRunVerdicts) -> bool:

@@ -7,6 +7,7 @@ from typing import ClassVar
 from assent.events import Event, Level, Progress
 from chain.source import Step
 from cluster.errors import one_line
+from cluster.records.payments import PaymentRecord
 from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines
 from policy.profile.wording import fee_words, place, rate, remaining, sats
 from taproot import Spend
@@ -94,9 +95,10 @@ class SpendPrepared(Event, frozen=True):
 
 
 class PaymentPrepared(Event, frozen=True):
-    """A payment that this wallet built is about to be signed or resumed."""
+    """A payment that this wallet built is about to be signed or resumed. `payment` has its names and its note."""
 
     spend: Spend
+    payment: PaymentRecord | None = None
 
     def describe(self) -> str:
         """Return the payees, the amounts and the fee."""
@@ -104,11 +106,17 @@ class PaymentPrepared(Event, frozen=True):
         lines = [
             refund_line(coin.amount_sats, coin.refund) for coin in spend.inputs if coin.refund is not None
         ]
+        names = {output.script: output.name for output in self.payment.outputs} if self.payment else {}
         for output in spend.outputs_to_others:
-            lines.append(f"pay {sats(output.amount_sats)} to {place(output)}")
+            name = names.get(output.script_pubkey)
+            lines.append(
+                f"pay {sats(output.amount_sats)} to {place(output)}{f' ({one_line(name)})' if name else ''}"
+            )
             lines += swap_lines(output.amount_sats, output.swap, output.unproven)
         lines = lines or [f"move {sats(spend.change_sats)} within this wallet"]
         lines.append(f"fee: {fee_words(spend)}")
+        if self.payment is not None and self.payment.note:
+            lines.append(f"note: {one_line(self.payment.note)}")
         if spend.leaf is not None:
             lines.append(
                 f"signed by the recovery leaf {spend.leaf.name} ({spend.leaf.needed} of {spend.leaf.keys} keys)"
@@ -140,25 +148,12 @@ class PaymentUnusual(Event, frozen=True):
         return "\n".join(self.unusual.lines())
 
 
-def report_payment(progress: Progress, spend: Spend) -> None:
+def report_payment(progress: Progress, spend: Spend, payment: PaymentRecord | None = None) -> None:
     """Report a payment's payees and fee, its totals as a detail, and anything unusual as a warning."""
-    progress(PaymentPrepared(spend))
+    progress(PaymentPrepared(spend, payment))
     progress(PaymentTotals(spend.change_sats, spend.sent_sats + spend.fee_sats, spend.network.value))
     if (unusual := Unusual.of(spend)).lines():
         progress(PaymentUnusual(unusual))
-
-
-class PaymentResumed(Event, frozen=True):
-    """An earlier payment with the same outputs is unfinished, so it is resumed instead of paying twice."""
-
-    txid: str
-    is_broadcast: bool
-
-    def describe(self) -> str:
-        """Return a message that the payment is being resumed, or that it was already sent."""
-        if self.is_broadcast:
-            return f"this payment was already sent as {self.txid}; `assent pay --again` pays a second time"
-        return "resuming the same payment"
 
 
 class ConfirmationAwaited(Event, frozen=True):
@@ -179,26 +174,3 @@ class Broadcast(Event, frozen=True):
     def describe(self) -> str:
         """Return a line that reports the broadcast, with the txid."""
         return f"broadcast: {self.txid}"
-
-
-class BroadcastFailed(Event, frozen=True):
-    """Event: sending a payment failed. The payment was signed earlier, by a command that was then interrupted."""
-
-    level: ClassVar[Level] = Level.WARNING
-    txid: str
-    reason: str
-
-    def describe(self) -> str:
-        """Return a line with the txid and the reason why its broadcast failed."""
-        return self.reason if self.reason.startswith(self.txid) else f"{self.txid}: {self.reason}"
-
-
-class RebroadcastFailed(Event, frozen=True):
-    """A transaction that reached the network earlier could not be broadcast again."""
-
-    level: ClassVar[Level] = Level.WARNING
-    reason: str
-
-    def describe(self) -> str:
-        """Return a message that the rebroadcast failed, with the reason."""
-        return f"  it was broadcast earlier, but the rebroadcast failed: {one_line(self.reason)}"

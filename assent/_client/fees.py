@@ -1,19 +1,18 @@
-"""Choose the fee rate and change address of a payment, and check the dust limit."""
+"""Choose the fee rate and change address of a payment."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 from assent._client.events import FeeRateChosen
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError, UsageError
 from policy.profile.spend_words import HIGH_RATE
-from policy.profile.wording import rate, sats
-from taproot import CHANGE, Payment, WalletPath, least_sats
+from policy.profile.wording import rate
+from taproot import CHANGE, WalletPath
 from taproot.choose import Terms
 
-__all__ = ["Fee", "check_dust", "choose_rate", "terms_of"]
+__all__ = ["Fee", "choose_rate", "terms_of"]
 
 _MIN_RATE_KVB = 1_000
 """The fee rate that every Bitcoin node relays, and that the built-in policies require."""
@@ -32,17 +31,9 @@ class Fee:
     within: int = 6
 
 
-def check_dust(outputs: Sequence[Payment]) -> None:
-    """Raise UsageError for an output below the dust limit, which Bitcoin nodes drop, some silently."""
-    for output in outputs:
-        if output.amount_sats < (limit := least_sats(output.script)):
-            raise UsageError(
-                f"{sats(output.amount_sats)} is below the dust limit; pay {sats(limit)} or more",
-                code="dust-output",
-            )
-
-
-def terms_of(wallet: SyncedWallet, rate_kvb: int, leaf: str = "", *, offline: bool = False) -> Terms:
+def terms_of(
+    wallet: SyncedWallet, rate_kvb: int, change_index: int, leaf: str = "", *, offline: bool = False
+) -> Terms:
     """Return the settings for building a transaction: its fee rate, change address, spend path and nLockTime.
 
     Args:
@@ -55,6 +46,7 @@ def terms_of(wallet: SyncedWallet, rate_kvb: int, leaf: str = "", *, offline: bo
         UsageError: the wallet has no script path named `leaf`.
     """
     wallet.online()
+    wallet.book.prepare_payment(change_index)
     public = wallet.known.wallet.public
     try:
         recovery = public.recovery(leaf) if leaf else None
@@ -64,7 +56,7 @@ def terms_of(wallet: SyncedWallet, rate_kvb: int, leaf: str = "", *, offline: bo
             f"no recovery leaf {leaf} in this wallet (leaves: {names})", code="unknown-leaf"
         ) from None
     locktime = wallet.tip.height if offline and wallet.tip is not None else 0
-    return Terms(public, rate_kvb, WalletPath(CHANGE, wallet.next_change()), recovery, locktime)
+    return Terms(public, rate_kvb, WalletPath(CHANGE, change_index), recovery, locktime)
 
 
 def choose_rate(wallet: SyncedWallet, fee: Fee) -> int:

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from assent._client.broadcast import broadcast_leftovers
-from assent._client.reservations import summarise
+from assent._client.payment_state.model import Payment
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.coins import Use, classify
+from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
+from cluster.errors import ChainError
 
 __all__ = [
     "Balance",
@@ -18,6 +22,7 @@ __all__ = [
     "balance",
     "freshness",
     "history",
+    "resend",
     "utxos",
 ]
 
@@ -28,20 +33,36 @@ class Freshness(Struct, frozen=True):
     Attributes:
         height: the height of the last scanned block, or None before the first sync.
         tip_time: the Unix time of the newest block, or None if the chain backend is unreachable.
+        synced_time: the Unix time of the last scanned block, or None if it is unknown.
         trouble: the error message if the chain backend is unreachable, and otherwise "".
     """
 
     height: int | None
     tip_time: int | None
+    synced_time: int | None
     trouble: str
 
 
 class Balance(Struct, frozen=True):
-    """A wallet's balance, split into spendable funds (`ready_sats`) and funds that need more confirmations."""
+    """A wallet's balance. Each coin counts in exactly one of the five sums from `available_sats` on.
+
+    Attributes:
+        ready_sats: the coins that are confirmed, or are our own change, whether or not they are reserved or frozen.
+        waiting_sats: the other coins, which need more confirmations.
+        available_sats: what a new payment can spend.
+        reserved_sats: the inputs of payments that wait for their signature.
+        unconfirmed_sats: coins that need a confirmation before they can be spent.
+        in_swaps_sats: locked for Lightning invoices that are neither paid nor refunded.
+    """
 
     wallet: str
     ready_sats: int
     waiting_sats: int
+    available_sats: int
+    reserved_sats: int
+    unconfirmed_sats: int
+    frozen_sats: int
+    in_swaps_sats: int
 
 
 class Utxo(Struct, frozen=True):
@@ -62,7 +83,10 @@ class Utxo(Struct, frozen=True):
 
 
 class HistoryEntry(Struct, frozen=True):
-    """A transaction. `sats` is its net effect on the balance, and `height` is None while it is unconfirmed."""
+    """A transaction. `sats` is its net effect on the balance, and `height` is None while it is unconfirmed.
+
+    `reverted` marks a deposit that a reorg took back. `payment` is the id of an outgoing transaction's payment.
+    """
 
     txid: str
     sats: int
@@ -70,6 +94,8 @@ class HistoryEntry(Struct, frozen=True):
     height: int | None
     time: int
     label: str
+    reverted: bool
+    payment: str | None
 
 
 class UnfinishedPayment(Struct, frozen=True):
@@ -94,18 +120,55 @@ class History(Struct, frozen=True):
 
 def freshness(wallet: SyncedWallet) -> Freshness:
     """Return how far the wallet is synced."""
-    height, tip = wallet.book.height, wallet.tip
-    return Freshness(height if height >= 0 else None, None if tip is None else tip.time_s, wallet.trouble)
+    height, tip = wallet.book.height, None if wallet.source is None else wallet.tip
+    return Freshness(
+        height if height >= 0 else None,
+        None if tip is None else tip.time_s,
+        wallet.ledger.synced_s or None,
+        wallet.trouble,
+    )
 
 
 def balance(wallet: SyncedWallet) -> Balance:
-    """Return the wallet's balance as of the last sync."""
-    return Balance(wallet.known.wallet.charter.name, *wallet.book.totals())
+    """Return the wallet's balance as of the last sync. Raise ChainError if no sync has ever been completed."""
+    _require_known(wallet)
+    state = wallet.ledger.state()
+    with wallet.book.reading():
+        coins, totals = classify(wallet, state), wallet.book.totals()
+    return Balance(
+        wallet.known.wallet.charter.name,
+        *totals,
+        available_sats=coins.total_sats(Use.AVAILABLE),
+        reserved_sats=coins.total_sats(Use.RESERVED),
+        unconfirmed_sats=coins.total_sats(Use.UNCONFIRMED),
+        frozen_sats=coins.total_sats(Use.FROZEN),
+        in_swaps_sats=wallet.swaps.locked_sats(),
+    )
+
+
+def _require_known(wallet: SyncedWallet) -> None:
+    """Raise ChainError if the wallet's coins are unknown, because no sync has ever reached the tip."""
+    if wallet.source is None and wallet.ledger.synced_s is None:
+        raise ChainError(
+            f"the balance is unknown, because this wallet was never synced; cannot reach the chain backend: "
+            f"{wallet.trouble}",
+            code="never-synced",
+        )
+
+
+def resend(wallet: SyncedWallet) -> None:
+    """Broadcast the open payments that the chain backend may lack, without waiting long."""
+    Broadcaster(wallet, patient=False).resend_all()
+    refresh(wallet.ledger)
 
 
 def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
     """Return the wallet's UTXOs. A UTXO that has no label takes the label of its address."""
-    reserved, frozen, public = wallet.payments.promised(), wallet.labels.frozen(), wallet.known.wallet.public
+    reserved, frozen, public = (
+        wallet.ledger.state().reserved,
+        wallet.labels.frozen(),
+        wallet.known.wallet.public,
+    )
     labels = wallet.labels.of("addr") | wallet.labels.of("output")
     return tuple(
         Utxo(
@@ -123,24 +186,30 @@ def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
 
 
 def history(wallet: SyncedWallet) -> History:
-    """Broadcast any payment that an interrupted command left signed, then return the wallet's transactions."""
-    broadcast_leftovers(wallet)
-    labels = wallet.labels.of("tx")
+    """Return the wallet's transactions, and the payments that are not known to be on the network."""
+    labels, state = wallet.labels.of("tx"), wallet.ledger.state()
+    owners = dict(wallet.book.rows("SELECT txid, lower(hex(payment)) FROM payment_attempt"))
     entries = tuple(
         HistoryEntry(
-            txid=(txid := tx.txid[::-1].hex()),
+            txid=(txid := shown_txid(tx.txid)),
             sats=tx.change_sats,
             fee_sats=tx.fee_sats,
             height=tx.height or None,
             time=tx.at_s,
             label=labels.get(txid, ""),
+            reverted=tx.reverted,
+            payment=owners.get(tx.txid),
         )
         for tx in wallet.book.history()
     )
-    payments = {pending.txid[::-1].hex(): pending for pending in wallet.payments.unfinished()}
+    unsent: dict[UnfinishedPayment, Payment] = {}
+    for payment in state.holders():
+        newest = (state.wanted(payment) or payment.attempts)[-1]
+        if not newest.has_evidence:
+            unsent[UnfinishedPayment(shown_txid(newest.txid), "signed" if newest.raw else "asked")] = payment
     return History(
         entries,
-        tuple(UnfinishedPayment(txid, pending.state.value) for txid, pending in payments.items()),
-        frozenset(unsent[::-1].hex() for unsent in wallet.payments.unsent()),
-        {txid: summarise(wallet, pending) for txid, pending in payments.items()},
+        tuple(unsent),
+        frozenset(entry.txid for entry in unsent if entry.state == "signed"),
+        {entry.txid: summarise(payment, wallet.book.wallet.network) for entry, payment in unsent.items()},
     )

@@ -3,20 +3,17 @@
 from __future__ import annotations
 
 from assent._client.records import wallets_of_client
-from assent._client.state import KnownWallet
+from assent._client.state import KnownWallet, open_wallet
+from assent.events import ignore
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.payments import Payments, PendingPayment
 
 __all__ = ["find_payment"]
 
 
-def find_payment(
-    datadir: DataDir, wallet_id: bytes, txid: bytes
-) -> tuple[KnownWallet, PendingPayment] | None:
-    """Return the wallet and the unfinished payment with this txid, or None if it was not started on this device."""
+def find_payment(datadir: DataDir, wallet_id: bytes, txid: bytes) -> tuple[KnownWallet, bytes] | None:
+    """Return the wallet and the id of the payment with this txid, or None if it was not started on this device."""
     if read_config(datadir).role != "client" or not datadir.coins_file(wallet_id).exists():
         return None
     with opened(datadir, "client") as party:
@@ -24,7 +21,6 @@ def find_payment(
     known = next((known for known in wallets if known.wallet.wallet_id == wallet_id), None)
     if known is None:
         return None
-    with WalletDb.opened(datadir, known.wallet) as database:
-        return next(
-            ((known, payment) for payment in Payments(database).unfinished() if payment.txid == txid), None
-        )
+    with open_wallet(ignore, datadir, known) as wallet:
+        payment_id = wallet.ledger.index.owner(txid)
+    return None if payment_id is None else (known, payment_id)

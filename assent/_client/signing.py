@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from assent._client.session import ClientSession
 from assent._client.signing_events import RequestResumed, RequestSent, RequestSigned, SignatureReused
-from assent._client.verdicts import Verdicts, outcome_error, report_news
+from assent._client.verdicts import RESUME, Verdicts, outcome_error, report_news
 from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.errors import Waiting
@@ -95,11 +95,13 @@ def ask(
     life_s: int,
     *,
     offline: bool = False,
+    until: Callable[[SigningView, Verdicts], bool] = lambda view, verdicts: False,
+    resume: str = RESUME,
 ) -> tuple[SigningView, Verdicts]:
     """Send a signing request to the nodes, wait for their answers, and store the outcome.
 
-    If `earlier` is given, that request is resent instead of a new one. See `obtain_signature` for the other
-    arguments and the errors.
+    If `earlier` is given, that request is resent instead of a new one. `until` can end the wait early, and `resume`
+    is the last advice in an error. See `obtain_signature` for the other arguments and the errors.
     """
     verdicts, quiet_until = Verdicts(client.party.need_roster()), time.monotonic() + _QUIET_S
     with client.line() as connection:
@@ -115,7 +117,8 @@ def ask(
                 )  # the coordinator lost the request, so resend the same message
             # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
             is_current = connection.client.cluster.greeted
-            return not view.open or view.hopeless or (offline and is_current and _needs_a_round_trip(view))
+            is_enough = is_current and (until(view, verdicts) or (offline and _needs_a_round_trip(view)))
+            return is_enough or not view.open or view.hopeless
 
         try:
             connection.wait(is_done, timeout_s)
@@ -132,7 +135,7 @@ def ask(
     report_news(client.progress, verdicts, view)
     if offline and view.open and _needs_a_round_trip(view):
         raise _round_trip_error(view, verdicts)
-    raise outcome_error(view, verdicts, silence, heard=heard)
+    raise outcome_error(view, verdicts, silence, heard=heard, resume=resume)
 
 
 def _approvers(client: ClientSession, view: SigningView, verdicts: Verdicts) -> tuple[str, ...]:

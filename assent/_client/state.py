@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
 from functools import partial
 
 from assent._client.backend_advice import explain_fault
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.locks import PaymentLocks
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.upkeep import refresh
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.swap_proofs import with_swap_proofs
@@ -17,18 +21,28 @@ from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError
 from cluster.process.config import read_config
-from cluster.process.party import Party
+from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import connect_backends
-from cluster.walletdb.database import Utxo, WalletDb
+from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels
-from cluster.walletdb.payments import Payments
 from cluster.walletdb.swaps import StoredSwap, Swaps
 from cluster.walletdb.sync import follow
+from cluster.wallets.lanes import Lane
 from cluster.wallets.wallet import Wallet
 from taproot.choose import Draft
 
-__all__ = ["KnownWallet", "SyncedWallet", "backend_unreachable", "client_wallet", "synced_wallet"]
+__all__ = [
+    "KnownWallet",
+    "SyncedWallet",
+    "backend_unreachable",
+    "client_wallet",
+    "open_wallet",
+    "synced_wallet",
+]
+
+_MAX_SKIPPED_CHANGE = 200
+"""How far past the last signed change address a draft may go. The nodes recognise 1,000 addresses ahead."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +78,8 @@ class SyncedWallet:
     socks: str
     known: KnownWallet
     book: WalletDb
-    payments: Payments
+    ledger: Ledger
+    locks: PaymentLocks
     labels: Labels
     swaps: Swaps
     connect: Callable[[], Source]
@@ -75,16 +90,36 @@ class SyncedWallet:
     tip: Tip | None = None
 
     def sync(self) -> None:
-        """Read new blocks, connecting first if needed. On failure, set `trouble` and keep what is stored."""
+        """Read new blocks, connecting first if needed, and update the payments.
+
+        If the backend fails, set `trouble` and keep what is stored.
+        """
+        self._read_used_addresses()
         try:
             if self.source is None:
                 self.source = self.connect()
             progress = partial(self.reporter.progress, Step.BLOCKS)
             self.tip = follow(self.book, self.source, self.known.used, self.known.since_s, progress)
-            self.trouble = ""
+            self.trouble, self.ledger.tip = "", self.tip.height
+            self.ledger.store_synced(self.tip.time_s)
         except ChainFault as fault:
             self.disconnect()
             self.trouble = self.explain(fault)
+        refresh(self.ledger)
+
+    def _read_used_addresses(self) -> None:
+        """Learn of the addresses that other commands have handed out or used since the wallet was opened."""
+        with self.ledger.locked():
+            used = self.ledger.used
+        wallet = self.known.wallet.with_used(used.next_receive, used.next_change)
+        receive, change = wallet.next_indexes
+        indexes = max(receive, used.next_address, self.known.used[0]), max(change, self.known.used[1])
+        self.known = replace(self.known, wallet=wallet, used=indexes)
+
+    @property
+    def backend_and_tip(self) -> str:
+        """Text that changes with each new block, and with a change of the chain backend."""
+        return "" if self.source is None or self.tip is None else f"{self.source.where} {self.tip.hash.hex()}"
 
     def online(self) -> Source:
         """Return the connection to the chain backend. Raise ChainError if there is none."""
@@ -107,17 +142,7 @@ class SyncedWallet:
         """Close the connection to the chain backend, if there is one."""
         if self.source is not None:
             self.source.close()
-            self.source = None
-
-    def spendable(self) -> list[Utxo]:
-        """Return the UTXOs that are ready to spend, not frozen, and not reserved by a pending payment."""
-        reserved, frozen, unsent = self.payments.promised(), self.labels.frozen(), self.payments.unsent()
-        ready = [held for held in self.book.coins() if held.ripe and held.coin.outpoint.txid not in unsent]
-        return [
-            held
-            for held in ready
-            if held.coin.outpoint not in reserved and str(held.coin.outpoint) not in frozen
-        ]
+            self.source = self.ledger.tip = None
 
     def sync_swap(self, offer: StoredSwap) -> StoredSwap:
         """Return the swap updated from the chain, or unchanged if there is no connection.
@@ -138,9 +163,18 @@ class SyncedWallet:
         """
         return with_swap_proofs(draft.psbt, self.known.wallet, self.swaps, sync=self.sync_swap)
 
-    def next_change(self) -> int:
-        """Return the first change index that no transaction has used."""
-        return max(self.known.used[1], self.book.next_index(1))
+    def next_change(self, state: PaymentState) -> int:
+        """Return this client's first change index that no transaction uses, signed or not."""
+        party = self.ledger.party
+        lane = Lane() if party is None else Lane.of(party.need_roster(), party.part.identity)
+        first = lane.first(max(self.known.used[1], self.ledger.used.next_change, self.book.next_index(1)))
+        drafted = {
+            attempt.record.change_index for payment in state.payments.values() for attempt in payment.attempts
+        }
+        free = (
+            index for index in range(first, first + _MAX_SKIPPED_CHANGE, lane.count) if index not in drafted
+        )
+        return next(free, first)
 
 
 def backend_unreachable(reason: str) -> ChainError:
@@ -149,36 +183,49 @@ def backend_unreachable(reason: str) -> ChainError:
 
 
 @contextmanager
+def open_wallet(
+    progress: Progress, datadir: DataDir, known: KnownWallet, party: Party | None = None
+) -> Iterator[SyncedWallet]:
+    """Open a wallet's database without contacting the chain backend, and yield the wallet.
+
+    `party` is the client's data directory, if the caller has opened it. Its lock is released, so that a slow sync
+    blocks no other command.
+    """
+    config, reporter = read_config(datadir), SyncProgress(progress)
+    with ExitStack() as stack:
+        if party is None and config.role == "client":
+            party = stack.enter_context(opened(datadir, "client"))
+        book = stack.enter_context(WalletDb.opened(datadir, known.wallet))
+        wallet = SyncedWallet(
+            progress,
+            config.socks,
+            known,
+            book,
+            Ledger(book, known.wallet.wallet_id, party, progress),
+            PaymentLocks(datadir.path),
+            Labels(book),
+            Swaps(book),
+            lambda: connect_backends(
+                datadir.headers_file, config.network, config.chain, config.socks, reporter
+            ),
+            reporter,
+            partial(explain_fault, datadir, config),
+        )
+        stack.callback(wallet.disconnect)
+        stack.callback(wallet.locks.close)
+        with wallet.ledger.locked():
+            pass  # index the records
+        yield wallet
+
+
+@contextmanager
 def synced_wallet(
     progress: Progress, datadir: DataDir, known: KnownWallet, party: Party | None = None
 ) -> Iterator[SyncedWallet]:
-    """Open a wallet's database, sync it with the chain, and yield the wallet.
-
-    If `party` is given, its lock on the data directory is released first, so that a slow sync blocks no other
-    command.
-    """
-    config, reporter = read_config(datadir), SyncProgress(progress)
-    book = WalletDb(datadir.coins_file(known.wallet.wallet_id), known.wallet.public)
-    wallet = SyncedWallet(
-        progress,
-        config.socks,
-        known,
-        book,
-        Payments(book),
-        Labels(book),
-        Swaps(book),
-        lambda: connect_backends(datadir.headers_file, config.network, config.chain, config.socks, reporter),
-        reporter,
-        partial(explain_fault, datadir, config),
-    )
-    try:
-        if party is not None:
-            party.leave()
+    """Open a wallet as `open_wallet` does, sync it with the chain, and yield it."""
+    with open_wallet(progress, datadir, known, party) as wallet:
         wallet.sync()
         yield wallet
-    finally:
-        wallet.disconnect()
-        book.close()
 
 
 @contextmanager

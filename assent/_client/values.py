@@ -97,8 +97,13 @@ def rescue_coordinator_of(text: str, roster: Roster, option: str) -> Coordinator
     return CoordinatorEntry(name, member.identity, member.transport, check_endpoint(endpoint))
 
 
-def duration_s(text: str, option: str) -> int:
-    """Parse a positive duration with its unit, such as `90s`, `10m`, `24h` or `7d`, into seconds."""
+def duration_s(text: str, option: str, *, zero: bool = False) -> int:
+    """Parse a positive duration with its unit, such as `90s`, `10m`, `24h` or `7d`, into seconds.
+
+    With `zero`, `0s` is accepted too.
+    """
+    if zero and text.strip() in ("0", "0s", "0m"):
+        return 0
     match = _DURATION.fullmatch(text)
     try:
         # A policy rejects `m` as ambiguous. No command waits for months, so here it means minutes.

@@ -40,7 +40,9 @@ from cluster.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER
 from policy.profile.wording import place
 
-__all__ = ["NodeVerdict", "Verdicts", "decided", "outcome_error", "report_news", "gap_limit_advice"]
+__all__ = ["RESUME", "NodeVerdict", "Verdicts", "decided", "outcome_error", "report_news", "gap_limit_advice"]
+
+RESUME = "run the same command again to resume"
 
 _DECISIONS = {
     Decision.APPROVE: "approves",
@@ -264,12 +266,15 @@ def report_news(progress: Progress, verdicts: Verdicts, view: SigningView) -> No
         progress(event)
 
 
-def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard: bool) -> ClusterError:
+def outcome_error(
+    view: SigningView, verdicts: Verdicts, silence: str, *, heard: bool, resume: str = RESUME
+) -> ClusterError:
     """Return the exception that tells the user why a signing request was not signed.
 
     Args:
         silence: the error text to use if neither the coordinator nor any node answered.
         heard: True if the coordinator answered.
+        resume: what to do about a request that is still open, or "".
     """
     if (error := _ended_error(view, verdicts)) is not None:
         return error
@@ -282,15 +287,13 @@ def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard:
     if not heard and not view.nodes:
         return PeerError(silence, code="coordinator-unreachable")
     asking = [*verdicts.names(Decision.ASK), *verdicts.named(Decision.WAIT)]
-    advice = "; ".join(
-        [*verdicts.approval_advice(view), *verdicts.remedies(), "run the same command again to resume"]
-    )
+    advice = [*verdicts.approval_advice(view), *verdicts.remedies(), *filter(None, [resume])]
     if asking and verdicts.willing() >= view.subject.route.approvals:
         reasons = [count.describe() for count in verdicts.approvals_missing(view)]
         reasons += (
             [f"waiting for {', '.join(delaying)}"] if (delaying := verdicts.named(Decision.WAIT)) else []
         )
-        return Waiting("; ".join([*reasons, advice]), code="awaiting-approval")
+        return Waiting("; ".join([*reasons, *advice]), code="awaiting-approval")
     groups = (
         ("refused by ", verdicts.named(Decision.REFUSE)),
         ("waiting for ", asking),
@@ -298,7 +301,7 @@ def outcome_error(view: SigningView, verdicts: Verdicts, silence: str, *, heard:
         ("", verdicts.wrong_clocks()),
     )
     causes = "; ".join(lead + ", ".join(nodes) for lead, nodes in groups if nodes) or "no signature in time"
-    return NoQuorum(f"no quorum for request {_short_id(view)}: {causes}; {advice}")
+    return NoQuorum("; ".join([f"no quorum for request {_short_id(view)}: {causes}", *advice]))
 
 
 def _short_id(view: SigningView) -> str:
@@ -310,6 +313,11 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
     match view.state:
         case StatusState.CLOSED | StatusState.REJECTED if WITHDRAWN in view.codes:
             return Refused("the request was withdrawn by another command", code="request-withdrawn")
+        case StatusState.REFUSED if not view.is_over(now().wall_ms):
+            return Refused(
+                "the coordinator says that the nodes refused, but does not show enough signed refusals",
+                code="refusal-unproven",
+            )
         case StatusState.REFUSED:
             refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
             return Refused(f"refused by {refusing}{_policy_advice(view)}", code="refused-by-nodes")

@@ -19,6 +19,7 @@ GROUPS = {
         "balance": Entry("money.balance:balance", "Show the wallet's balance."),
         "receive": Entry("money.receive:receive", "Show a new receiving address."),
         "pay": Entry("pay:pay", "Pay an address, a named payee or a Lightning invoice."),
+        "payments": Entry("money.payments:payments", "Show the status of payments, and who has approved."),
         "history": Entry("money.balance:history", "List incoming and outgoing transactions."),
         "pending": Entry("approvals:pending", "List what waits for your approval on this node."),
         "approve": Entry("approvals:approve", "Approve a payment or a proposed wallet."),
@@ -42,7 +43,7 @@ GROUPS = {
     "Coins and payments": {
         "coins": Entry("money.balance:coins", "List the wallet's UTXOs."),
         "bump": Entry("money.replace:bump", "Raise the fee of an unconfirmed payment (RBF)."),
-        "cancel": Entry("money.replace:cancel", "Replace an unconfirmed payment with one to yourself (RBF)."),
+        "cancel": Entry("money.replace:cancel", "Withdraw a waiting payment, or cancel a signed one (RBF)."),
         "consolidate": Entry("money.replace:consolidate", "Merge small UTXOs into one."),
         "label": Entry("money.labels:label", "Label an address, a UTXO or a transaction."),
         "labels": Entry("money.labels:labels", "Export or import labels (BIP 329)."),

@@ -71,7 +71,7 @@ def report_error(output: Output, error: ClusterError) -> int:
     if output.as_json and not output.given:
         facts = {"kind": type(error).__name__, "code": error.code, "text": text}
         with suppress(OSError):  # stdout may be what failed
-            output.give({"error": {**facts, "exit_code": error.exit_code}}, "")
+            output.give({"error": {**facts, "exit_code": error.exit_code}, **error.facts}, "")
     return error.exit_code
 
 

@@ -2,32 +2,27 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
-from assent._client import transfer as on_chain
-from assent._client.coordinator import is_hosted_coordinator_stopped, require_coordinator
-from assent._client.fees import Fee
+from assent._client.dry_run import preview_plan
 from assent._client.lightning.invoices import parse_invoice
-from assent._client.lightning.payment import InvoicePayment, pay_invoice, preview_invoice
+from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.payees import read_payees
-from assent._client.records import wallet_of, wallets_of_client
-from assent._client.state import KnownWallet, client_wallet
-from assent._client.transfer import Transfer
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.order import Order, output_of
+from assent._client.payments.starting import PaymentPlanner
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client, client_datadir
-from assent.cli.known_wallet import known_wallet
 from assent.cli.lightning.swap_view import swap_facts
-from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option
-from assent.cli.money.results import advising_to_resume, payment_printer, print_preview
-from cluster.errors import UsageError
-from cluster.process.party import Party
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.labels import Labels
-from cluster.walletdb.payments import Payments
-from taproot import Network, OutPoint, Payment
+from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option, yes_option
+from assent.cli.money.paying import paying, unpaid_on_usage_error
+from assent.cli.money.results import print_payment, print_preview
+from assent.events import Level
+from cluster.errors import AlreadyPaid, UsageError
+from cluster.records.payments import PaymentKind
 
 __all__ = ["pay"]
 
@@ -76,9 +71,21 @@ __all__ = ["pay"]
 @click.option(
     "--again",
     is_flag=True,
-    help="Make a second, identical payment even though the first is still unconfirmed.",
+    help="Pay again, although a payment with the same payees and amounts was already sent.",
+)
+@click.option(
+    "--key",
+    metavar="KEY",
+    help="Your own unique name for this payment, such as rent-2027-01. The same key never pays twice.",
+)
+@click.option("--note", default="", metavar="TEXT", help="What the payment is for. The approvers see it.")
+@click.option(
+    "--replaces",
+    metavar="ID",
+    help="Id or key of the stopped payment that this one retries. At most one of the two can be mined.",
 )
 @wait_option
+@yes_option
 def pay(
     call: Call,
     *,
@@ -94,87 +101,73 @@ def pay(
     offline: bool,
     dry_run: bool,
     again: bool,
+    key: str | None,
+    note: str,
+    replaces: str | None,
     wait: str,
+    yes: bool,
 ) -> None:
     """Pay to one or more addresses, or pay a Lightning invoice.
 
     PAYEE is an address, a bitcoin: URI, or a name given with `assent label`. AMOUNT needs its unit, BTC or sat. Give a
     Lightning invoice alone, without an AMOUNT.
 
-    Each node checks the payment against its own policy. If the command is interrupted or times out, run it again: it
-    resumes the same payment. Once it has reported that the payment is confirmed, running it again starts a new payment.
+    Each node checks the payment against its own policy. The payment goes on after the command ends, as long as
+    `assent run` is running; `assent payments` shows it. Repeating the command never pays twice: once the payment is
+    final, a repeat exits with code 11, unless it has --again or a new --key.
 
     \b
     Examples:
       assent pay bc1q... 0.005 BTC
-      assent pay alice 5,000 sat bob 20,000 sat --fee 3sat/vB
+      assent pay alice 5,000 sat --key rent-2027-01 --note "January rent"
       assent pay lnbc1... --provider https://swaps.example
     """
-    wait_s, wanted_fee = duration_s(wait, "--wait"), fee_of(fee, within)
-    inputs = {coin_of(text.strip(), "--coins") for text in coins.split(",") if text.strip()}
-    datadir = client_datadir(call)
-    known = known_wallet(datadir, wallet).wallet
-    with WalletDb.opened(datadir, known) as book:
+    with unpaid_on_usage_error():
+        wait_s = duration_s(wait, "--wait", zero=True)
+        inputs = frozenset(coin_of(text.strip(), "--coins") for text in coins.split(",") if text.strip())
+        kind = PaymentKind.SWEEP if everything else PaymentKind.PAY
+        order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
+    with paying(call, wallet, wait_s=wait_s, confirms=not yes and not dry_run) as command:
+        network, labels = command.wallet.book.wallet.network, command.wallet.labels
         asked = read_payees(
-            payees,
-            known.public.network,
-            Labels(book),
-            batch=batch,
-            everything=everything,
-            prefer_invoice=bool(provider),
+            payees, network, labels, batch=batch, everything=everything, prefer_invoice=bool(provider)
         )
-    for warning in asked.warnings:
-        call.output.talk(f"warning: {warning}")
-    if asked.invoice:
-        if leaf or again or offline:
+        for warning in asked.warnings:
+            call.output.talk(warning, Level.WARNING)
+        if not asked.invoice:
+            outputs = tuple(output_of(payee.script, payee.sats, payee.name) for payee in asked.payees)
+            _pay_on_chain(call, command, replace(order, outputs=outputs), dry_run=dry_run)
+        elif leaf or again or offline:
             raise UsageError(
                 "give a Lightning invoice without --leaf, --offline or --again", code="invoice-not-alone"
             )
-        _pay_invoice(call, wallet, asked.invoice, wanted_fee, provider, inputs, wait_s, dry_run=dry_run)
+        else:
+            invoice = parse_invoice(asked.invoice, network)
+            payment = InvoicePayment(invoice, replace(order, kind=PaymentKind.INVOICE), provider)
+            _pay_invoice(call, command, payment, dry_run=dry_run)
+
+
+def _pay_on_chain(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:
+    planner = PaymentPlanner(command.wallet, order)
+    command.prepare(planner, is_dry_run=dry_run)
+    if not dry_run:
+        print_payment(call.output, command.settle(command.instruct(planner)))
         return
-    outputs = [Payment(payee.script, payee.sats) for payee in asked.payees]
-    transfer = Transfer(outputs, wanted_fee, everything, inputs, leaf, offline, again)
-    _pay_on_chain(call, wallet, transfer, wait_s, dry_run=dry_run)
+    try:
+        plan = planner()
+    except AlreadyPaid as paid:
+        if order.again or order.replaces is not None:
+            raise
+        call.output.talk(str(paid), Level.WARNING)
+        plan = PaymentPlanner(command.wallet, replace(order, again=True))()
+    print_preview(call.output, preview_plan(command.unlock(), command.wallet, plan))
 
 
-def _pay_on_chain(call: Call, name: str, transfer: Transfer, wait_s: int, *, dry_run: bool) -> None:
-    def check_early(party: Party) -> None:
-        """Fail before the passphrase prompt if this device's coordinator is stopped."""
-        is_stopped = not dry_run and is_hosted_coordinator_stopped(party)
-        if not is_stopped:
-            return
-        known = KnownWallet.of(wallet_of(wallets_of_client(party), name)).wallet
-        with WalletDb.opened(party.datadir, known) as book:
-            if on_chain.is_first_attempt(party, Payments(book), transfer):
-                require_coordinator(party)
-
-    with (
-        as_client(call, pays=True, before_unlock=check_early) as client,
-        client_wallet(client, name) as wallet,
-    ):
-        if dry_run:
-            print_preview(call.output, on_chain.preview(client, wallet, transfer))
-            return
-        with advising_to_resume(call.output, again=transfer.again):
-            on_chain.pay(client, wallet, transfer, payment_printer(call.output), wait_s=wait_s)
-
-
-def _pay_invoice(
-    call: Call,
-    name: str,
-    text: str,
-    fee: Fee,
-    provider: str,
-    coins: set[OutPoint],
-    wait_s: int,
-    *,
-    dry_run: bool,
-) -> None:
-    order = InvoicePayment(parse_invoice(text, Network(client_datadir(call).network)), fee, provider, coins)
-    with as_client(call, pays=True) as client, client_wallet(client, name) as wallet:
-        if dry_run:
-            print_preview(call.output, preview_invoice(client, wallet, order))
-            return
-        with advising_to_resume(call.output):
-            swap = pay_invoice(client, wallet, order, wait_s)
-        call.output.give(swap_facts(swap), f"paid; the receipt (preimage): {swap.details.preimage}")
+def _pay_invoice(call: Call, command: PaymentCommand, payment: InvoicePayment, *, dry_run: bool) -> None:
+    planner = payment.planner(command.wallet)
+    command.prepare(planner, is_dry_run=dry_run)
+    if dry_run:
+        print_preview(call.output, preview_plan(command.unlock(), command.wallet, planner()))
+        return
+    swap = pay_invoice(command, payment)
+    call.output.give(swap_facts(swap), f"paid; the receipt (preimage): {swap.details.preimage}")

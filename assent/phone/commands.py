@@ -52,10 +52,6 @@ def _parser() -> ArgumentParser:
     parser = ArgumentParser(prog="assent")
     commands = parser.add_subparsers(required=True)
     commands.add_parser("serve-phones", parents=[common]).set_defaults(command=_serve)
-    carry = commands.add_parser("carry-payment", parents=[common])
-    carry.add_argument("wallet_id", type=bytes.fromhex)
-    carry.add_argument("number", type=int)
-    carry.set_defaults(command=_carry)
     return parser
 
 
@@ -65,12 +61,6 @@ def _serve(options: Namespace) -> None:
     gateway = read_config(find_datadir(options.datadir, options.network, "coordinator")).door
     payers = () if gateway is None else gateway.payers
     serving.serve(_report, datadir, seed, payers, lambda: print(json.dumps({"ready": True}), flush=True))
-
-
-def _carry(options: Namespace) -> None:
-    datadir = find_datadir(options.datadir, options.network, "client")
-    keys = handed_seed(options.seed_fd).keys(datadir.network)
-    serving.finish_payment(_report, datadir, keys, options.wallet_id, options.number)
 
 
 def _report(event: Event) -> None:

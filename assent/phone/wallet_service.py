@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -35,7 +34,6 @@ from cluster.requests.phone_requests import (
 )
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.payments import ASKED_FOR_S, State
 from cluster.walletdb.states import OnChain
 
 __all__ = ["PhoneWalletService", "open_wallet"]
@@ -106,15 +104,14 @@ class PhoneWalletService:
                     code="not-a-payer",
                 )
             if isinstance(action, DraftPayment):
-                proposal = remote_payment.propose(client, wallet, action.to, action.sats, action.within)
+                proposal = remote_payment.propose(wallet, action.to, action.sats, action.within, name)
                 token = os.urandom(16)
                 self._proposals[slot] = token, proposal
-                return PaymentDraft(
-                    token, proposal.payment.psbt, wallet.payments.last_paid_s(proposal.payment_key)
-                )
+                attempt = proposal.plan.transaction
+                return PaymentDraft(token, b"" if attempt is None else attempt.psbt, 0)
             if slot not in self._proposals or action != Pay(self._proposals[slot][0]):
                 raise remote_payment.stale_proposal()
-            remote_payment.accept(client, wallet, self._proposals.pop(slot)[1], name)
+            remote_payment.accept(client, wallet, self._proposals.pop(slot)[1])
             return PaymentAccepted()
 
 
@@ -136,21 +133,10 @@ def _recent_history(wallet: SyncedWallet) -> tuple[Movement, ...]:
     Unsigned or failed payments that phones entered in the last day come first. The wallet's transactions
     follow, newest first.
     """
-    notes, unsent = wallet.labels.of("tx") | lockup_notes(wallet), wallet.payments.unsent()
-    entries = [
-        Movement(
-            remote.begun.txid[::-1].hex(),
-            -remote.sats,
-            remote.at_s,
-            remote.begun.state.value,
-            _short(remote.begun.why),
-        )
-        for remote in wallet.payments.typed()
-        if wallet.book.state(remote.begun.txid) is OnChain.UNKNOWN and remote.at_s > time.time() - ASKED_FOR_S
-    ]
+    notes, entries = wallet.labels.of("tx") | lockup_notes(wallet), []
     for tx in reversed(wallet.book.history()[-MAX_HISTORY:]):
         txid = tx.txid[::-1].hex()
-        state = OnChain.CONFIRMED if tx.height else State.SIGNED if tx.txid in unsent else OnChain.WAITING
+        state = OnChain.CONFIRMED if tx.height else OnChain.WAITING
         entries.append(Movement(txid, tx.change_sats, tx.at_s, state.value, _short(notes.get(txid, ""))))
     return tuple(entries[:MAX_HISTORY])
 

@@ -18,7 +18,7 @@ from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject, read_once
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["ClientRequest", "requests_spending", "same_request"]
+__all__ = ["ClientRequest", "requests_spending", "same_request", "stored_request"]
 
 _OUTCOME_KINDS = frozenset({"cosigning", "final", "closed"})
 
@@ -64,6 +64,13 @@ def requests_spending(
             with replaying(record, height):
                 _apply_record(record, wallets, requests)
     return requests
+
+
+def stored_request(record: Record, wallet: Wallet) -> ClientRequest | None:
+    """Parse one `request` record. Return None if this release rejects it, and raise ValueError if it is malformed."""
+    requests: dict[bytes, ClientRequest] = {}
+    _apply_record(record, {record.wallet_id: wallet}, requests)
+    return next(iter(requests.values()), None)
 
 
 def _apply_record(

@@ -33,7 +33,9 @@ __all__ = ["NO_REQUEST", "Proposed", "ClientWallets", "full_name"]
 NO_REQUEST = SignedMessage(b"", bytes(64))
 """The placeholder request of a wallet that this client imported from a backup instead of proposing it."""
 
-_NOT_OF_WALLETS = frozenset({"request", "cosigning", "closed"})
+_NOT_OF_WALLETS = frozenset(
+    {"request", "cosigning", "closed", "payment", "payment-attempt", "payment-stop", "payment-settled"}
+)
 """Record kinds that change no wallet and are skipped. They include all those that hold a PSBT."""
 
 

@@ -15,6 +15,7 @@ from cluster.records.journal import (
     note,
 )
 from cluster.records.log import Body
+from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord, StopRecord
 from cluster.records.snapshots import EVERY, SnapshotRecord
 from cluster.records.standing import Needs, snapshot_of
 from cluster.storage.store import Store
@@ -24,7 +25,7 @@ REPLY_RETENTION_MS = 8 * 86_400_000
 
 
 def _client_needs(entry: Body, _: bytes) -> bool:
-    """Return True if a client must load this record at start-up. Records of past requests are not needed."""
+    """Return True if a client must load this record at start-up. Requests and payments are looked up on demand."""
     return not isinstance(
         entry,
         RequestRecord
@@ -32,6 +33,10 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | ClosedRecord
         | FinalRecord
         | AddressRecord
+        | PaymentRecord
+        | AttemptRecord
+        | StopRecord
+        | SettledRecord
         | ComplaintRecord
         | SnapshotRecord,
     )

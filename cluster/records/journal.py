@@ -50,6 +50,7 @@ from cluster.records.offline import (
     PoolMoved,
     PoolRecord,
 )
+from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord, StopRecord
 from cluster.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
@@ -393,6 +394,10 @@ KINDS: dict[str, type[Body]] = {
     "offline-heard": OfflineAnswerReceived,
     "pool": PoolRecord,
     "pool-drawn": PoolDrawn,
+    "payment": PaymentRecord,
+    "payment-attempt": AttemptRecord,
+    "payment-stop": StopRecord,
+    "payment-settled": SettledRecord,
     "snapshot": SnapshotRecord,
 }
 """The stored name of each kind of record."""

@@ -192,9 +192,10 @@ class WalletDb(SqliteFile):
             return sum(transactions.store(db, tx, self.watched_scripts.paid_by(tx), where) for tx in seen)
 
     def drop(self, txid: bytes) -> None:
-        """Delete a transaction that the network never accepted."""
+        """Delete a transaction that is not expected to be mined, unless another process has just seen it confirmed."""
         with self.writing() as db:
-            transactions.drop(db, txid)
+            if self.rows("SELECT 1 FROM tx WHERE txid = ? AND height IS NULL", txid):
+                transactions.drop(db, txid)
 
     def rebuild_indexes(self) -> None:
         """Derive all watched scripts again, and work out again which coins are spent."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -20,6 +21,9 @@ from cluster.devices.client_views import SigningView
 from cluster.requests.subject import Subject
 from cluster.wallets.charter import LeafPlan
 from taproot import OutPoint, WalletPath
+
+_SEEDS = count(1)
+"""Each chain has its own coins, so that the payments of an earlier test do not count on it."""
 
 POLICY = """\
 schema: 1
@@ -112,13 +116,13 @@ class Pocket:
         for known in Path("client/regtest").glob("coins-*"):
             known.unlink()
         self._laid_down = len(home.world.seats["client"].disk)
-        self.home, self.wallet, self.node, self.capsys = home, home.wallet, PaperNode(self._laid_down), capsys
+        self.home, self.wallet, self.node, self.capsys = home, home.wallet, PaperNode(next(_SEEDS)), capsys
         self.fault: Exception | None = None
         self.asked, self.said = 0, ""
         patch.setattr("assent._client.state.connect_backends", lambda *what: self.node)
         patch.setattr("assent._client.signing.ask", self._ask)
         patch.setattr("assent._client.lightning.payment._LOOK_EVERY_S", 0.05)
-        patch.setattr("assent._client.payment._LOOK_EVERY_S", 0.01)
+        patch.setattr("assent._client.payments.command._LOOK_EVERY_S", 0.01)
 
     def _ask(
         self,
@@ -129,6 +133,7 @@ class Pocket:
         life_s: int,
         *,
         offline: bool = False,
+        **more: object,
     ) -> tuple[SigningView, Verdicts]:
         """Request signatures through the simulated world instead of sockets."""
         assert not offline, "this world carries no bundles"

@@ -3,107 +3,78 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 
-from assent._client.coin_selection import draft_payment
-from assent._client.dry_run import Preview, preview_draft
-from assent._client.events import report_payment
-from assent._client.fees import Fee, choose_rate, terms_of
+from assent._client.fees import Fee
 from assent._client.lightning.events import ProviderReported, ReceiptAwaited
 from assent._client.lightning.offers import check_payable, check_same_invoice, offer_for
 from assent._client.lightning.refund import refund_coins
 from assent._client.lightning.status import POLL_S, next_step, provider_status, refresh_reports
 from assent._client.lightning.swaps import SwapInfo, swap_info
-from assent._client.payment import begin, read_payment, resume_or_draft, sign_and_broadcast
-from assent._client.restore import restore_payments
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.order import Order, output_of
+from assent._client.payments.starting import PaymentPlanner
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import PeerError, Waiting
-from cluster.walletdb.payments import invoice_key
 from cluster.walletdb.states import SwapState
 from cluster.walletdb.swaps import StoredSwap
-from taproot import Invoice, OutPoint, Payment
-from taproot.choose import Draft
+from taproot import Invoice
 
-__all__ = ["InvoicePayment", "pay_invoice", "preview_invoice"]
+__all__ = ["InvoicePayment", "pay_invoice"]
 
 _LOOK_EVERY_S = 3.0
 
 
 @dataclass(frozen=True, slots=True)
 class InvoicePayment:
-    """A Lightning payment as the user describes it.
-
-    Attributes:
-        provider: the URL of the swap provider; "" for the one that was used last.
-        coins: spend exactly these UTXOs. By default they are selected.
-    """
+    """A Lightning payment. `provider` is the URL of the swap provider, or "" for the one that was used last."""
 
     invoice: Invoice
-    fee: Fee = field(default_factory=Fee)
+    order: Order
     provider: str = ""
-    coins: Collection[OutPoint] = ()
 
-    @property
-    def payment_key(self) -> str:
-        """The database key of this payment. A retry uses it to find the earlier attempt instead of paying twice."""
-        return invoice_key(self.invoice)
+    def planner(self, wallet: SyncedWallet) -> PaymentPlanner:
+        """Return the planner of the lockup. It gets and stores a verified offer if it needs a new transaction."""
 
-    def draft(self, wallet: SyncedWallet) -> Draft:
-        """Get a verified offer and build the transaction that funds it. Only the offer is stored."""
-        offer = offer_for(wallet, self.invoice, self.provider)
-        terms = terms_of(wallet, choose_rate(wallet, self.fee))
-        return draft_payment(
-            wallet, terms, [Payment(offer.script, offer.sats)], self.payment_key, coins=self.coins
+        def with_lockup(order: Order) -> Order:
+            offer = offer_for(wallet, self.invoice, self.provider)
+            return replace(order, outputs=(output_of(offer.script, offer.sats),))
+
+        order = replace(
+            self.order, reference=self.invoice.payment_hash, expires_ms=self.invoice.expires_s * 1000
         )
+        return PaymentPlanner(wallet, order, complete=with_lockup)
 
 
-def preview_invoice(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment) -> Preview:
-    """Dry-run the payment of an invoice to get the nodes' verdicts. Only the swap provider's offer is stored."""
-    _prepare(client, wallet)
-    return preview_draft(client, wallet, order.draft(wallet))
-
-
-def pay_invoice(
-    client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wait_s: float
-) -> SwapInfo:
+def pay_invoice(command: PaymentCommand, payment: InvoicePayment) -> SwapInfo:
     """Pay a Lightning invoice by sending on-chain coins to a swap provider. Calling again resumes the payment.
 
-    Wait up to `wait_s` seconds for the invoice's preimage, which proves that the provider paid.
+    Wait for the invoice's preimage, which proves that the provider paid.
 
     Raises:
         Waiting: the coins were sent, but the preimage has not appeared yet.
         PeerError: the provider never paid, and the coins are being refunded.
     """
-    _prepare(client, wallet)
-    deadline, swaps = time.monotonic() + wait_s, wallet.swaps
-    stored = swaps.of(order.invoice)
+    wallet, invoice = command.wallet, payment.invoice
+    deadline, swaps = time.monotonic() + command.wait_s, wallet.swaps
+    stored = swaps.of(invoice)
     if any(offer.preimage for offer in stored):
-        check_payable(wallet, order.invoice)
+        check_payable(wallet, invoice)
     funded = [offer for offer in map(wallet.sync_swap, stored) if swaps.state(offer) is not SwapState.OFFERED]
     # One preimage unlocks every swap of the invoice, so a claim of any of them outweighs a refund of another.
     funded.sort(key=lambda offer: not (offer.preimage or swaps.claims_without_receipt(offer)))
-    offer = funded[0] if funded else _fund(client, wallet, order, wait_s)
-    check_same_invoice(offer, order.invoice)
-    client.party.leave()
-    return swap_info(wallet, _await_receipt(client, wallet, offer, order.fee, deadline))
+    offer = funded[0] if funded else _fund(command, payment)
+    check_same_invoice(offer, invoice)
+    return swap_info(wallet, _await_receipt(command.unlock(), wallet, offer, payment.order.fee, deadline))
 
 
-def _prepare(client: ClientSession, wallet: SyncedWallet) -> None:
-    wallet.book.prepare_payment(wallet.next_change())
-    restore_payments(client, wallet)
-
-
-def _fund(client: ClientSession, wallet: SyncedWallet, order: InvoicePayment, wait_s: float) -> StoredSwap:
+def _fund(command: PaymentCommand, payment: InvoicePayment) -> StoredSwap:
     """Sign and broadcast the transaction that funds a swap for the invoice, and return that swap."""
-    key = order.payment_key
-    pending = begin(client, wallet, key, resume_or_draft(wallet, key, lambda: order.draft(wallet)))
-    subject = read_payment(client, wallet, pending.psbt, "")
-    [offer] = wallet.swaps.at(subject.spend.outputs_to_others[0].script_pubkey)
-    check_same_invoice(offer, order.invoice)
-    report_payment(client.progress, subject.spend)
-    sign_and_broadcast(client, wallet, pending, subject, wait_s)
+    plan = command.instruct(payment.planner(command.wallet))
+    [offer] = command.wallet.swaps.at(plan.payment.outputs[0].script)
+    check_same_invoice(offer, payment.invoice)
+    command.settle(plan, until_confirmed=False)
     return offer
 
 

@@ -13,13 +13,12 @@ from msgspec import Struct
 from assent._client.events import Broadcast, report_payment
 from assent._client.fees import Fee, choose_rate
 from assent._client.lightning.status import next_step
-from assent._client.payment import read_payment
+from assent._client.payments.drafting import read_payment
 from assent._client.session import ClientSession
 from assent._client.signing import obtain_signature
 from assent._client.state import SyncedWallet
 from chain.source import ChainFault, ChainTx
 from cluster.errors import ChainError, Refused, UsageError, Waiting
-from cluster.walletdb.payments import ASKED_FOR_S
 from cluster.walletdb.swaps import StoredSwap, locked_by
 from taproot import CHANGE, OutPoint, SignedTransaction, WalletPath
 from taproot.build import build_refund
@@ -81,10 +80,10 @@ def refund_coins(
     confirms, because until then the swap provider can still claim the coins.
     """
     psbt = _refund_psbt(client, wallet, offer, locked, fee)
-    subject = read_payment(client, wallet, psbt, "")
+    subject = read_payment(wallet, psbt, "")
     report_payment(client.progress, subject.spend)
     try:
-        signed = obtain_signature(client, subject, timeout_s=max(1, int(wait_s)), life_s=ASKED_FOR_S).final
+        signed = obtain_signature(client, subject, timeout_s=max(1, int(wait_s)), life_s=24 * 3600).final
     except Refused:
         wallet.swaps.store_refund(offer, b"")
         raise
@@ -103,10 +102,10 @@ def _refund_psbt(
     """
     coins = dict(sorted(locked.items(), key=lambda coin: -coin[1])[:MOST_SWAPS])
     if offer.refund:
-        inputs = read_payment(client, wallet, offer.refund, "").spend.inputs
+        inputs = read_payment(wallet, offer.refund, "").spend.inputs
         if {coin.outpoint for coin in inputs} == coins.keys():
             return offer.refund
-    change, rate_kvb = WalletPath(CHANGE, wallet.next_change()), choose_rate(wallet, fee)
+    change, rate_kvb = WalletPath(CHANGE, wallet.next_change(wallet.ledger.state())), choose_rate(wallet, fee)
     try:
         psbt = build_refund(wallet.known.wallet.public, offer.swap, coins, change, rate_kvb)
     except ValueError as error:

@@ -28,7 +28,7 @@ __all__ = ["balance", "coins", "history"]
 @common
 @wallet_option
 def balance(call: Call, *, wallet: str) -> None:
-    """Show the wallet's balance.
+    """Show the wallet's balance: what is available, reserved by payments, unconfirmed, frozen and in swaps.
 
     \b
     Examples:
@@ -36,7 +36,10 @@ def balance(call: Call, *, wallet: str) -> None:
       assent balance --wallet savings --json
     """
     with watching(call, wallet) as synced:
-        sync_facts, funds = _report_freshness(call.output, synced), holdings.balance(synced)
+        holdings.resend(synced)
+        funds, sync_facts = holdings.balance(synced), _report_freshness(call.output, synced)
+        if not sys.stdout.isatty() and (funds.reserved_sats or funds.frozen_sats or funds.in_swaps_sats):
+            call.output.talk(", ".join(f"{sats(amount)} {name}" for name, amount in _parts(funds).items()))
         call.output.give({**asdict(funds), **sync_facts}, _balance_text(call.output, funds))
 
 
@@ -61,13 +64,14 @@ def coins(call: Call, *, wallet: str) -> None:
 def history(call: Call, *, wallet: str) -> None:
     """List the wallet's transactions, newest last.
 
-    This also broadcasts any payment that was signed in the last day but did not reach the network.
+    This also broadcasts any signed payment that the network lacks.
 
     \b
     Examples:
       assent history
     """
     with watching(call, wallet) as synced:
+        holdings.resend(synced)
         sync_facts, result = _report_freshness(call.output, synced), holdings.history(synced)
         for payment in result.unfinished:
             state = (
@@ -75,9 +79,8 @@ def history(call: Call, *, wallet: str) -> None:
                 if payment.state == "signed"
                 else "is not signed yet"
             )
-            what = f"the {result.summaries[payment.txid]} ({payment.txid})"
             call.output.talk(
-                f"{what} {state}; to resume it, repeat the command that started it", Level.WARNING
+                f"{result.summaries[payment.txid]} {state}; see `assent payments`", Level.WARNING
             )
         facts = {"history": result.entries, "unfinished": result.unfinished, **sync_facts}
         call.output.give(facts, _history_text(result) if result.entries else "nothing yet")
@@ -92,25 +95,41 @@ def _report_freshness(output: Output, wallet: SyncedWallet) -> dict[str, object]
     height = state.height or 0
     facts = {"height": height, "online": state.tip_time is not None, "trouble": state.trouble}
     if state.tip_time is None:
+        age = "" if state.synced_time is None else f", {_age(state.synced_time)} old"
         known = (
             "never synced, so the wallet's funds are not shown"
             if state.height is None
-            else f"as of block {height:,}, which may be out of date"
+            else f"as of block {height:,}{age}, which may be out of date"
         )
         output.talk(one_line(f"{known}; cannot reach the chain backend: {state.trouble}"), Level.WARNING)
-        return facts
-    output.talk(f"as of block {height:,}, {remaining(max(0, int(time.time()) - state.tip_time) * 1000)} old")
+        return facts if state.synced_time is None else {**facts, "synced_time": state.synced_time}
+    output.talk(f"as of block {height:,}, {_age(state.tip_time)} old")
     return {**facts, "tip_time": state.tip_time}
 
 
+def _age(time_s: int) -> str:
+    return remaining(max(0, int(time.time()) - time_s) * 1000)
+
+
+def _parts(funds: Balance) -> dict[str, int]:
+    """Return the available sum, and the other sums that are not 0, by name."""
+    others = {
+        "reserved by payments": funds.reserved_sats,
+        "unconfirmed": funds.unconfirmed_sats,
+        "frozen": funds.frozen_sats,
+        "in swaps": funds.in_swaps_sats,
+    }
+    return {"available": funds.available_sats} | {name: amount for name, amount in others.items() if amount}
+
+
 def _balance_text(output: Output, funds: Balance) -> str:
-    if not funds.waiting_sats:
-        return output.amounts(sats(funds.ready_sats))
-    if not sys.stdout.isatty():
-        return f"{sats(funds.ready_sats)}; {sats(funds.waiting_sats)} more waits for the chain"
-    return table(
-        amount_column([funds.ready_sats, funds.waiting_sats]), ["available", "waiting for confirmations"]
-    )
+    if not sys.stdout.isatty():  # scripts parse this line
+        waiting = f"; {sats(funds.waiting_sats)} more waits for the chain" if funds.waiting_sats else ""
+        return sats(funds.ready_sats) + waiting
+    parts = _parts(funds)
+    if len(parts) == 1:
+        return output.amounts(sats(funds.available_sats))
+    return table(amount_column(list(parts.values())), list(parts))
 
 
 def _coins_text(utxos: Sequence[Utxo]) -> str:
@@ -157,6 +176,8 @@ def _history_text(result: History) -> str:
 
 def _history_notes(entry: HistoryEntry, *, is_unsent: bool) -> str:
     status = "(signed; not known to be on the network)" if is_unsent else "(unconfirmed)"
+    if entry.reverted:
+        status = "(taken back by a reorg; not in the balance)"
     return _joined("" if entry.height else status, _quoted(entry.label))
 
 

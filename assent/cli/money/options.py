@@ -13,7 +13,7 @@ from assent._client.values import rate_kvb
 from assent.cli.call import Call
 from assent.cli.known_wallet import known_wallet
 
-__all__ = ["fee_of", "fee_options", "wait_option", "wallet_option", "watching"]
+__all__ = ["fee_of", "fee_options", "wait_option", "wallet_option", "watching", "yes_option"]
 
 _Command = Callable[..., None]
 
@@ -26,8 +26,10 @@ wait_option = click.option(
     default="10m",
     show_default=True,
     metavar="DURATION",
-    help="How long to wait for the owners' approvals and for the transaction to confirm.",
+    help="How long to wait for the owners' approvals and for the transaction to confirm; 0s does not wait.",
 )
+
+yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation in an unlocked terminal.")
 
 
 def fee_options(within: int) -> Callable[[_Command], _Command]:

@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
-
 import click
 
-from assent._client.consolidation import begin_consolidation
-from assent._client.payment import settle
-from assent._client.replacement import begin_bump, begin_cancel
-from assent._client.session import ClientSession
-from assent._client.state import SyncedWallet, client_wallet
+from assent._client.payments.order import Order
+from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
+from assent._client.payments.starting import PaymentPlanner
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client
-from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option
-from assent.cli.money.results import advising_to_resume, payment_printer
-from cluster.walletdb.payments import PendingPayment
+from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option, yes_option
+from assent.cli.money.paying import paying
+from assent.cli.money.results import print_payment
+from cluster.records.payments import PaymentKind, Role
 
 __all__ = ["bump", "cancel", "consolidate"]
 
@@ -25,42 +20,67 @@ __all__ = ["bump", "cancel", "consolidate"]
 @click.command()
 @common
 @passphrase_options
-@click.argument("txid", default="")
+@click.argument("txid", default="", metavar="[ID]")
 @wallet_option
 @fee_options(within=2)
 @wait_option
-def bump(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str) -> None:
+@yes_option
+def bump(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str, yes: bool) -> None:
     """Raise the fee of an unconfirmed payment (RBF).
 
-    TXID is the payment's transaction id, or its first digits. The default is the newest unconfirmed payment.
+    ID is the payment's id or txid, or their first digits, or its key. The default is the newest signed payment.
 
     \b
     Examples:
       assent bump
       assent bump 3f2a9c --fee 20sat/vB
     """
-    _run(call, wallet, wait, partial(begin_bump, txid_prefix=txid, fee=fee_of(fee, within)))
+    wanted_fee = fee_of(fee, within)
+    with paying(
+        call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes, replacing=True
+    ) as command:
+        command.sync()
+        command.payment_id = payment_to_bump(command.wallet, txid)
+        plan = command.instruct(ReplacementPlanner(command.wallet, command.payment_id, Role.BUMP, wanted_fee))
+        print_payment(call.output, command.settle(plan))
 
 
 @click.command()
 @common
 @passphrase_options
-@click.argument("txid", default="")
+@click.argument("txid", default="", metavar="[ID]")
 @wallet_option
+@click.option(
+    "--on-chain",
+    is_flag=True,
+    help="Spend the coins back to this wallet even if the payment is unsigned, so that it can never be mined.",
+)
 @fee_options(within=2)
 @wait_option
-def cancel(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str) -> None:
-    """Cancel an unconfirmed payment by sending its coins back to this wallet (RBF).
+@yes_option
+def cancel(
+    call: Call, *, txid: str, wallet: str, on_chain: bool, fee: str, within: int, wait: str, yes: bool
+) -> None:
+    """Withdraw a payment that waits for approval, or cancel a signed one (RBF).
 
-    TXID is the payment's transaction id, or its first digits. The default is the newest unconfirmed payment. A miner
-    may still confirm the original first, so the payment is cancelled only once this command reports a confirmation.
+    ID is the payment's id or txid, or their first digits, or its key. The default is the newest unconfirmed payment.
+
+    An unsigned payment is withdrawn at once, at no cost. A signed one is replaced by a transaction that sends its coins
+    back to this wallet. A miner may still confirm the original first, and the command then exits with code 11.
 
     \b
     Examples:
       assent cancel
       assent cancel 3f2a9c --fee 20sat/vB
     """
-    _run(call, wallet, wait, partial(begin_cancel, txid_prefix=txid, fee=fee_of(fee, within)))
+    wanted_fee = fee_of(fee, within)
+    with paying(
+        call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes, replacing=True
+    ) as command:
+        command.sync()
+        command.payment_id = payment_to_cancel(command.wallet, txid)
+        planner = ReplacementPlanner(command.wallet, command.payment_id, Role.CANCEL, wanted_fee, on_chain)
+        print_payment(call.output, command.settle(command.instruct(planner)))
 
 
 @click.command()
@@ -77,7 +97,8 @@ def cancel(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: s
 )
 @fee_options(within=144)
 @wait_option
-def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wait: str) -> None:
+@yes_option
+def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wait: str, yes: bool) -> None:
     """Merge small UTXOs into one.
 
     Do this while fees are low, so that later payments need fewer inputs and cost less.
@@ -86,20 +107,8 @@ def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wa
     Examples:
       assent consolidate --fee 1sat/vB
     """
-    _run(call, wallet, wait, partial(begin_consolidation, fee=fee_of(fee, within), max_coins=most))
-
-
-def _run(
-    call: Call, name: str, wait: str, begin: Callable[[ClientSession, SyncedWallet], PendingPayment]
-) -> None:
-    wait_s = duration_s(wait, "--wait")
-    with as_client(call, pays=True) as client, client_wallet(client, name) as wallet:
-        pending = begin(client, wallet)
-
-        def is_unfinished() -> (
-            bool
-        ):  # after the broadcast, a repeated bump or cancel would replace it in turn
-            return any(payment.number == pending.number for payment in wallet.payments.unfinished())
-
-        with advising_to_resume(call.output, is_resumable=is_unfinished):
-            settle(client, wallet, pending, payment_printer(call.output), wait_s=wait_s)
+    order = Order(PaymentKind.CONSOLIDATE, fee=fee_of(fee, within), most=most)
+    with paying(call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes) as command:
+        planner = PaymentPlanner(command.wallet, order)
+        command.prepare(planner)
+        print_payment(call.output, command.settle(command.instruct(planner)))

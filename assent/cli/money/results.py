@@ -2,59 +2,43 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from functools import partial
-
 from assent._client.dry_run import Forecast, Preview
-from assent._client.payment import Deliver, PaymentResult
+from assent._client.payment_state.model import Status
+from assent._client.payments.results import PaymentResult
 from assent._client.signing_events import with_codes
 from assent._client.verdicts import decided
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.messages.kinds import Decision
-from cluster.walletdb.states import OnChain
 from policy.profile.wording import sats
 
-__all__ = ["advising_to_resume", "payment_printer", "print_preview"]
-
-_STATES = {
-    OnChain.CONFIRMED: "is confirmed",
-    OnChain.WAITING: "is unconfirmed; `assent history` shows it, and `assent bump` makes it faster",
-    OnChain.REPLACED: "was replaced by another transaction of the same coins, which `assent history` shows",
-    OnChain.UNKNOWN: "is not known on the chain",
-}
+__all__ = ["print_payment", "print_preview"]
 
 _LEVELS = {Decision.APPROVE: Level.APPROVAL, Decision.REFUSE: Level.REFUSAL}
 
 
-def payment_printer(output: Output) -> Deliver:
-    """Return the callback with which a payment workflow prints its result."""
-    return partial(_print_payment, output)
-
-
-@contextmanager
-def advising_to_resume(
-    output: Output, *, again: bool = False, is_resumable: Callable[[], bool] = lambda: True
-) -> Iterator[None]:
-    """Tell the user how to resume the payment if Ctrl-C interrupts the `with` block.
-
-    Set `again` if the command was run with `--again`, which forces a duplicate payment. The user is then told
-    to leave that option out when resuming.
-    """
-    try:
-        yield
-    except KeyboardInterrupt:
-        if not output.given and is_resumable():
-            repeat = "without --again" if again else "again"
-            output.interruption_advice = (
-                f"the payment is not cancelled; run the same command {repeat} to resume it"
+def print_payment(output: Output, result: PaymentResult) -> None:
+    """Print the result of `pay`, `bump`, `cancel` or `consolidate`."""
+    payment, short_id = result.payment, result.payment.id[:12]
+    match payment.status:
+        case Status.CONFIRMED:
+            text = f"{result.txid} is confirmed"
+        case Status.CANCELLED:
+            text = f"{result.txid} is confirmed, so payment {short_id} is cancelled"
+        case Status.CANCELLING:
+            text = f"{result.txid} is unconfirmed; until it confirms, payment {short_id} can still be mined"
+        case Status.WITHDRAWN | Status.FAILED:
+            text = f"payment {short_id} is withdrawn, and its coins are free"
+            if not payment.final:
+                output.talk(
+                    "if it was signed and the coordinator withholds that, it can still be mined; your next payment "
+                    f"rules that out at no cost, or `assent cancel {short_id} --on-chain` does now"
+                )
+        case _:
+            text = (
+                f"{result.txid} is unconfirmed; `assent history` shows it, and `assent bump` makes it faster"
             )
-        raise
-
-
-def _print_payment(output: Output, result: PaymentResult) -> None:
-    output.give(result, f"{result.txid} {_STATES[result.state]}")
+    output.give(result, text)
 
 
 def print_preview(output: Output, preview: Preview) -> None:

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from assent._client.bundles import SignedByOffline
 from assent._client.offline_payments import find_payment
-from assent._client.payment import settle
-from assent._client.state import synced_wallet
+from assent._client.payments.plan import following
 from assent.cli.call import Call
-from assent.cli.client import as_client
-from assent.cli.money.results import payment_printer
+from assent.cli.money.paying import paying
+from assent.cli.money.results import print_payment
 from assent.events import Level
 
 
@@ -26,10 +25,9 @@ def finish_payment(call: Call, signed: SignedByOffline) -> None:
         facts = {"state": "final", "request_id": signed.request_id.hex(), "txid": signed.txid[::-1].hex()}
         call.output.give({**facts, "transaction": signed.transaction.hex()}, signed.transaction.hex())
         return
-    known, payment = match
+    known, payment_id = match
     call.output.talk("signed; broadcasting the payment", Level.APPROVAL)
-    with (
-        as_client(call, pays=True) as client,
-        synced_wallet(call.output.report, client.party.datadir, known, client.party) as wallet,
-    ):
-        settle(client, wallet, payment, payment_printer(call.output))
+    with paying(call, known, wait_s=0, confirms=False) as command:
+        command.payment_id = payment_id
+        command.wallet.sync()
+        print_payment(call.output, command.settle(following(command.wallet, payment_id, signed.txid)))

@@ -1,0 +1,127 @@
+"""Reconciles the payment records with the chain: imports spends that have none, and ignores those of another chain."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.model import Payment
+from chain.source import ChainTx
+from cluster.records.log import Body
+from cluster.records.payments import AttemptRecord, Origin, PaymentKind, PaymentOutput, PaymentRecord, Role
+from cluster.walletdb.database import WalletDb
+from curve import tagged_hash
+
+__all__ = ["forget_other_chains", "import_spends"]
+
+_BATCH = 2_000
+
+_CONFIRMED_SPENDS = """
+SELECT t.txid, t.at_s, t.fee FROM new_spend CROSS JOIN tx t USING (txid) WHERE t.height IS NOT NULL
+ORDER BY t.height, t.txid
+"""
+
+
+def import_spends(ledger: Ledger) -> None:
+    """Record a payment for each confirmed spend that has none, such as another client's. Hold the client's lock."""
+    spends = ledger.book.rows(_CONFIRMED_SPENDS)
+    for start in range(0, len(spends), _BATCH):
+        records: list[Body] = []
+        for txid, at_s, fee_sats in spends[start : start + _BATCH]:
+            if fee_sats is not None and ledger.index.owner(txid) is None:
+                with suppress(ValueError):  # a pruned backend gave no raw transaction
+                    records += _records(
+                        ledger.book, ChainTx.read(ledger.book.raw(txid) or b""), at_s, fee_sats
+                    )
+        if records:
+            ledger.append(records)
+        with ledger.book.writing() as db:
+            db.executemany(
+                "DELETE FROM new_spend WHERE txid = ?", [row[:1] for row in spends[start : start + _BATCH]]
+            )
+            db.execute(
+                "DELETE FROM new_spend WHERE NOT EXISTS (SELECT 1 FROM tx WHERE txid = new_spend.txid)"
+            )
+
+
+def _records(book: WalletDb, tx: ChainTx, at_s: int, fee_sats: int) -> list[Body]:
+    change = book.own_change(tx.txid)
+    outputs = tuple(PaymentOutput(*output) for vout, output in enumerate(tx.pays) if vout not in change)
+    at_ms, rate_kvb = at_s * 1000, max(0, fee_sats) * 1000 // tx.vsize
+    payment = PaymentRecord(
+        at_ms,
+        id=tagged_hash("assent/payment/imported", tx.txid)[:16],
+        key="",
+        kind=PaymentKind.PAY if outputs else PaymentKind.CONSOLIDATE,
+        outputs=outputs,
+        reference=b"",
+        note="",
+        origin=Origin.CHAIN,
+        device="",
+        rate_kvb=rate_kvb,
+        again=False,
+        replaces=b"",
+        deadline_ms=at_ms,
+    )
+    attempt = AttemptRecord(
+        at_ms,
+        payments=(payment.id,),
+        role=Role.PAY,
+        leaf="",
+        rate_kvb=rate_kvb,
+        psbt=b"",
+        txid=tx.txid,
+        inputs=tuple((outpoint.txid, outpoint.vout) for outpoint in tx.spends),
+        outputs=tx.pays,
+        fee_sats=max(0, fee_sats),
+        vsize=tx.vsize,
+        change_index=None,
+        has_chosen_coins=True,
+        offline=False,
+        deadline_ms=at_ms,
+        transaction=tx.raw,
+        instruction=None,
+    )
+    return [payment, attempt]
+
+
+def forget_other_chains(ledger: Ledger) -> None:
+    """Remove from the index the payments whose coins this chain never had. Call this on regtest only.
+
+    A regtest chain is often deleted and started again. Its payments would otherwise count as repeats for ever.
+    """
+    index, restored = ledger.index, ledger.index.restored()
+    owners_of_unconfirmed = ledger.book.rows(
+        "SELECT payment FROM tx CROSS JOIN payment_attempt USING (txid) WHERE height IS NULL"
+    )
+    suspects = {*restored, *index.unclosed(), *(payment_id for (payment_id,) in owners_of_unconfirmed)}
+    payments = sorted(filter(None, map(index.load, suspects)), key=lambda payment: payment.number)
+    was_restored = set(restored)
+    for payment in payments:
+        if (payment.id in was_restored or not payment.has_given_inputs) and not _has_known_coin(
+            ledger, payment
+        ):
+            _forget(ledger, payment)
+    if restored:
+        with ledger.book.writing() as db:
+            db.execute("UPDATE payment_record SET is_restored = 0 WHERE is_restored")
+
+
+def _has_known_coin(ledger: Ledger, payment: Payment) -> bool:
+    book = ledger.book
+    return not payment.attempts or any(
+        book.coin(outpoint) is not None
+        or ledger.index.owner(outpoint.txid) is not None
+        or book.rows("SELECT 1 FROM tx WHERE txid = ? AND height IS NOT NULL", txid)
+        for attempt in payment.attempts
+        for outpoint in attempt.inputs
+        for txid in (attempt.txid, outpoint.txid)
+    )
+
+
+def _forget(ledger: Ledger, payment: Payment) -> None:
+    for attempt in payment.attempts:
+        ledger.book.drop(attempt.txid)
+    with ledger.book.writing() as db:
+        db.execute("DELETE FROM payment_attempt WHERE payment = ?", (payment.id,))
+        db.execute("DELETE FROM payment_record WHERE id = ?", (payment.id,))

@@ -1,0 +1,164 @@
+"""Looks up payments in the wallet database, and stores what the driver learns about their attempts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+from msgspec import msgpack
+
+from assent._client.payment_state.model import Attempt, OpenRequest, Payment
+from assent._client.payment_state.tables import TABLES
+from assent._client.verdicts import NodeVerdict
+from cluster.messages.codec import decode
+from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord, StopRecord
+from cluster.walletdb.database import WalletDb
+
+__all__ = ["PaymentIndex"]
+
+_HEX = re.compile(r"[0-9a-f]{1,64}")
+
+_ATTEMPTS = """
+SELECT a.body, a.number, a.stop, a.raw, a.was_offered, a.was_broadcast, a.has_evidence, a.checked, a.verdicts,
+    a.is_delayed, r.id, r.height, r.expires_ms
+FROM payment_attempt a LEFT JOIN payment_request r ON r.id =
+    (SELECT id FROM payment_request WHERE psbt_hash = a.psbt_hash AND is_open ORDER BY height DESC LIMIT 1)
+WHERE a.payment = ? ORDER BY a.number
+"""
+
+
+class PaymentIndex:
+    """The payment tables of one wallet database. `Ledger` keeps them up to date with the record log."""
+
+    def __init__(self, book: WalletDb) -> None:
+        self._book = book
+        book.lay_out(TABLES)
+
+    def load(self, payment_id: bytes) -> Payment | None:
+        """Return the payment with this id, or None."""
+        query = "SELECT body, number, stop, settled FROM payment_record WHERE id = ?"
+        for body, number, stop, settled in self._book.rows(query, payment_id):
+            return Payment(
+                decode(body, PaymentRecord),
+                number,
+                tuple(map(_attempt, self._book.rows(_ATTEMPTS, payment_id))),
+                stop and decode(stop, StopRecord),
+                settled and decode(settled, SettledRecord),
+            )
+        return None
+
+    def unclosed(self) -> list[bytes]:
+        """Return the ids of the payments whose result is not known to be final."""
+        return self._ids("SELECT id FROM payment_record WHERE NOT is_closed")
+
+    def owner(self, txid: bytes) -> bytes | None:
+        """Return the id of the payment that has an attempt with this txid, or None."""
+        return next(iter(self._ids("SELECT payment FROM payment_attempt WHERE txid = ?", txid)), None)
+
+    def with_key(self, key: str) -> bytes | None:
+        """Return the id of the payment that was started with this idempotency key, or None."""
+        query = "SELECT id FROM payment_record WHERE key = ? AND key <> ''"
+        return next(iter(self._ids(query, key)), None)
+
+    def replacement(self, payment_id: bytes) -> bytes | None:
+        """Return the id of the payment that replaces this one, or None."""
+        query = "SELECT id FROM payment_record WHERE replaces = ? AND replaces <> x'' ORDER BY number DESC"
+        return next(iter(self._ids(query, payment_id)), None)
+
+    def equal(self, fingerprint: bytes) -> Iterator[bytes]:
+        """Yield the ids of the payments with this fingerprint, newest first."""
+        return self._newest_first("fingerprint = ?", fingerprint)
+
+    def stopped(self, fingerprint: bytes) -> Iterator[bytes]:
+        """Yield the ids of the stopped payments with this fingerprint that nothing replaces, newest first."""
+        stopped = self._newest_first("fingerprint = ? AND stop IS NOT NULL", fingerprint)
+        return (payment_id for payment_id in stopped if self.replacement(payment_id) is None)
+
+    def newest(self, *, unpaid: bool = False) -> Iterator[bytes]:
+        """Yield the ids of all payments, newest first. With `unpaid`, omit those that are paid and final."""
+        return self._newest_first("NOT is_paid" if unpaid else "1")
+
+    def named(self, prefix: str) -> list[bytes]:
+        """Return the ids of up to ten payments whose id, or the txid of one of whose attempts, starts with `prefix`."""
+        prefix = prefix.strip().lower()
+        if not _HEX.fullmatch(prefix):
+            return []
+        by_txid = "SELECT DISTINCT payment FROM payment_attempt WHERE shown_txid BETWEEN ? AND ? LIMIT 5"
+        ids = self._ids(by_txid, prefix, prefix.ljust(64, "f"))
+        if len(prefix) <= 32:
+            bounds = (bytes.fromhex(prefix.ljust(32, digit)) for digit in "0f")
+            ids += self._ids("SELECT id FROM payment_record WHERE id BETWEEN ? AND ? LIMIT 5", *bounds)
+        return list(dict.fromkeys(ids))
+
+    def restored(self) -> list[bytes]:
+        """Return the ids of the payments that were read from the record log when these tables were rebuilt."""
+        return self._ids("SELECT id FROM payment_record WHERE is_restored ORDER BY number")
+
+    def store_offered(self, txid: bytes, *, was_offered: bool) -> None:
+        """Store whether a chain backend may have received a transaction."""
+        self._write("UPDATE payment_attempt SET was_offered = ? WHERE txid = ?", [(was_offered, txid)])
+
+    def store_evidence(self, txid: bytes, checked: str, *, has_evidence: bool) -> None:
+        """Store the result of a broadcast. `checked` names the chain backend and its tip."""
+        self._write(
+            "UPDATE payment_attempt SET has_evidence = ?1, was_broadcast = max(was_broadcast, ?1), checked = ?2"
+            " WHERE txid = ?3",
+            [(has_evidence, checked, txid)],
+        )
+
+    def store_verdicts(self, txid: bytes, verdicts: Sequence[NodeVerdict], *, is_delayed: bool) -> None:
+        """Store the latest verdicts on an attempt's request. `is_delayed` extends its deadline, and is never undone."""
+        self._write(
+            "UPDATE payment_attempt SET verdicts = ?, is_delayed = max(is_delayed, ?) WHERE txid = ?",
+            [(msgpack.encode(verdicts), is_delayed, txid)],
+        )
+
+    def reopen(self, payment_ids: Iterable[bytes]) -> None:
+        """Store that the result of these payments is no longer final."""
+        rows = [(payment_id,) for payment_id in payment_ids]
+        self._write("UPDATE payment_record SET is_closed = 0, is_paid = 0, settled = NULL WHERE id = ?", rows)
+
+    def _write(self, statement: str, rows: Sequence[Sequence[object]]) -> None:
+        if rows:
+            with self._book.writing() as db:
+                db.executemany(statement, rows)
+
+    def _ids(self, query: str, *values: object) -> list[bytes]:
+        return [payment_id for (payment_id,) in self._book.rows(query, *values)]
+
+    def _newest_first(self, condition: str, *values: object) -> Iterator[bytes]:
+        query = f"SELECT number, id FROM payment_record WHERE {condition} AND number < ? ORDER BY number DESC LIMIT 20"  # noqa: S608
+        below = 2**62
+        while page := self._book.rows(query, *values, below):
+            yield from (payment_id for _, payment_id in page)
+            below = page[-1][0]
+
+
+def _attempt(row: Sequence[Any]) -> Attempt:
+    (
+        body,
+        number,
+        stop,
+        raw,
+        was_offered,
+        was_broadcast,
+        has_evidence,
+        checked,
+        verdicts,
+        is_delayed,
+        *request,
+    ) = row
+    return Attempt(
+        decode(body, AttemptRecord),
+        number,
+        stop and decode(stop, StopRecord),
+        raw,
+        bool(was_offered),
+        bool(was_broadcast),
+        bool(has_evidence),
+        checked,
+        OpenRequest(*request) if request[0] and not raw else None,
+        msgpack.decode(verdicts, type=tuple[NodeVerdict, ...]) if verdicts else (),
+        bool(is_delayed),
+    )

@@ -1,0 +1,127 @@
+"""A wallet's payments: the client's record log, which is the truth, and its index in the wallet database."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from assent._client.payment_state.index import PaymentIndex
+from assent._client.payment_state.loading import load_state
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_record
+from assent._client.records import reading_records
+from assent.events import Event, Progress
+from cluster.process.party import Party
+from cluster.records.journal import note
+from cluster.records.log import Body, Head
+from cluster.walletdb.database import WalletDb
+
+__all__ = ["Ledger", "UsedIndexes"]
+
+_REPORT_EVERY = 50_000
+
+
+class PaymentsIndexed(Event, frozen=True):
+    """The payments are being read from a long record log into the wallet database."""
+
+    done: int
+    total: int
+
+    def describe(self) -> str:
+        """Return how many records have been read."""
+        return f"  reading the client's records: {self.done:,} of {self.total:,}"
+
+
+class UsedIndexes(NamedTuple):
+    """The first receive index that was not handed out, and the first indexes that no signed transaction uses."""
+
+    next_address: int = 0
+    next_receive: int = 0
+    next_change: int = 0
+
+
+class Ledger:
+    """Reads and appends the payment records of one wallet.
+
+    `party` is the client's data directory, or None on a node, which only watches the wallet and has no payments.
+    `tip` is the height that the chain backend last reported, or None while it cannot be reached.
+    """
+
+    def __init__(self, book: WalletDb, wallet_id: bytes, party: Party | None, progress: Progress) -> None:
+        self.book, self.wallet_id, self.party = book, wallet_id, party
+        self.index = PaymentIndex(book)
+        self.tip: int | None = None
+        self._progress, self._depth = progress, 0
+
+    def now_ms(self) -> int:
+        """Return the current Unix time in milliseconds."""
+        return int(time.time() * 1000)
+
+    def state(self, *also: bytes) -> PaymentState:
+        """Return the indexed state of the unfinished payments, and of those with the ids `also`. This takes no lock."""
+        return load_state(self.book, self.index, self.tip, self.now_ms(), also)
+
+    @property
+    def revision(self) -> int:
+        """A number that changes whenever a payment, an attempt, a stop or a signature is indexed."""
+        return next((revision for (revision,) in self.book.rows("SELECT revision FROM payment_log")), 0)
+
+    @property
+    def used(self) -> UsedIndexes:
+        """The address indexes that the indexed records show as used."""
+        rows = self.book.rows("SELECT next_address, next_receive, next_change FROM payment_log")
+        return UsedIndexes(*rows[0]) if rows else UsedIndexes()
+
+    @property
+    def synced_s(self) -> int | None:
+        """The time of the tip at the last completed sync (0 if it is unknown), or None if there was no such sync."""
+        return next((tip_s for (tip_s,) in self.book.rows("SELECT tip_s FROM synced")), None)
+
+    def store_synced(self, tip_s: int) -> None:
+        """Store that a sync has reached a tip with this time."""
+        if tip_s != self.synced_s:
+            with self.book.writing() as db:
+                db.execute("REPLACE INTO synced VALUES (1, ?)", (tip_s,))
+
+    @contextmanager
+    def locked(self) -> Iterator[None]:
+        """Hold the client's lock for a `with` block, with the index up to date. Blocks may be nested."""
+        if self.party is None:
+            yield
+            return
+        self.party.enter()
+        self._depth += 1
+        try:
+            self._catch_up(self.party)
+            yield
+        finally:
+            self._depth -= 1
+            if not self._depth:
+                self.party.leave()
+
+    def append(self, bodies: Sequence[Body]) -> None:
+        """Store records in the log, all or none, and index them."""
+        assert self.party is not None  # only a client has payments
+        with self.locked():
+            self.party.append([note(body, self.wallet_id) for body in bodies])
+            self._catch_up(self.party)
+
+    def _catch_up(self, party: Party) -> None:
+        """Index the new records. Start again if the tables were made from another log, as after a recovery."""
+        store = party.store
+        indexed = next((Head(*row) for row in self.book.rows("SELECT height, hash FROM payment_log")), None)
+        if indexed == store.head:
+            return
+        is_ours = indexed is not None and indexed.height <= store.height
+        first = indexed.height if indexed and is_ours and store.hash_at(indexed.height) == indexed.hash else 0
+        with reading_records(party), self.book.writing() as db:
+            if not first:
+                clear(db)
+            for height, record in enumerate(store.read(first), first):
+                if record.wallet_id == self.wallet_id and record.kind in INDEXED_KINDS:
+                    index_record(db, height, record, is_restored=not first)
+                if (height - first + 1) % _REPORT_EVERY == 0:
+                    self._progress(PaymentsIndexed(height + 1, store.height))
+            db.execute("UPDATE payment_log SET height = ?, hash = ?", (store.height, store.head.hash))

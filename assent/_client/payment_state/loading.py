@@ -1,0 +1,131 @@
+"""Loads the state machine's input from the wallet database. The work does not grow with the number of old payments."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from assent._client.payment_state.graph import Tx, TxGraph
+from assent._client.payment_state.index import PaymentIndex
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import FINAL_DEPTH, Payment
+from chain.source import ChainTx
+from cluster.records.payments import PaymentKind
+from cluster.walletdb.database import WalletDb
+from taproot import OutPoint
+
+__all__ = ["load_state"]
+
+
+def load_state(
+    book: WalletDb, index: PaymentIndex, tip: int | None, now_ms: int, also: Iterable[bytes]
+) -> PaymentState:
+    """Return the state of the unfinished payments, and of those with the ids `also`.
+
+    `tip` is the height that the chain backend last reported, or None if it cannot be reached.
+    """
+    with book.reading():
+        height = book.height
+        loader = _Loader(book, index, is_current=tip is not None and height >= tip)
+        loader.add_recent(height - FINAL_DEPTH)
+        loader.add_payments([*index.unclosed(), *also])
+    payments = {payment.id: payment for payment in sorted(loader.payments.values(), key=lambda p: p.number)}
+    return PaymentState(payments, TxGraph(height, loader.is_current, loader.txs, loader.missing()), now_ms)
+
+
+class _Loader:
+    """Collects payments, and follows their attempts to parents, conflicting transactions and other payments."""
+
+    def __init__(self, book: WalletDb, index: PaymentIndex, *, is_current: bool) -> None:
+        self._book, self._index, self.is_current = book, index, is_current
+        self.payments: dict[bytes, Payment] = {}
+        self.txs: dict[bytes, Tx] = {}
+        self._queued_payments: list[bytes] = []
+        self._queued_txs: list[bytes] = []
+        self._followed: set[bytes] = set()
+        self._unknown: set[OutPoint] = set()
+        self._given: set[OutPoint] = set()
+        self._reverted = book.reverted()
+
+    def missing(self) -> frozenset[OutPoint]:
+        """Return the inputs that are not known to exist."""
+        return frozenset(self._unknown - self._given)
+
+    def add_recent(self, above: int) -> None:
+        """Add the transactions above block `above` and, unless a rescan may be under way, the unconfirmed ones."""
+        for (txid,) in self._book.rows("SELECT txid FROM tx WHERE height > ?", above):
+            self._add_stored(txid)
+        if self.is_current:
+            self._queued_txs += (
+                txid for (txid,) in self._book.rows("SELECT txid FROM tx WHERE height IS NULL")
+            )
+
+    def add_payments(self, payment_ids: Iterable[bytes]) -> None:
+        """Add these payments with everything that decides their status."""
+        self._queued_payments += payment_ids
+        while self._queued_payments or self._queued_txs:
+            if self._queued_payments:
+                self._add_payment(self._queued_payments.pop())
+            else:
+                self._follow(self._queued_txs.pop())
+
+    def _add_payment(self, payment_id: bytes) -> None:
+        payment = None if payment_id in self.payments else self._index.load(payment_id)
+        if payment is None:
+            return
+        self.payments[payment_id] = payment
+        self._queued_payments.append(payment.record.replaces)
+        for attempt in payment.attempts:
+            self.txs[attempt.txid] = Tx(attempt.inputs, self._height_of(payment, attempt.txid))
+            self._queued_txs.append(attempt.txid)
+            if payment.has_given_inputs:
+                self._given |= attempt.inputs
+        if payment.record.kind is PaymentKind.REFUND:
+            self._add_swap(payment.record.reference)
+
+    def _height_of(self, payment: Payment, txid: bytes) -> int | None:
+        rows = self._book.rows("SELECT height FROM tx WHERE txid = ?", txid)
+        if rows and (rows[0][0] is not None or self.is_current):
+            return None if rows[0][0] is None else int(rows[0][0])
+        settled = payment.settled
+        return settled.height if settled is not None and settled.txid == txid else None
+
+    def _add_swap(self, script: bytes) -> None:
+        """Add the confirmed transactions of a swap, since a provider's claim touches no coin of the wallet."""
+        for raw, height in self._book.rows(
+            "SELECT raw, height FROM swap_tx WHERE script = ? AND raw <> x''", script
+        ):
+            tx = ChainTx.read(raw)
+            if self._index.owner(tx.txid) is None:
+                self.txs[tx.txid] = Tx(frozenset(tx.spends), height)
+
+    def _add_stored(self, txid: bytes) -> None:
+        if txid not in self.txs:
+            for (height,) in self._book.rows("SELECT height FROM tx WHERE txid = ?", txid):
+                inputs = self._book.rows("SELECT txid, vout FROM spend WHERE by = ?", txid)
+                self.txs[txid] = Tx(frozenset(OutPoint(*outpoint) for outpoint in inputs), height)
+
+    def _follow(self, txid: bytes) -> None:
+        """Add a transaction's payment and, if it is unconfirmed, its parents and its confirmed rivals."""
+        owner = self._index.owner(txid)
+        if owner is not None and owner not in self.payments:
+            self._add_payment(owner)
+        self._add_stored(txid)
+        if txid in self._followed or txid not in self.txs or self.txs[txid].height is not None:
+            return
+        self._followed.add(txid)
+        for outpoint in self.txs[txid].inputs:
+            self._follow_input(outpoint)
+
+    def _follow_input(self, outpoint: OutPoint) -> None:
+        query = "SELECT s.by FROM spend s JOIN tx t ON t.txid = s.by WHERE s.txid = ? AND s.vout = ? AND t.height >= 0"
+        self._queued_txs += (rival for (rival,) in self._book.rows(query, outpoint.txid, outpoint.vout))
+        self._add_stored(outpoint.txid)
+        parent = self.txs.get(outpoint.txid)
+        is_confirmed = parent is not None and parent.height is not None
+        if not is_confirmed:
+            self._queued_txs.append(outpoint.txid)
+        if not is_confirmed and self._index.owner(outpoint.txid) is not None:
+            return  # the change of an attempt exists or not according to its payment's status
+        listed = "SELECT 1 FROM coin WHERE txid = ? AND vout = ? AND NOT unlisted"
+        if outpoint.txid in self._reverted or not self._book.rows(listed, outpoint.txid, outpoint.vout):
+            self._unknown.add(outpoint)

@@ -1,0 +1,229 @@
+"""The state machine of payments: a pure function of their records, broadcast evidence, the chain and the time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+
+from assent._client.payment_state.graph import TxGraph
+from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, OPEN, Attempt, Payment, Status
+from cluster.records.payments import PaymentKind, StopReason, StopRecord
+from taproot import OutPoint
+
+__all__ = ["PaymentState"]
+
+_NO_RIVAL = (
+    "its coins no longer exist: their transaction was replaced or left the chain, or they were spent in a block "
+    "that the chain backend has pruned, in which case the payee may have been paid"
+)
+
+
+@dataclass(frozen=True)
+class PaymentState:
+    """A wallet's payments at one moment, with the status of each and the step that it needs next.
+
+    `payments` holds, by id and oldest first, every payment whose result is not final, and those that they depend on.
+    """
+
+    payments: Mapping[bytes, Payment]
+    graph: TxGraph
+    now_ms: int
+
+    # Status.
+
+    def status(self, payment: Payment) -> Status:
+        """Return a payment's status."""
+        if self.confirmations(payment):
+            return Status.CONFIRMED
+        if payment.stop is not None:
+            return self._stopped_status(payment, payment.stop.reason)
+        if (signed := self.best(payment)) is not None:
+            return Status.BROADCAST if signed.has_evidence else Status.SIGNED
+        return Status.AWAITING_APPROVAL if self.wanted(payment) else Status.QUEUED
+
+    def _stopped_status(self, payment: Payment, reason: StopReason) -> Status:
+        if reason is not StopReason.CANCEL:
+            return Status.WITHDRAWN if reason is StopReason.WITHDRAW else Status.FAILED
+        if all(self.graph.rivals(attempt.txid) for attempt in payment.paying):
+            return Status.CANCELLED
+        return Status.CANCELLING if self.wanted(payment) or self.exposed(payment) else Status.WITHDRAWN
+
+    def confirmations(self, payment: Payment) -> int:
+        """Return the confirmations of the attempt that paid a payment, or 0 if none is in a block."""
+        return max((self.graph.confirmations(attempt.txid) for attempt in payment.paying), default=0)
+
+    def is_final(self, payment: Payment) -> bool:
+        """Return True if a payment's result, paid or unpaid, can no longer change."""
+        if confirmations := self.confirmations(payment):
+            return confirmations >= FINAL_DEPTH
+        if payment.settled is not None and not payment.settled.txid:
+            return True
+        return payment.stop is not None and all(
+            self.graph.is_dead(attempt.txid) for attempt in payment.paying
+        )
+
+    def line(self, payment: Payment) -> list[Payment]:
+        """Return a payment, followed by the payments that it replaces, directly or not."""
+        line = [payment]
+        while (earlier := self.payments.get(line[-1].record.replaces)) is not None and earlier not in line:
+            line.append(earlier)
+        return line
+
+    def owner(self, txid: bytes) -> Payment | None:
+        """Return the payment that has an attempt with this txid, or None."""
+        return self._owners.get(txid)
+
+    def attempt(self, txid: bytes) -> Attempt | None:
+        """Return the attempt with this txid, or None."""
+        owner = self.owner(txid)
+        return None if owner is None else next(attempt for attempt in owner.attempts if attempt.txid == txid)
+
+    @cached_property
+    def _owners(self) -> Mapping[bytes, Payment]:
+        return {attempt.txid: payment for payment in self.payments.values() for attempt in payment.attempts}
+
+    # Attempts.
+
+    def intended(self, payment: Payment) -> list[Attempt]:
+        """Return the attempts that the owner still wants mined. After a stop, these can only be cancellations."""
+        live = [attempt for attempt in payment.attempts if attempt.stop is None]
+        if payment.stop is None:
+            return live
+        return [attempt for attempt in live if not attempt.pays]
+
+    def wanted(self, payment: Payment) -> list[Attempt]:
+        """Return a payment's intended attempts that are unconfirmed and can be mined, oldest first."""
+        return [attempt for attempt in self.intended(payment) if self._is_viable(attempt)]
+
+    def best(self, payment: Payment) -> Attempt | None:
+        """Return the newest wanted attempt that is signed. This is the one that should be in the mempool."""
+        return next((attempt for attempt in reversed(self.wanted(payment)) if attempt.raw), None)
+
+    def exposed(self, payment: Payment) -> list[Attempt]:
+        """Return the paying attempts that can be mined and that a chain backend may have accepted, oldest first."""
+        offered = (attempt for attempt in payment.paying if attempt.was_offered and attempt.stop is None)
+        return [attempt for attempt in offered if self._is_viable(attempt)]
+
+    def standing(self, payment: Payment) -> Attempt | None:
+        """Return a payment's unconfirmed transaction that the balance counts, and that a replacement must outbid."""
+        if self.status(payment) not in HOLDING:
+            return None
+        return self.best(payment) or next(reversed(self.exposed(payment)), None)
+
+    def guards(self, payment: Payment) -> list[Attempt]:
+        """Return the attempts with which a new attempt must conflict, so that the payees are paid at most once."""
+        unfinished = (member for member in self.line(payment) if not self.is_final(member))
+        attempts = (attempt for member in unfinished for attempt in member.paying)
+        return [attempt for attempt in attempts if not self.graph.is_dead(attempt.txid)]
+
+    def will_exist(self, txid: bytes) -> bool:
+        """Return True if the outputs of a transaction are confirmed, or if we expect them to be."""
+        if self.graph.rivals(txid) or self.graph.lacks_inputs(txid):
+            return False
+        return all(map(self._is_chosen, self.graph.pending(txid)))
+
+    def _is_viable(self, attempt: Attempt) -> bool:
+        pending = self.graph.pending(attempt.txid)
+        if not pending or self.graph.rivals(attempt.txid) or self.graph.lacks_inputs(attempt.txid):
+            return False
+        return all(map(self._is_chosen, pending - {attempt.txid}))
+
+    def _is_chosen(self, txid: bytes) -> bool:
+        """Return False for an attempt that is unsigned, stopped, or outbid by a newer signed attempt."""
+        payment = self.owner(txid)
+        if payment is None:
+            return True
+        signed = [attempt.txid for attempt in self.intended(payment) if attempt.raw]
+        return next((other for other in reversed(signed) if not self.graph.rivals(other)), None) == txid
+
+    # Coins.
+
+    def holders(self) -> Iterator[Payment]:
+        """Yield the payments that are open or being cancelled, oldest first."""
+        return (payment for payment in self.payments.values() if self.status(payment) in HOLDING)
+
+    @cached_property
+    def reserved(self) -> Mapping[OutPoint, list[Payment]]:
+        """The payments that reserve each coin. A coin has more than one only after a reorg or a rescue."""
+        reserved: dict[OutPoint, list[Payment]] = {}
+        for payment in self.holders():
+            attempts = (*self.wanted(payment), *self.exposed(payment))
+            for outpoint in {outpoint for attempt in attempts for outpoint in attempt.inputs}:
+                reserved.setdefault(outpoint, []).append(payment)
+        return reserved
+
+    # The driver's next steps.
+
+    def to_redraft(self, payment: Payment) -> Attempt | None:
+        """Return the attempt that our own transaction displaced and that must be drafted again, or None."""
+        if not self.graph.is_current or self.status(payment) not in HOLDING or self.wanted(payment):
+            return None
+        if payment.stop is not None and payment.attempts[-1].stop is not None:
+            return None  # the latest cancellation failed, so the owner decides what happens next
+        displaced = next(reversed(self.intended(payment)), None)
+        is_due = displaced is not None and self.now_ms < displaced.deadline_ms
+        return displaced if is_due and self.due_stop(payment) is None else None
+
+    def to_request(self, payment: Payment) -> Attempt | None:
+        """Return the attempt that needs a signature, or None."""
+        if self.status(payment) not in HOLDING or self.due_stop(payment) is not None:
+            return None
+        newest = next(reversed(self.wanted(payment)), None)
+        return newest if newest is not None and not newest.raw and self.now_ms < newest.deadline_ms else None
+
+    def to_broadcast(self, payment: Payment) -> Attempt | None:
+        """Return the attempt that the network should have, or None."""
+        if self.status(payment) not in HOLDING or self.due_stop(payment) is not None:
+            return None
+        return self.best(payment)
+
+    def to_close(self) -> list[bytes]:
+        """Return the ids of the open requests whose signature is no longer wanted."""
+        return [
+            attempt.request.id
+            for payment in self.payments.values()
+            for attempt in payment.attempts
+            if attempt.request is not None
+            and attempt.request.expires_ms > self.now_ms
+            and (attempt not in self.intended(payment) or self.status(payment) not in HOLDING)
+        ]
+
+    def due_stop(self, payment: Payment) -> StopRecord | None:
+        """Return the failure that must be recorded for a payment, or for one of its attempts, or None."""
+        status = self.status(payment)
+        if status in OPEN and (failure := self._failure(payment)) is not None:
+            return StopRecord(self.now_ms, payment.id, b"", *failure)
+        for attempt in self.wanted(payment) if status in HOLDING and self.graph.is_current else ():
+            if not attempt.raw and self.now_ms >= attempt.deadline_ms:
+                return StopRecord(self.now_ms, payment.id, attempt.txid, StopReason.EXPIRED, "")
+        return None
+
+    def _failure(self, payment: Payment) -> tuple[StopReason, str] | None:
+        intended, wanted = self.intended(payment), self.wanted(payment)
+        if not intended:
+            last = payment.attempts[-1].stop if payment.attempts else None
+            return (StopReason.CONFLICT, "") if last is None else (last.reason, last.detail)
+        if not self.graph.is_current:
+            return None
+        if any(map(self.confirmations, self.line(payment)[1:])):
+            return StopReason.DUPLICATE, ""
+        if not wanted and not self._may_redraft(payment, intended[-1]):
+            return StopReason.CONFLICT, "" if self.graph.rivals(intended[-1].txid) else _NO_RIVAL
+        is_late = all(self.now_ms >= attempt.deadline_ms for attempt in intended)
+        if is_late and not any(attempt.was_broadcast for attempt in wanted):
+            return StopReason.EXPIRED, ""
+        return None
+
+    def _may_redraft(self, payment: Payment, displaced: Attempt) -> bool:
+        """Return True if only this client's own payments displaced the attempt, and other coins may replace it."""
+        record = displaced.record
+        if payment.has_given_inputs or record.has_chosen_coins or record.instruction is None:
+            return False
+        if self.graph.lacks_inputs(displaced.txid):
+            return False
+        rivals = map(self.owner, self.graph.rivals(displaced.txid))
+        return all(
+            rival is not None and not rival.is_imported and rival.record.kind is not PaymentKind.RESCUE
+            for rival in rivals
+        )

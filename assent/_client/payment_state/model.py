@@ -1,0 +1,183 @@
+"""A payment and its attempts, as the state machine sees them: their records, and what has happened to them since."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import cached_property
+
+from assent._client.verdicts import NodeVerdict
+from cluster.messages.offline import ROUND_TRIP_MS
+from cluster.records.payments import (
+    AttemptRecord,
+    Origin,
+    PaymentKind,
+    PaymentOutput,
+    PaymentRecord,
+    Role,
+    SettledRecord,
+    StopRecord,
+)
+from curve import tagged_hash
+from taproot import OutPoint
+
+__all__ = [
+    "FINAL_DEPTH",
+    "HOLDING",
+    "LONG_LIFE_MS",
+    "OPEN",
+    "SWEEPING",
+    "Attempt",
+    "OpenRequest",
+    "Payment",
+    "Status",
+    "fingerprint",
+    "life_ms",
+]
+
+FINAL_DEPTH = 6
+"""The number of confirmations after which a transaction is assumed to stay in the chain."""
+
+LONG_LIFE_MS = ROUND_TRIP_MS
+"""How long a payment may wait for its signature if an air-gapped signer is needed, or if a policy delays it."""
+
+_LIFE_MS = 24 * 3_600_000
+
+SWEEPING = frozenset({PaymentKind.SWEEP, PaymentKind.RESCUE})
+"""The kinds of payment whose payee gets the whole value of the inputs, less the fee."""
+
+
+class Status(StrEnum):
+    """The status of a payment. The values appear in output that scripts parse."""
+
+    CONFIRMED = "confirmed"
+    CANCELLED = "cancelled"
+    CANCELLING = "cancelling"
+    WITHDRAWN = "withdrawn"
+    FAILED = "failed"
+    BROADCAST = "broadcast"
+    SIGNED = "signed"
+    AWAITING_APPROVAL = "awaiting_approval"
+    QUEUED = "queued"
+
+
+OPEN = frozenset({Status.BROADCAST, Status.SIGNED, Status.AWAITING_APPROVAL, Status.QUEUED})
+"""The statuses of a payment that is neither confirmed nor stopped."""
+
+HOLDING = OPEN | {Status.CANCELLING}
+"""The statuses in which a payment reserves its coins, and in which the driver has work to do."""
+
+
+@dataclass(frozen=True, slots=True)
+class OpenRequest:
+    """A signing request that has no outcome yet. `height` is the position of its record in the record log."""
+
+    id: bytes
+    height: int
+    expires_ms: int
+
+
+@dataclass(frozen=True, eq=False)
+class Attempt:
+    """One transaction of a payment.
+
+    Attributes:
+        number: its position among all attempts of the wallet. A parent comes before its children.
+        stop: why it was superseded or failed, if it was.
+        raw: the signed transaction, or empty bytes.
+        was_offered: a chain backend may have received it.
+        was_broadcast: there has been evidence, at any time, that the network accepted it.
+        has_evidence: the latest broadcast gave such evidence.
+        checked: names the chain backend and the tip at the latest broadcast.
+        is_delayed: a node's policy has made its request wait.
+    """
+
+    record: AttemptRecord
+    number: int = 0
+    stop: StopRecord | None = None
+    raw: bytes = b""
+    was_offered: bool = False
+    was_broadcast: bool = False
+    has_evidence: bool = False
+    checked: str = ""
+    request: OpenRequest | None = None
+    verdicts: tuple[NodeVerdict, ...] = ()
+    is_delayed: bool = False
+
+    @property
+    def txid(self) -> bytes:
+        """The transaction's id, in internal byte order."""
+        return self.record.txid
+
+    @cached_property
+    def inputs(self) -> frozenset[OutPoint]:
+        """The outpoints that the transaction spends."""
+        return frozenset(OutPoint(*outpoint) for outpoint in self.record.inputs)
+
+    @property
+    def pays(self) -> bool:
+        """True unless the transaction cancels its payment."""
+        return self.record.role is not Role.CANCEL
+
+    @property
+    def deadline_ms(self) -> int:
+        """The time after which the transaction is no longer requested, or broadcast for the first time."""
+        extended_ms = self.record.at_ms + LONG_LIFE_MS if self.is_delayed else 0
+        return max(self.record.deadline_ms, extended_ms)
+
+
+@dataclass(frozen=True, eq=False)
+class Payment:
+    """A payment with its attempts, oldest first. `number` is its position among the wallet's payments."""
+
+    record: PaymentRecord
+    number: int = 0
+    attempts: tuple[Attempt, ...] = ()
+    stop: StopRecord | None = None
+    settled: SettledRecord | None = None
+
+    @property
+    def id(self) -> bytes:
+        """The payment's random id, 16 bytes."""
+        return self.record.id
+
+    @property
+    def short_id(self) -> str:
+        """The first digits of the id, as messages show it and as commands accept it."""
+        return self.record.id.hex()[:12]
+
+    @cached_property
+    def paying(self) -> tuple[Attempt, ...]:
+        """The attempts that pay the payees, as opposed to cancellations."""
+        return tuple(attempt for attempt in self.attempts if attempt.pays)
+
+    @property
+    def is_imported(self) -> bool:
+        """True if this client did not start the payment, but found it in a block."""
+        return self.record.origin is Origin.CHAIN
+
+    @property
+    def has_given_inputs(self) -> bool:
+        """True if the inputs need not be UTXOs of the wallet database, so that the driver cannot choose others."""
+        return self.record.kind in (PaymentKind.REFUND, PaymentKind.RESCUE)
+
+    @property
+    def fingerprint(self) -> bytes:
+        """A hash that equal payments share."""
+        return fingerprint(self.record.kind, self.record.outputs, self.record.reference)
+
+
+def fingerprint(kind: PaymentKind, outputs: Iterable[PaymentOutput], reference: bytes = b"") -> bytes:
+    """Return a hash that is the same for equal payments, whatever their fee, coins, names or order of outputs.
+
+    An invoice or a refund is identified by its `reference` alone.
+    """
+    parts = sorted((output.script, 0 if kind in SWEEPING else output.sats) for output in outputs)
+    paid = "" if reference else " ".join(f"{script.hex()}:{sats}" for script, sats in parts)
+    return tagged_hash("assent/payment/outputs", f"{kind} {reference.hex()} {paid}".encode())
+
+
+def life_ms(*, offline: bool) -> int:
+    """Return how long a new attempt may wait for its signature. `offline` means that an air-gapped signer is needed."""
+    return LONG_LIFE_MS if offline else _LIFE_MS

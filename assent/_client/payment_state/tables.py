@@ -1,0 +1,161 @@
+"""Writes a client's payment records into tables of the wallet database, where they can be looked up quickly."""
+
+from __future__ import annotations
+
+import hashlib
+from sqlite3 import Connection
+
+from assent._client.payment_state.model import fingerprint
+from cluster.messages.codec import open_inner
+from cluster.messages.kinds import Kind, Request
+from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord, read
+from cluster.records.log import Record
+from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord, StopReason, StopRecord
+
+__all__ = ["INDEXED_KINDS", "TABLES", "clear", "index_record"]
+
+_TABLES = """
+CREATE TABLE IF NOT EXISTS payment_log (only INTEGER PRIMARY KEY CHECK (only = 1), height INTEGER, hash BLOB,
+    revision INTEGER, next_address INTEGER, next_receive INTEGER, next_change INTEGER) STRICT;
+CREATE TABLE IF NOT EXISTS synced (only INTEGER PRIMARY KEY CHECK (only = 1), tip_s INTEGER) STRICT;
+CREATE TABLE IF NOT EXISTS payment_record (number INTEGER PRIMARY KEY, id BLOB UNIQUE, key TEXT, fingerprint BLOB,
+    replaces BLOB, body BLOB, stop BLOB, settled BLOB, is_paid INTEGER DEFAULT 0, is_closed INTEGER DEFAULT 0,
+    is_restored INTEGER) STRICT;
+CREATE INDEX IF NOT EXISTS payment_by_key ON payment_record (key) WHERE key <> '';
+CREATE INDEX IF NOT EXISTS payment_by_outputs ON payment_record (fingerprint, number);
+CREATE INDEX IF NOT EXISTS payment_stopped ON payment_record (fingerprint, number) WHERE stop IS NOT NULL;
+CREATE INDEX IF NOT EXISTS payment_by_replaced ON payment_record (replaces) WHERE replaces <> x'';
+CREATE INDEX IF NOT EXISTS payment_unclosed ON payment_record (number) WHERE NOT is_closed;
+CREATE INDEX IF NOT EXISTS payment_unpaid ON payment_record (number) WHERE NOT is_paid;
+CREATE INDEX IF NOT EXISTS payment_restored ON payment_record (number) WHERE is_restored;
+CREATE TABLE IF NOT EXISTS payment_attempt (number INTEGER PRIMARY KEY AUTOINCREMENT, txid BLOB UNIQUE,
+    shown_txid TEXT, payment BLOB, psbt_hash BLOB, body BLOB, stop BLOB, raw BLOB, was_offered INTEGER,
+    was_broadcast INTEGER, has_evidence INTEGER DEFAULT 0, checked TEXT DEFAULT '', verdicts BLOB,
+    is_delayed INTEGER DEFAULT 0) STRICT;
+CREATE INDEX IF NOT EXISTS attempt_by_payment ON payment_attempt (payment);
+CREATE INDEX IF NOT EXISTS attempt_by_psbt ON payment_attempt (psbt_hash);
+CREATE INDEX IF NOT EXISTS attempt_by_shown_txid ON payment_attempt (shown_txid);
+CREATE TABLE IF NOT EXISTS payment_request (id BLOB PRIMARY KEY, psbt_hash BLOB, height INTEGER, expires_ms INTEGER,
+    is_open INTEGER) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS request_by_psbt ON payment_request (psbt_hash);
+"""
+
+_NEW_SPENDS = """
+CREATE TABLE IF NOT EXISTS new_spend (txid BLOB PRIMARY KEY) STRICT, WITHOUT ROWID;
+CREATE TRIGGER IF NOT EXISTS note_new_spend AFTER INSERT ON spend
+    BEGIN INSERT INTO new_spend SELECT NEW.by WHERE NOT EXISTS (SELECT 1 FROM new_spend WHERE txid = NEW.by); END;
+"""
+"""A queue of the transactions that spend the wallet's coins and have not been compared with the records yet."""
+
+TABLES = _TABLES + _NEW_SPENDS
+"""The SQL schema. Only broadcast evidence and verdicts are not rebuilt from the record log; the driver fetches them."""
+
+_PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final"})
+"""The kinds of record after which a payment that was planned earlier must be planned again."""
+
+INDEXED_KINDS = _PAYMENT_KINDS | {"payment-settled", "request", "closed", "address", "used"}
+
+
+def clear(db: Connection) -> None:
+    """Empty the tables, so that the record log is indexed from its start."""
+    for table in ("payment_log", "payment_record", "payment_attempt", "payment_request"):
+        db.execute(f"DELETE FROM {table}")  # noqa: S608
+    db.execute("INSERT INTO payment_log VALUES (1, 0, zeroblob(32), 0, 0, 0, 0)")
+    db.execute("INSERT OR IGNORE INTO new_spend SELECT by FROM spend")
+
+
+def index_record(db: Connection, height: int, record: Record, *, is_restored: bool) -> None:
+    """Apply the record at position `height` of the log. Raise ValueError if it is malformed.
+
+    `is_restored` means that the tables are being rebuilt, so that any signed transaction may have been broadcast.
+    """
+    match entry := read(record):
+        case PaymentRecord():
+            outputs = fingerprint(entry.kind, entry.outputs, entry.reference)
+            db.execute(
+                "INSERT OR IGNORE INTO payment_record (id, key, fingerprint, replaces, body, is_restored)"
+                " VALUES (?, ?, ?, ?, ?, ?)",
+                (entry.id, entry.key, outputs, entry.replaces, record.body, is_restored),
+            )
+        case AttemptRecord():
+            _index_attempt(db, entry, record.body)
+        case StopRecord():
+            _index_stop(db, entry, record.body)
+        case SettledRecord():
+            db.execute(
+                "UPDATE payment_record SET settled = ?, is_paid = ?, is_closed = 1 WHERE id = ?",
+                (record.body, bool(entry.txid), entry.payment),
+            )
+        case RequestRecord():
+            _index_request(db, entry, height)
+        case FinalRecord():
+            _index_signature(db, entry, is_restored=is_restored)
+        case ClosedRecord():
+            db.execute("UPDATE payment_request SET is_open = 0 WHERE id = ?", (entry.request_id,))
+        case AddressRecord():
+            db.execute("UPDATE payment_log SET next_address = max(next_address, ?)", (entry.index + 1,))
+        case _:
+            pass
+    if isinstance(entry, FinalRecord | UsedRecord):
+        db.execute(
+            "UPDATE payment_log SET next_receive = max(next_receive, ?), next_change = max(next_change, ?)",
+            (entry.next_receive, entry.next_change),
+        )
+    if record.kind in _PAYMENT_KINDS:
+        db.execute("UPDATE payment_log SET revision = ?", (height + 1,))
+
+
+def _index_attempt(db: Connection, entry: AttemptRecord, body: bytes) -> None:
+    """Store an attempt. If its transaction was drafted before, the new record takes it over, with its signature."""
+    earlier = db.execute("SELECT raw FROM payment_attempt WHERE txid = ?", (entry.txid,)).fetchone()
+    raw, was_sent = entry.transaction or (earlier[0] if earlier else b""), bool(entry.transaction)
+    db.execute(
+        "REPLACE INTO payment_attempt (txid, shown_txid, payment, psbt_hash, body, raw, was_offered, was_broadcast)"
+        " VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+        (
+            entry.txid,
+            entry.txid[::-1].hex(),
+            entry.payments[0],
+            _hash(entry.psbt),
+            body,
+            raw,
+            was_sent,
+            was_sent,
+        ),
+    )
+    db.execute("UPDATE payment_record SET is_closed = 0 WHERE id = ?", (entry.payments[0],))
+
+
+def _index_stop(db: Connection, entry: StopRecord, body: bytes) -> None:
+    if entry.txid:
+        db.execute(
+            "UPDATE payment_attempt SET stop = ? WHERE txid = ? AND payment = ? AND stop IS NULL",
+            (body, entry.txid, entry.payment),
+        )
+        return
+    db.execute(  # a stop is permanent, and only a cancellation may follow it
+        "UPDATE payment_record SET stop = ? WHERE id = ? AND (stop IS NULL OR ?)",
+        (body, entry.payment, entry.reason is StopReason.CANCEL),
+    )
+
+
+def _index_request(db: Connection, entry: RequestRecord, height: int) -> None:
+    message = open_inner(entry.request, Kind.REQUEST)
+    assert isinstance(message.body, Request)
+    db.execute(
+        "INSERT OR IGNORE INTO payment_request VALUES (?, ?, ?, ?, 1)",
+        (message.header.request_id, _hash(message.body.psbt), height, message.header.expires_at_ms),
+    )
+
+
+def _index_signature(db: Connection, entry: FinalRecord, *, is_restored: bool) -> None:
+    db.execute("UPDATE payment_request SET is_open = 0 WHERE id = ?", (entry.request_id,))
+    db.execute(
+        "UPDATE payment_attempt SET raw = ?1, was_offered = ?2, was_broadcast = ?2"
+        " WHERE raw = x'' AND psbt_hash = (SELECT psbt_hash FROM payment_request WHERE id = ?3)",
+        (entry.transaction, is_restored, entry.request_id),
+    )
+
+
+def _hash(psbt: bytes) -> bytes:
+    return hashlib.sha256(psbt).digest()

@@ -1,0 +1,67 @@
+"""The driver's steps that need neither a key nor the network: record failures and final results, update the balance."""
+
+from __future__ import annotations
+
+from assent._client.payment_state.importing import forget_other_chains, import_spends
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment
+from chain.source import ChainTx
+from cluster.records.payments import PaymentKind, SettledRecord
+from taproot import Network, OutPoint
+
+__all__ = ["refresh"]
+
+
+def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
+    """Record what the chain and the time have decided, and return the resulting state.
+
+    The state has the unfinished payments, and those with the ids `also`.
+    """
+    if ledger.party is None:
+        return ledger.state()
+    with ledger.locked():
+        if ledger.tip is not None and ledger.book.height >= ledger.tip:
+            if ledger.book.wallet.network is Network.REGTEST:
+                forget_other_chains(ledger)
+            import_spends(ledger)
+        state = ledger.state(*also)
+        while stops := [stop for payment in state.payments.values() if (stop := state.due_stop(payment))]:
+            ledger.append(stops)
+            state = ledger.state(*also)
+        _update_unconfirmed(ledger, state)
+        if state.graph.is_current:
+            _close_final(ledger, state)
+        return state
+
+
+def _update_unconfirmed(ledger: Ledger, state: PaymentState) -> None:
+    """Make the wallet's own unconfirmed transactions be exactly the signed attempts that should be mined."""
+    # A refund is not counted before it confirms, because the provider can still claim the coins.
+    counted = (payment for payment in state.holders() if payment.record.kind is not PaymentKind.REFUND)
+    standing = {attempt.txid: attempt for attempt in filter(None, map(state.standing, counted))}
+    if state.graph.is_current:
+        for (txid,) in ledger.book.rows("SELECT txid FROM tx WHERE height IS NULL"):
+            if txid not in standing and state.owner(txid) and not state.graph.confirmations(txid):
+                ledger.book.drop(txid)
+    for attempt in sorted(standing.values(), key=lambda attempt: attempt.number):
+        if ledger.book.raw(attempt.txid) is None:
+            record = attempt.record
+            inputs = tuple(OutPoint(*outpoint) for outpoint in record.inputs)
+            ledger.book.take([ChainTx(record.txid, attempt.raw, inputs, record.outputs, record.vsize)])
+
+
+def _close_final(ledger: Ledger, state: PaymentState) -> None:
+    """Stop loading the payments that are final, and resume loading any that a deep reorg has reopened."""
+    unclosed = set(ledger.index.unclosed())
+    final = {payment.id: payment for payment in state.payments.values() if state.is_final(payment)}
+    if closing := [_settled(state, payment) for payment in final.values() if payment.id in unclosed]:
+        ledger.append(closing)
+    ledger.index.reopen(state.payments.keys() - final.keys() - unclosed)
+
+
+def _settled(state: PaymentState, payment: Payment) -> SettledRecord:
+    for attempt in payment.paying:
+        if (height := state.graph.txs[attempt.txid].height) is not None:
+            return SettledRecord(state.now_ms, payment.id, attempt.txid, height)
+    return SettledRecord(state.now_ms, payment.id, b"", state.graph.height)

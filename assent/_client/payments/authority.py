@@ -1,0 +1,75 @@
+"""Signs the owner's instructions with the client's key, and checks them before a transaction is requested.
+
+The wallet service holds that key and acts unattended. A record that somebody added to the data directory without the
+passphrase must therefore not be enough to make it request a signature.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from assent._client.payment_state.model import SWEEPING
+from assent._client.session import ClientSession
+from cluster.messages.codec import Identity, encode
+from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role
+from cluster.requests.instructions import is_instruction, sign_instruction
+from curve import tagged_hash
+from taproot import CHANGE, Spend
+
+__all__ = ["Authority", "conforms"]
+
+
+@dataclass(frozen=True, slots=True)
+class Authority:
+    """The client's key, for the instructions about one wallet."""
+
+    identity: Identity
+    cluster_id: bytes
+    wallet_id: bytes
+
+    @classmethod
+    def of(cls, client: ClientSession, wallet_id: bytes) -> Authority:
+        """Return the authority of an unlocked client."""
+        return cls(client.keys.identity(), client.party.need_roster().cluster_id, wallet_id)
+
+    def sign(self, payment: PaymentRecord, attempt: AttemptRecord) -> AttemptRecord:
+        """Return `attempt` with a signature that covers it and its payment."""
+        signed = sign_instruction(self.identity, self.cluster_id, self.wallet_id, _digest(payment, attempt))
+        return replace(attempt, instruction=signed)
+
+    def has_signed(self, payment: PaymentRecord, attempt: AttemptRecord) -> bool:
+        """Return True if this client signed exactly this attempt of this payment."""
+        return attempt.instruction is not None and is_instruction(
+            attempt.instruction,
+            self.identity.public,
+            self.cluster_id,
+            self.wallet_id,
+            _digest(payment, attempt),
+        )
+
+
+def _digest(payment: PaymentRecord, attempt: AttemptRecord) -> bytes:
+    parts = (encode(payment), encode(replace(attempt, instruction=None)))
+    return tagged_hash(
+        "assent/payment/instruction", *(tagged_hash("assent/payment/record", p) for p in parts)
+    )
+
+
+def conforms(payment: PaymentRecord, attempt: AttemptRecord, spend: Spend) -> bool:
+    """Return True if `spend`, the parsed PSBT of `attempt`, pays what `payment` says and the rest to change."""
+    inputs = tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in spend.inputs)
+    if (spend.txid, inputs, spend.fee_sats) != (attempt.txid, attempt.inputs, attempt.fee_sats):
+        return False
+    is_sweep = payment.kind in SWEEPING
+    pays_nobody = attempt.role is Role.CANCEL or payment.kind in (PaymentKind.CONSOLIDATE, PaymentKind.REFUND)
+    owed = Counter((o.script, 0 if is_sweep else o.sats) for o in (() if pays_nobody else payment.outputs))
+    for output in spend.outputs:
+        paid = output.script_pubkey, 0 if is_sweep else output.amount_sats
+        if owed[paid] > 0:
+            owed[paid] -= 1
+        elif output.path is None or output.path.branch != CHANGE:
+            return False
+    return not owed.total()

@@ -1,0 +1,131 @@
+"""Which of a wallet's coins a new transaction may spend, and why it may not spend the others."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass
+from enum import Enum
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment
+from assent._client.payments.wording import shown_txid, summarise
+from assent._client.state import SyncedWallet
+from cluster.walletdb.database import Utxo
+from policy.profile.wording import sats
+from taproot import OutPoint
+
+__all__ = ["MAX_ANCESTORS", "CoinSet", "Use", "classify"]
+
+MAX_ANCESTORS = 24
+"""The most unconfirmed ancestors of a new transaction. Bitcoin Core relays chains of up to 25 transactions."""
+
+_MAX_NAMED = 3
+
+
+class Use(Enum):
+    """Whether a coin can be spent now. UNCONFIRMED also covers immature coinbases, and change that must wait."""
+
+    AVAILABLE = "available"
+    RESERVED = "reserved"
+    FROZEN = "frozen"
+    UNCONFIRMED = "unconfirmed"
+
+
+@dataclass(frozen=True, slots=True)
+class CoinSet:
+    """A wallet's UTXOs, each under exactly one `Use`, with the state that decided it."""
+
+    wallet: SyncedWallet
+    state: PaymentState
+    by_use: dict[Use, list[Utxo]]
+
+    @property
+    def available(self) -> dict[OutPoint, Utxo]:
+        """The coins that can be spent now."""
+        return {held.coin.outpoint: held for held in self.by_use[Use.AVAILABLE]}
+
+    def total_sats(self, use: Use) -> int:
+        """Return the sum of the coins with this use."""
+        return sum(held.coin.amount_sats for held in self.by_use[use])
+
+    def holders(self) -> list[Payment]:
+        """Return the payments that reserve coins, oldest first."""
+        reserving = (self.state.reserved[held.coin.outpoint] for held in self.by_use[Use.RESERVED])
+        return sorted({payment for payments in reserving for payment in payments}, key=lambda p: p.number)
+
+    def explain_unavailable(self) -> str:
+        """Return the sums that cannot be spent now, with what to do about each, or "" if there are none."""
+        parts = []
+        if holders := self.holders():
+            network = self.wallet.book.wallet.network
+            named = ", ".join(summarise(payment, network) for payment in holders[:_MAX_NAMED])
+            more = f" and {len(holders) - _MAX_NAMED:,} more" if len(holders) > _MAX_NAMED else ""
+            command = f"assent cancel {holders[0].short_id if len(holders) == 1 else 'ID'}"
+            parts.append(
+                f"{sats(self.total_sats(Use.RESERVED))} is reserved by {named}{more}, until `{command}`"
+            )
+        if frozen_sats := self.total_sats(Use.FROZEN):
+            parts.append(f"{sats(frozen_sats)} is frozen, until `assent label COIN --thaw`")
+        if waiting_sats := self.total_sats(Use.UNCONFIRMED):
+            parts.append(f"{sats(waiting_sats)} is waiting for confirmations{self._blocking_parent()}")
+        return "; ".join(parts)
+
+    def _blocking_parent(self) -> str:
+        for held in self.by_use[Use.UNCONFIRMED]:
+            txid = held.coin.outpoint.txid
+            if not held.height and self.state.owner(txid) is not None:
+                chain = len(self.state.graph.pending(txid))
+                if chain > MAX_ANCESTORS:
+                    return f" (the change of {shown_txid(txid)}, the last of {chain} unconfirmed transactions in a row)"
+                return f" (the change of {shown_txid(txid)}, which may not stay on the network)"
+        return ""
+
+
+def classify(wallet: SyncedWallet, state: PaymentState, released: Collection[Payment] = ()) -> CoinSet:
+    """Sort the wallet's UTXOs by whether they can be spent now.
+
+    The payments `released` are about to be replaced or withdrawn. Their inputs count as unspent, and their change, with
+    all that descends from it, does not count at all.
+    """
+    gone = state.graph.with_descendants(
+        attempt.txid
+        for payment in released
+        for attempt in payment.attempts
+        if not state.graph.confirmations(attempt.txid)
+    )
+    utxos = {held.coin.outpoint: held for held in (*_inputs(wallet, state, released), *wallet.book.coins())}
+    frozen, by_use = wallet.labels.frozen(), {use: list[Utxo]() for use in Use}
+    for outpoint, held in utxos.items():
+        if outpoint.txid in gone:
+            continue
+        if any(payment not in released for payment in state.reserved.get(outpoint, ())):
+            by_use[Use.RESERVED].append(held)
+        elif frozen and str(outpoint) in frozen:
+            by_use[Use.FROZEN].append(held)
+        else:
+            by_use[Use.AVAILABLE if _is_ready(state, held) else Use.UNCONFIRMED].append(held)
+    return CoinSet(wallet, state, by_use)
+
+
+def _inputs(wallet: SyncedWallet, state: PaymentState, payments: Iterable[Payment]) -> Iterable[Utxo]:
+    """Yield the coins that the standing transactions of `payments` spend, which the database counts as spent."""
+    graph = state.graph
+    for attempt in filter(None, map(state.standing, payments)):
+        for outpoint in attempt.inputs:
+            coin, parent = wallet.book.coin(outpoint), graph.txs.get(outpoint.txid)
+            if coin is not None and parent is not None:
+                own = state.owner(outpoint.txid) is not None
+                yield Utxo(
+                    coin, parent.height or 0, graph.confirmations(outpoint.txid), minted=False, own=own
+                )
+
+
+def _is_ready(state: PaymentState, held: Utxo) -> bool:
+    """Return True for a mature confirmed coin, and for our own change whose transaction the network has accepted."""
+    if held.height or not held.ripe:
+        return held.ripe
+    txid = held.coin.outpoint.txid
+    ancestors = state.graph.pending(txid)
+    if not state.will_exist(txid) or len(ancestors) > MAX_ANCESTORS:
+        return False
+    return all(attempt.has_evidence for attempt in filter(None, map(state.attempt, ancestors)))

@@ -1,0 +1,357 @@
+"""Runs a command's instruction: plans it, has the user confirm it, stores it, and drives it while the user waits."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from functools import cache
+
+from assent._client.coordinator import require_coordinator
+from assent._client.events import BackendLost, ConfirmationAwaited, report_payment
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import HOLDING, Payment, Status
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.authority import Authority
+from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.drafting import read_payment
+from assent._client.payments.driver import Driver
+from assent._client.payments.errors import already_paid, stop_error
+from assent._client.payments.events import ApproversExpected, CoinsAwaited, WithdrawalPlanned
+from assent._client.payments.plan import Plan, Planner, StalePlan, commit
+from assent._client.payments.repeats import Repeat
+from assent._client.payments.requesting import CommandSigner, collect_signatures
+from assent._client.payments.results import (
+    Outcome,
+    PaymentInfo,
+    PaymentResult,
+    outcome_of,
+    payment_info,
+    payment_result,
+)
+from assent._client.payments.starting import PaymentPlanner
+from assent._client.payments.wording import summarise
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet, backend_unreachable
+from cluster.errors import AlreadyPaid, ChainError, ClusterError, Refused, UsageError, Waiting
+from cluster.process.control_socket import process_at
+from cluster.records.payments import Role, StopReason
+
+__all__ = ["PaymentCommand"]
+
+_LOOK_EVERY_S = 3.0
+_QUEUE_EVERY_S = 0.2
+
+_OVERRUN_S = 60.0
+"""How long a command may wait past its deadline for another process to get first verdicts and evidence."""
+
+_NO_COINS = ("insufficient-funds", "earlier-attempt-pending")
+
+
+@dataclass(slots=True)
+class PaymentCommand:
+    """One command that starts, bumps or cancels a payment.
+
+    Attributes:
+        unlock: returns the unlocked client. It may prompt for the passphrase, and is called once.
+        confirm: asks the user to confirm the summary, and raises if they do not. None if nobody is at a terminal.
+        wait_s: how long to wait for approvals and for the confirmation.
+        payment_id: the payment that the command is about, once that is known.
+    """
+
+    wallet: SyncedWallet
+    unlock: Callable[[], ClientSession]
+    confirm: Callable[[], None] | None = None
+    wait_s: float = 0
+    payment_id: bytes | None = None
+    _was_broadcast: bool | None = None
+    _deadline: float = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.unlock = cache(self.unlock)
+        self._deadline = time.monotonic() + self.wait_s
+
+    @contextmanager
+    def reporting_outcome(self, *, needs_payment: bool = False) -> Iterator[None]:
+        """Add `payment` and `outcome` to the facts of any ClusterError in the `with` block.
+
+        If no payment was found or made, the outcome is `not_paid`, or None with `needs_payment`.
+        """
+        try:
+            yield
+        except ClusterError as error:
+            info = self.info()
+            if isinstance(error, AlreadyPaid):
+                outcome: Outcome | None = Outcome.ALREADY_PAID
+            elif info is not None:
+                outcome = outcome_of(info.status, was_broadcast=self._was_broadcast is not False)
+            else:
+                outcome = None if needs_payment else Outcome.NOT_PAID
+            error.facts = {"payment": info, "outcome": outcome, **error.facts}
+            raise
+
+    def info(self) -> PaymentInfo | None:
+        """Return the facts of the command's payment, or None if it has none."""
+        state = self.wallet.ledger.state(self.payment_id or b"")
+        payment = state.payments.get(self.payment_id or b"")
+        return None if payment is None else payment_info(self.wallet, state, payment)
+
+    @property
+    def is_stored(self) -> bool:
+        """True once the instruction is recorded, so that the payment goes on without the command."""
+        return self._was_broadcast is not None
+
+    def sync(self) -> None:
+        """Sync the wallet. If nobody will be asked to confirm, unlock the client first, so as to fail early."""
+        if self.confirm is None:
+            self.unlock()
+        self.wallet.sync()
+
+    def prepare(self, planner: PaymentPlanner, *, is_dry_run: bool = False) -> None:
+        """Sync, find the payment that an order repeats, and broadcast the others, whose change may be needed.
+
+        Raise PeerError at once if this is a first attempt and this device's coordinator is stopped.
+        """
+        party = self.wallet.ledger.party
+        with suppress(
+            UsageError
+        ):  # it may rest on outdated data, and is raised after the sync if it does not
+            repeat = self._find_repeat(planner)
+            if party is not None and not is_dry_run and repeat.match is None and repeat.replaces is None:
+                require_coordinator(party)
+        self.sync()
+        if not is_dry_run:
+            self._find_repeat(planner)
+            skip = [self.payment_id or b""]
+            if self.confirm is None:
+                self._collect(skip)
+            Broadcaster(self.wallet, force=True).resend_all(skip)
+
+    def _find_repeat(self, planner: PaymentPlanner) -> Repeat:
+        self.payment_id = None
+        repeat = planner.repeat()
+        self.payment_id = None if repeat.match is None else repeat.match.id
+        return repeat
+
+    def instruct(self, planner: Planner) -> Plan:
+        """Plan the instruction, show it, and store it once the user has confirmed. Return the stored plan.
+
+        If the coins are short only because other commands are signing their payments, wait for their change.
+        """
+        is_announced = False
+        while True:
+            before = self._coins_in_motion()
+            try:
+                return self._instruct_once(planner)
+            except StalePlan:
+                continue
+            except ChainError as error:
+                is_queued = error.code in _NO_COINS and (before or self._coins_in_motion())
+                if not is_queued or time.monotonic() > self._deadline + _OVERRUN_S:
+                    raise
+            if not is_announced:
+                self.wallet.progress(CoinsAwaited())
+                is_announced = True
+            time.sleep(_QUEUE_EVERY_S)
+
+    def _instruct_once(self, planner: Planner) -> Plan:
+        refresh(self.wallet.ledger)
+        plan = planner(None)
+        if self.confirm is not None:
+            started = time.monotonic()
+            self.show(plan)
+            self.confirm()
+            self.unlock()
+            self._deadline += time.monotonic() - started
+            if time.monotonic() - started > _LOOK_EVERY_S:
+                self.wallet.disconnect()
+                self.wallet.sync()
+                plan = replace(plan, revision=-1)  # check it against the blocks that have come meanwhile
+        plan = commit(self.wallet, plan, planner, self._authority(), was_shown=self.confirm is not None)
+        self.payment_id, self._was_broadcast = plan.payment.id, plan.was_broadcast
+        if self.confirm is None:
+            self.show(plan)
+        return plan
+
+    def _coins_in_motion(self) -> bool:
+        """Return True if another process is driving a payment whose change should soon be spendable."""
+        state, is_patient = self.wallet.ledger.state(), time.monotonic() < self._deadline
+        for payment in state.holders():
+            attempt = next(reversed(state.wanted(payment)), None)
+            if attempt is None or attempt.has_evidence or attempt.record.change_index is None:
+                continue
+            needs_people = not attempt.raw and any(v.decision in ("ask", "wait") for v in attempt.verdicts)
+            if (is_patient or not needs_people) and self.wallet.locks.is_driven_elsewhere(payment.id):
+                return True
+        return False
+
+    def show(self, plan: Plan) -> None:
+        """Report a plan's payees, amounts and fee, what else it does, and which nodes must approve it."""
+        progress, record = self.wallet.progress, plan.transaction
+        subject = read_payment(self.wallet, record.psbt, record.leaf) if record and record.psbt else None
+        summary = summarise(Payment(plan.payment), self.wallet.book.wallet.network)
+        if record is None and plan.stops:
+            progress(WithdrawalPlanned(summary))
+        if subject is not None:
+            if plan.role is Role.CANCEL:
+                progress(WithdrawalPlanned(summary, on_chain=True))
+            report_payment(progress, subject.spend, None if plan.role is Role.CANCEL else plan.payment)
+        for notice in plan.notices:
+            progress(notice)
+        party = self.wallet.ledger.party
+        if (
+            subject is not None
+            and party is not None
+            and plan.attempt is not None
+            and self.confirm is not None
+        ):
+            members, roster = subject.wallet.charter.members, party.need_roster()
+            nodes = tuple(roster.name_of(members[index].identity) for index in sorted(subject.route.nodes))
+            progress(ApproversExpected(nodes, subject.route.approvals))
+
+    def settle(self, plan: Plan, *, until_confirmed: bool = True) -> PaymentResult:
+        """Drive a stored plan until its transaction is broadcast and then, while time is left, until it confirms.
+
+        Raises:
+            AlreadyPaid: a cancellation came too late.
+            ClusterError: the plan's attempt has failed, or is not signed and broadcast yet.
+        """
+        wallet, payment_id, is_first, is_announced = self.wallet, plan.payment.id, True, False
+        was_signed = _is_signed(wallet.ledger.state(payment_id), plan)
+        while True:
+            is_driven = self._advance(plan, force=is_first)
+            is_first &= not is_driven
+            state = refresh(wallet.ledger, payment_id)
+            payment = state.payments[payment_id]
+            _check_not_failed(state, payment, plan)
+            is_sent = state.status(payment) not in HOLDING or _is_on_network(state, payment, plan)
+            is_late = time.monotonic() >= self._deadline
+            if is_sent and (is_late or not until_confirmed or state.status(payment) not in HOLDING):
+                return payment_result(
+                    wallet, state, payment, was_broadcast=plan.was_broadcast, was_signed=was_signed
+                )
+            if not is_sent and is_late and (is_driven or self._has_watched_enough(state, payment)):
+                raise self._with_advice(_still_open(wallet, state, payment))
+            if is_sent and not is_announced:
+                wallet.progress(ConfirmationAwaited())
+                is_announced = True
+            self._pause(_LOOK_EVERY_S if is_driven or is_sent else _QUEUE_EVERY_S, sync=is_driven or is_sent)
+
+    def _advance(self, plan: Plan, *, force: bool) -> bool:
+        """Run the driver once, and return True. Return False if another process is driving the payment."""
+        wallet, payment_id = self.wallet, plan.payment.id
+        driver = Driver(wallet, self._authority(), CommandSigner(self.unlock(), wallet, self._deadline))
+        if not wallet.locks.take(payment_id):
+            driver.close_requests()
+            return False
+        try:
+            driver.advance(payment_id, Broadcaster(wallet, force=force))
+        except ClusterError as error:
+            state = wallet.ledger.state(payment_id)
+            payment = state.payments[payment_id]
+            if isinstance(error, Refused):
+                driver.close_requests()
+                raise
+            if (
+                plan.role is Role.PAY
+                and state.best(payment) is not None
+                and state.to_request(payment) is not None
+            ):
+                Broadcaster(wallet, force=force).broadcast(payment_id)  # only its fee bump is waiting
+                return True
+            raise self._with_advice(error) from None
+        finally:
+            wallet.locks.release(payment_id)
+        if force and self.confirm is not None and self._collect([payment_id]):
+            Broadcaster(wallet).resend_all([payment_id])
+        return True
+
+    def _collect(self, skip: list[bytes]) -> bool:
+        """Fetch the signatures of other payments, unless the wallet service does. Return True if it does not run."""
+        if self._has_service():
+            return False
+        collect_signatures(self.unlock(), self.wallet, skip)
+        return True
+
+    def _has_watched_enough(self, state: PaymentState, payment: Payment) -> bool:
+        unsigned = state.to_request(payment)
+        needs_people = unsigned is not None and any(v.decision in ("ask", "wait") for v in unsigned.verdicts)
+        return needs_people or time.monotonic() > self._deadline + _OVERRUN_S
+
+    def _pause(self, pause_s: float, *, sync: bool) -> None:
+        wallet = self.wallet
+        time.sleep(min(pause_s, max(_QUEUE_EVERY_S if not sync else 0.0, self._deadline - time.monotonic())))
+        was_online = wallet.source is not None
+        if sync:
+            wallet.sync()
+        if was_online and wallet.source is None:
+            wallet.progress(BackendLost(wallet.trouble))
+
+    def advice(self) -> str:
+        """Return what happens next to the command's open payment, and how to stop it."""
+        short_id = (self.payment_id or b"").hex()[:12]
+        if self._has_service():
+            next_step = f"the wallet service goes on with payment {short_id}"
+        else:
+            next_step = f"payment {short_id} stays open: run the same command again, or `assent service run`, to go on"
+        return f"{next_step}; `assent cancel {short_id}` stops it"
+
+    def _with_advice(self, error: ClusterError) -> ClusterError:
+        return type(error)(f"{error}; {self.advice()}", code=error.code)
+
+    def _has_service(self) -> bool:
+        party = self.wallet.ledger.party
+        return party is not None and bool(process_at(party.datadir.control_socket))
+
+    def _authority(self) -> Authority:
+        return Authority.of(self.unlock(), self.wallet.ledger.wallet_id)
+
+
+def _is_signed(state: PaymentState, plan: Plan) -> bool:
+    attempt = None if plan.transaction is None else state.attempt(plan.transaction.txid)
+    return attempt is not None and bool(attempt.raw)
+
+
+def _is_on_network(state: PaymentState, payment: Payment, plan: Plan) -> bool:
+    """Return True if there is evidence for the payment. A bump or a cancellation needs it for its own attempt."""
+    best = state.best(payment)
+    return (
+        best is not None
+        and best.has_evidence
+        and (plan.role is Role.PAY or best is state.wanted(payment)[-1])
+    )
+
+
+def _check_not_failed(state: PaymentState, payment: Payment, plan: Plan) -> None:
+    """Raise the error that ends the command, if its payment or its own attempt has been stopped."""
+    if state.confirmations(payment):
+        if plan.role is Role.CANCEL:
+            raise already_paid(state, payment, "the cancellation was not mined", lead="too late: ")
+        return
+    if plan.role is not Role.CANCEL and payment.stop is not None:
+        if payment.stop.reason is StopReason.DUPLICATE:
+            paid = next(filter(state.confirmations, state.line(payment)), payment)
+            raise already_paid(state, paid, "this retry was dropped")
+        risk = "" if state.is_final(payment) else ", and a retry with the same payees cannot pay them twice"
+        raise stop_error(payment.stop, f"nothing was paid{risk}")
+    own = None if plan.transaction is None else state.attempt(plan.transaction.txid)
+    if (
+        plan.role is not Role.PAY
+        and own is not None
+        and own.stop is not None
+        and state.status(payment) is not Status.CANCELLED
+    ):
+        raise stop_error(own.stop, "the original payment is unchanged, and can still be mined")
+
+
+def _still_open(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> ClusterError:
+    if wallet.source is None:
+        return backend_unreachable(wallet.trouble)
+    if state.to_request(payment) is not None:
+        return Waiting("the payment is not signed yet", code="awaiting-approval")
+    if state.best(payment) is not None:
+        return ChainError(
+            "the payment is signed, but may not have reached the network", code="broadcast-uncertain"
+        )
+    return ChainError("the payment's coins were replaced, and it has no others yet", code="payment-queued")

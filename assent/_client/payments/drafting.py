@@ -1,0 +1,134 @@
+"""Drafts the transaction of a new attempt at a payment."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from assent._client.fees import terms_of
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payments.coins import classify
+from assent._client.payments.selection import Selector, unlocked_coins
+from assent._client.state import SyncedWallet
+from cluster.errors import UsageError
+from cluster.messages.kinds import NO_ID, Request
+from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.subject import Subject, read_once
+from taproot import CHANGE, Coin, OutPoint
+from taproot import Payment as Output
+from taproot.choose import Draft
+
+__all__ = ["AttemptTerms", "as_usage_error", "draft_payment", "read_payment", "record_of", "selector_for"]
+
+
+@dataclass(frozen=True, slots=True)
+class AttemptTerms:
+    """What may differ between the attempts of one payment. `coins` are the inputs, if the user chose them."""
+
+    role: Role
+    rate_kvb: int
+    deadline_ms: int
+    leaf: str = ""
+    offline: bool = False
+    coins: frozenset[OutPoint] = frozenset()
+
+    @classmethod
+    def of(cls, attempt: Attempt) -> AttemptTerms:
+        """Return the terms of an earlier attempt, to draft it again with other coins."""
+        record = attempt.record
+        return cls(record.role, record.rate_kvb, attempt.deadline_ms, record.leaf, record.offline)
+
+
+def selector_for(
+    wallet: SyncedWallet, state: PaymentState, terms: AttemptTerms, released: Collection[Payment]
+) -> Selector:
+    """Return a selector over the coins that an attempt may spend. See `classify` for `released`.
+
+    Raise UsageError if one of the coins that the user chose cannot be spent now.
+    """
+    building = terms_of(wallet, terms.rate_kvb, wallet.next_change(state), terms.leaf, offline=terms.offline)
+    coins = classify(wallet, state, released)
+    candidates = unlocked_coins(coins, building.leaf)
+    if missing := terms.coins - candidates.keys():
+        advice = coins.explain_unavailable() or "see `assent coins`"
+        raise UsageError(f"coin {min(missing)} cannot be spent now; {advice}", code="coin-unavailable")
+    chosen = {outpoint: candidates[outpoint] for outpoint in terms.coins}
+    return Selector(coins, building, chosen or candidates)
+
+
+def draft_payment(
+    selector: Selector, payment: PaymentRecord, terms: AttemptTerms, guards: Sequence[Attempt], most: int
+) -> Draft:
+    """Build a transaction for `payment` that conflicts with all `guards`. A consolidation merges up to `most` coins."""
+    if payment.kind is PaymentKind.CONSOLIDATE:
+        return _consolidation(selector, most)
+    required = selector.conflicting(guards, sorted(terms.coins))
+    if payment.kind is PaymentKind.SWEEP:
+        spare = [held.coin for outpoint, held in selector.candidates.items() if outpoint not in required]
+        return selector.sweep(_coins(selector, required), spare, payment.outputs[0].script)
+    if not terms.coins:
+        required += selector.settling(required)
+    return selector.pay(_coins(selector, required), [Output(o.script, o.sats) for o in payment.outputs])
+
+
+def _consolidation(selector: Selector, most: int) -> Draft:
+    economical = selector.terms.worth([held.coin for held in selector.candidates.values()])
+    smallest = sorted(economical, key=lambda coin: coin.amount_sats)[:most]
+    if len(smallest) < 2:
+        problem = (
+            "nothing to consolidate: fewer than two spendable coins are worth more than the fee to spend them"
+        )
+        raise UsageError(
+            "; ".join(filter(None, (problem, selector.coins.explain_unavailable()))),
+            code="nothing-to-consolidate",
+        )
+    return selector.sweep([], smallest, selector.terms.wallet.script(selector.terms.change))
+
+
+def _coins(selector: Selector, outpoints: Sequence[OutPoint]) -> list[Coin]:
+    return [selector.candidates[outpoint].coin for outpoint in outpoints]
+
+
+def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: AttemptTerms) -> AttemptRecord:
+    """Return the record of an attempt, which `Authority.sign` has yet to sign. Raise UsageError for an invalid PSBT."""
+    spend = read_payment(wallet, psbt, terms.leaf).spend
+    paths = (output.path for output in spend.outputs)
+    return AttemptRecord(
+        wallet.ledger.now_ms(),
+        payments=(payment_id,),
+        role=terms.role,
+        leaf=terms.leaf,
+        rate_kvb=terms.rate_kvb,
+        psbt=psbt,
+        txid=spend.txid,
+        inputs=tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in spend.inputs),
+        outputs=tuple((output.script_pubkey, output.amount_sats) for output in spend.outputs),
+        fee_sats=spend.fee_sats,
+        vsize=spend.most_vsize,
+        change_index=max((path.index for path in paths if path and path.branch == CHANGE), default=None),
+        has_chosen_coins=bool(terms.coins),
+        offline=terms.offline,
+        deadline_ms=terms.deadline_ms,
+        transaction=b"",
+        instruction=None,
+    )
+
+
+def read_payment(wallet: SyncedWallet, psbt: bytes, leaf: str, note: str = "") -> Subject:
+    """Parse a payment's PSBT as the nodes will. Raise UsageError if they would reject it."""
+    party = wallet.ledger.party
+    client = NO_ID if party is None else party.part.identity
+    with as_usage_error():
+        return read_once(wallet.known.wallet, Request(psbt, note, NO_ID, None, leaf), client)
+
+
+@contextmanager
+def as_usage_error() -> Iterator[None]:
+    """Turn a BadRequest in the `with` block into a UsageError about the payment."""
+    try:
+        yield
+    except BadRequest as bad:
+        raise UsageError(f"invalid payment: {bad}", code="invalid-payment") from None

@@ -1,0 +1,143 @@
+"""The driver, which carries out the steps that the state machine asks for. Commands and the service both use it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Protocol
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.authority import Authority, conforms
+from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.drafting import (
+    AttemptTerms,
+    draft_payment,
+    read_payment,
+    record_of,
+    selector_for,
+)
+from assent._client.payments.events import PaymentRedrafted
+from assent._client.payments.plan import superseding
+from assent._client.payments.replacing import draft_cancel
+from assent._client.state import SyncedWallet
+from cluster.errors import Refused, StateError
+from cluster.messages.types import MAX_NOTE_CHARS
+from cluster.records.payments import PaymentKind, StopReason, StopRecord
+from cluster.requests.notes import write_note
+from cluster.requests.subject import Subject
+from taproot.choose import Draft
+
+__all__ = ["Driver", "Signer", "note_of"]
+
+
+class Signer(Protocol):
+    """The driver's way to the nodes. Requests and signatures go into the record log, where the driver finds them."""
+
+    def request(self, payment: Payment, attempt: Attempt, subject: Subject) -> None:
+        """Ask the nodes to sign `subject`, the attempt's parsed PSBT, or resume the attempt's open request.
+
+        This may wait for the signature or return at once. Raise Refused if no quorum can approve the request any more.
+        Any other ClusterError leaves the payment open.
+        """
+
+    def close(self, request_ids: Sequence[bytes]) -> None:
+        """Record that these requests are closed, and tell the nodes."""
+
+
+@dataclass(frozen=True, slots=True)
+class Driver:
+    """Advances the payments of one wallet. The caller holds the lock of each payment that it passes."""
+
+    wallet: SyncedWallet
+    authority: Authority
+    signer: Signer
+
+    def advance(self, payment_id: bytes, broadcaster: Broadcaster) -> None:
+        """Draft, request and broadcast a payment, as far as each is due. Every step can be repeated after a crash.
+
+        Raises:
+            ClusterError: a step could not be completed. The payment's status says whether it has failed for good.
+        """
+        self._redraft(payment_id)
+        self.close_requests()
+        try:
+            self._request(payment_id)
+        finally:
+            refresh(self.wallet.ledger)
+        broadcaster.broadcast(payment_id)
+
+    def close_requests(self) -> None:
+        """Close the requests of all stopped payments and superseded attempts."""
+        if request_ids := refresh(self.wallet.ledger).to_close():
+            self.signer.close(request_ids)
+
+    def _redraft(self, payment_id: bytes) -> None:
+        ledger = self.wallet.ledger
+        with ledger.locked():
+            state = refresh(ledger, payment_id)
+            payment = state.payments[payment_id]
+            displaced = state.to_redraft(payment)
+            if displaced is None:
+                return
+            self._check_instruction(payment, displaced)
+            psbt = self.wallet.psbt_of(self._draft_again(state, payment, displaced))
+            attempt = record_of(self.wallet, payment_id, psbt, AttemptTerms.of(displaced))
+            ledger.append([*superseding(state, payment), self.authority.sign(payment.record, attempt)])
+        self.wallet.progress(PaymentRedrafted(payment.short_id))
+
+    def _draft_again(self, state: PaymentState, payment: Payment, displaced: Attempt) -> Draft:
+        terms = AttemptTerms.of(displaced)
+        selector = selector_for(self.wallet, state, terms, [payment])
+        if not displaced.pays:
+            return draft_cancel(selector, payment)
+        if payment.record.kind in (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE):
+            # The owner did not agree to move coins that have arrived since.
+            related = state.graph.conflicting(displaced.txid, selector.candidates)
+            selector = replace(
+                selector, candidates={point: selector.candidates[point] for point in sorted(related)}
+            )
+        return draft_payment(selector, payment.record, terms, state.guards(payment), len(selector.candidates))
+
+    def _request(self, payment_id: bytes) -> None:
+        ledger = self.wallet.ledger
+        state = refresh(ledger, payment_id)
+        payment = state.payments[payment_id]
+        attempt = state.to_request(payment)
+        if attempt is None:
+            return
+        self._check_instruction(payment, attempt)
+        subject = read_payment(
+            self.wallet, attempt.record.psbt, attempt.record.leaf, note_of(payment, attempt)
+        )
+        try:
+            if not conforms(payment.record, attempt.record, subject.spend):
+                raise Refused(
+                    "the stored transaction does not pay what the payment says, so it was dropped",
+                    code="replacement-overpays",
+                )
+            self.signer.request(payment, attempt, subject)
+        except Refused as refusal:
+            detail = str(refusal)[:MAX_NOTE_CHARS]
+            ledger.append([StopRecord(ledger.now_ms(), payment_id, attempt.txid, StopReason.REFUSED, detail)])
+            raise
+
+    def _check_instruction(self, payment: Payment, attempt: Attempt) -> None:
+        if not self.authority.has_signed(payment.record, attempt.record):
+            raise StateError(
+                f"payment {payment.short_id} has no valid instruction from this client, as after an upgrade; "
+                "repeat the command that started it, or cancel it",
+                code="instruction-missing",
+            )
+
+
+def note_of(payment: Payment, attempt: Attempt) -> str:
+    """Return the note for an attempt's request: the payment's note, its payees' names and its origin."""
+    record = payment.record
+    if not attempt.pays:
+        return write_note("cancels an earlier payment", {}, "")
+    # A transaction has the payment's outputs in order, and then the change.
+    outputs = zip(record.outputs, attempt.record.outputs, strict=False)
+    names = {index: o.name for index, (o, (script, _)) in enumerate(outputs) if o.name and o.script == script}
+    return write_note(record.note, names, record.device)

@@ -1,0 +1,43 @@
+"""The errors that tell a caller that a payment is already paid, or that it has been stopped."""
+
+from __future__ import annotations
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment
+from assent._client.payments.wording import date_of, explain_stop, shown_txid
+from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, Refused
+from cluster.records.payments import StopReason, StopRecord
+
+__all__ = ["already_paid", "paying_txid", "stop_error"]
+
+
+def paying_txid(state: PaymentState, payment: Payment) -> bytes:
+    """Return the txid of the attempt that paid, or else of the one most likely to; empty bytes if there is none."""
+    mined = next((a for a in payment.paying if state.graph.confirmations(a.txid)), None)
+    standing = state.standing(payment)
+    attempt = mined or (standing if standing and standing.pays else next(reversed(payment.paying), None))
+    return b"" if attempt is None else attempt.txid
+
+
+def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: str = "") -> AlreadyPaid:
+    """Return the error for an instruction that came after its payment was made. It names the date and the txid."""
+    return AlreadyPaid(
+        f"{lead}this was already paid on {date_of(payment.record.at_ms)}, as payment {payment.short_id} in "
+        f"{shown_txid(paying_txid(state, payment))}; {advice}"
+    )
+
+
+def stop_error(stop: StopRecord, consequence: str) -> ClusterError:
+    """Return the error for a stopped payment or attempt. `consequence` says what that means for the payees."""
+    text = f"{explain_stop(stop)}; {consequence}"
+    match stop.reason:
+        case StopReason.WITHDRAW | StopReason.CANCEL:
+            return Refused(text, code="payment-withdrawn")
+        case StopReason.REFUSED:
+            return Refused(text, code="refused-by-nodes")
+        case StopReason.EXPIRED:
+            return NoQuorum(text, code="request-expired")
+        case StopReason.REJECTED:
+            return ChainError(text, code="transaction-rejected")
+        case StopReason.CONFLICT | StopReason.DUPLICATE:
+            return ChainError(text, code="payment-conflict")

@@ -1,0 +1,146 @@
+"""Progress events of payments."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from assent.events import Event, Level
+from cluster.errors import one_line
+from policy.profile.wording import rate, sats
+
+
+class PaymentResumed(Event, frozen=True):
+    """A command repeats an earlier payment, and follows that one. `txid` is "" unless it has been broadcast."""
+
+    payment: str
+    txid: str
+    has_key: bool = False
+
+    def describe(self) -> str:
+        """Return a message that the payment is being resumed, or that it was already sent."""
+        if not self.txid:
+            return f"resuming the same payment, {self.payment}"
+        second = "" if self.has_key else "; `assent pay --again` pays a second time"
+        return f"this payment was already sent as {self.txid}{second}"
+
+
+class TermsIgnored(Event, frozen=True):
+    """A repeat asks for another fee, other coins or another leaf, but the payment is already signed."""
+
+    level: ClassVar[Level] = Level.WARNING
+    payment: str
+    rate_kvb: int
+
+    def describe(self) -> str:
+        """Return a warning that names the command which raises the fee."""
+        return (
+            f"it is already signed, at {rate(self.rate_kvb)}, so its fee, coins and leaf stay as they are; "
+            f"`assent bump {self.payment}` raises the fee"
+        )
+
+
+class AttemptSuperseded(Event, frozen=True):
+    """An unsigned transaction is given up for a new one with other terms."""
+
+    rate_kvb: int
+
+    def describe(self) -> str:
+        """Return a message that the earlier draft will not be broadcast."""
+        return f"this replaces the unsigned draft at {rate(self.rate_kvb)}, which will not be broadcast"
+
+
+class PaymentWithdrawn(Event, frozen=True):
+    """An unsigned payment is withdrawn, because the new payment needs its coins."""
+
+    level: ClassVar[Level] = Level.WARNING
+    summary: str
+
+    def describe(self) -> str:
+        """Return a warning that names the payment."""
+        return f"this withdraws the unsigned {self.summary}, which reserves these coins"
+
+
+class WithdrawalPlanned(Event, frozen=True):
+    """A payment is about to be withdrawn or, with `on_chain`, cancelled by a transaction."""
+
+    summary: str
+    on_chain: bool = False
+
+    def describe(self) -> str:
+        """Return a line that names the payment."""
+        return f"{'cancel' if self.on_chain else 'withdraw the unsigned'} {self.summary}"
+
+
+class AncestorsUsed(Event, frozen=True):
+    """A transaction spends unconfirmed change. `extra_sats` of its fee brings those transactions up to its rate."""
+
+    txids: tuple[str, ...]
+    extra_sats: int
+
+    def describe(self) -> str:
+        """Return the txids of the transactions that must confirm first."""
+        extra = f"; {sats(self.extra_sats)} of the fee pays for their lower rate" if self.extra_sats else ""
+        return f"spends unconfirmed change, so it confirms only with or after {', '.join(self.txids)}{extra}"
+
+
+class FundsLeft(Event, frozen=True):
+    """A sweep leaves coins behind. `sums` describes them, such as "5_000sat frozen"."""
+
+    level: ClassVar[Level] = Level.WARNING
+    sums: str
+
+    def describe(self) -> str:
+        """Return a warning that says what stays in the wallet."""
+        return f"this is not all that the wallet has: {self.sums}"
+
+
+class ApproversExpected(Event, frozen=True):
+    """A transaction needs the approval of `needed` of these nodes."""
+
+    nodes: tuple[str, ...]
+    needed: int
+
+    def describe(self) -> str:
+        """Return the nodes that will be asked."""
+        return f"needs the approval of {self.needed} of: {', '.join(self.nodes)}"
+
+
+class CoinsAwaited(Event, frozen=True):
+    """A payment waits for the change of payments that other commands are making."""
+
+    def describe(self) -> str:
+        """Return a message that the command waits for its turn."""
+        return "waiting for the change of another payment that is being signed"
+
+
+class PaymentRedrafted(Event, frozen=True):
+    """One of the wallet's own transactions displaced a payment's inputs, so the payment was drafted again."""
+
+    payment: str
+
+    def describe(self) -> str:
+        """Return a message that the approvers are asked again."""
+        return f"the coins of payment {self.payment} were replaced, so it was drafted again and needs a new approval"
+
+
+class BroadcastFailed(Event, frozen=True):
+    """Broadcasting a payment other than the command's own has failed."""
+
+    level: ClassVar[Level] = Level.WARNING
+    payment: str
+    reason: str
+
+    def describe(self) -> str:
+        """Return a line with the payment's id and the reason."""
+        return f"payment {self.payment}: {one_line(self.reason)}"
+
+
+class RebroadcastFailed(Event, frozen=True):
+    """A transaction that reached the network earlier could not be broadcast again."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return a message that the rebroadcast failed, with the reason."""
+        return f"  it was broadcast earlier, but the rebroadcast failed: {one_line(self.reason)}"

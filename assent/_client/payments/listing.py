@@ -1,0 +1,26 @@
+"""Looks up payments for display."""
+
+from __future__ import annotations
+
+from itertools import islice
+
+from assent._client.payments.repeats import find_named
+from assent._client.payments.results import PaymentInfo, payment_info
+from assent._client.state import SyncedWallet
+
+__all__ = ["find_payment", "list_payments"]
+
+
+def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
+    """Return the payment with this key, id or txid. Raise UsageError unless exactly one matches."""
+    payment_id = find_named(wallet.ledger, name)
+    state = wallet.ledger.state(payment_id)
+    return payment_info(wallet, state, state.payments[payment_id])
+
+
+def list_payments(wallet: SyncedWallet, most: int) -> tuple[PaymentInfo, ...]:
+    """Return the newest `most` payments and all open ones, oldest first."""
+    newest = set(islice(wallet.ledger.index.newest(), most))
+    state = wallet.ledger.state(*newest)
+    shown = newest | {payment.id for payment in state.holders()}
+    return tuple(payment_info(wallet, state, p) for p in state.payments.values() if p.id in shown)

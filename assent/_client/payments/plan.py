@@ -1,0 +1,124 @@
+"""A plan: the records that an instruction would add. A front end shows it, and `commit` then stores it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.authority import Authority
+from assent._client.payments.events import AncestorsUsed
+from assent._client.payments.repeats import was_broadcast
+from assent._client.payments.selection import ancestors_of, fee_shortfall
+from assent._client.payments.wording import shown_txid
+from assent._client.state import SyncedWallet
+from assent.events import Event
+from cluster.errors import StateError
+from cluster.records.log import Body
+from cluster.records.payments import AttemptRecord, PaymentRecord, Role, StopReason, StopRecord
+from taproot import OutPoint
+
+__all__ = ["Plan", "Planner", "StalePlan", "ancestor_notices", "commit", "following", "superseding"]
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """What starting, bumping or cancelling a payment would do. Nothing has been stored.
+
+    Attributes:
+        role: which of the three it is.
+        revision: the `Ledger.revision` at which the plan was made.
+        is_new: the payment has no record yet.
+        attempt: the transaction to record and request, or None if the plan only follows or withdraws a payment.
+        followed: the recorded attempt that the plan waits for, if it has no new one.
+        stops: the payments and attempts that the plan stops.
+        was_broadcast: the payment was broadcast or confirmed before this instruction.
+        notices: what the user should know, apart from the transaction itself.
+    """
+
+    role: Role
+    payment: PaymentRecord
+    revision: int
+    is_new: bool = False
+    attempt: AttemptRecord | None = None
+    followed: AttemptRecord | None = None
+    stops: tuple[StopRecord, ...] = ()
+    was_broadcast: bool = False
+    notices: tuple[Event, ...] = ()
+
+    @property
+    def transaction(self) -> AttemptRecord | None:
+        """The attempt that the instruction is about, new or not."""
+        return self.attempt or self.followed
+
+    def has_effect_of(self, other: Plan) -> bool:
+        """Return True if both plans would request the same PSBT and stop the same payments."""
+        return self._effect() == other._effect()
+
+    def _effect(self) -> tuple[object, ...]:
+        psbt = None if self.transaction is None else self.transaction.psbt
+        return self.payment.id, psbt, {(stop.payment, stop.txid, stop.reason) for stop in self.stops}
+
+
+Planner = Callable[[Plan | None], Plan]
+"""Makes a plan from the current records. Given an earlier plan, it keeps that plan's transaction if it can."""
+
+
+class StalePlan(StateError):
+    """The wallet has changed since a plan was shown, and the instruction would now do something else."""
+
+    code = "stale-draft"
+
+
+def commit(
+    wallet: SyncedWallet, plan: Plan, planner: Planner, authority: Authority, *, was_shown: bool
+) -> Plan:
+    """Sign and store a plan under the client's lock, and return the plan that was stored.
+
+    If other payments have changed in the meantime, `planner` makes the plan again. This process then holds the
+    payment's lock, unless another one does.
+
+    Raises:
+        StalePlan: the new plan differs from the one that the user `was_shown`. Nothing was stored.
+    """
+    ledger = wallet.ledger
+    with ledger.locked():
+        refresh(ledger)
+        if plan.revision != ledger.revision:
+            shown, plan = plan, planner(plan)
+            if was_shown and not plan.has_effect_of(shown):
+                raise StalePlan("the wallet has changed since this draft was made; review it and try again")
+        records: list[Body] = [*([plan.payment] if plan.is_new else []), *plan.stops]
+        if plan.attempt is not None:
+            records.append(authority.sign(plan.payment, plan.attempt))
+        wallet.locks.take(plan.payment.id)
+        if records:
+            ledger.append(records)
+            refresh(ledger)
+    return plan
+
+
+def following(wallet: SyncedWallet, payment_id: bytes, txid: bytes) -> Plan:
+    """Return a plan that adds nothing, and only follows the attempt `txid` of a recorded payment."""
+    state = wallet.ledger.state(payment_id)
+    payment, attempt = state.payments[payment_id], state.attempt(txid)
+    assert attempt is not None
+    record, is_sent = attempt.record, was_broadcast(state, payment)
+    return Plan(record.role, payment.record, wallet.ledger.revision, followed=record, was_broadcast=is_sent)
+
+
+def superseding(state: PaymentState, payment: Payment) -> tuple[StopRecord, ...]:
+    """Return the stops that withdraw a payment's unsigned attempts, so that a late signature is never broadcast."""
+    unsigned = [attempt for attempt in state.intended(payment) if not attempt.raw]
+    return tuple(StopRecord(state.now_ms, payment.id, a.txid, StopReason.WITHDRAW, "") for a in unsigned)
+
+
+def ancestor_notices(state: PaymentState, attempt: AttemptRecord) -> tuple[Event, ...]:
+    """Return a notice that names the unconfirmed ancestors of a new attempt, if it has any."""
+    ancestors = ancestors_of(state, [OutPoint(*outpoint) for outpoint in attempt.inputs])
+    if not ancestors:
+        return ()
+    extra_sats = fee_shortfall(state, ancestors, attempt.rate_kvb)
+    return (AncestorsUsed(tuple(sorted(map(shown_txid, ancestors))), extra_sats),)

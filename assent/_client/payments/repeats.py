@@ -1,0 +1,132 @@
+"""Decides whether an order repeats an earlier payment, and which stopped payment a new one replaces."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import OPEN, Payment, Status
+from assent._client.payments.order import Order
+from cluster.errors import UsageError
+from cluster.records.payments import PaymentKind
+from policy.profile.wording import shown
+
+__all__ = ["Repeat", "find_named", "find_repeat", "was_broadcast"]
+
+_MOVING = (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE, PaymentKind.RESCUE, PaymentKind.REFUND)
+"""The kinds of payment that move whatever coins there are, so that a repeat may have new ones to move."""
+
+
+@dataclass(frozen=True, slots=True)
+class Repeat:
+    """How an order relates to earlier payments.
+
+    `match` is the payment that the order means, or None if the order starts a new one. `is_too_late` means that the
+    match is paid and the order must fail. `replaces` is the stopped payment that a new one retries.
+    """
+
+    state: PaymentState
+    match: Payment | None = None
+    is_too_late: bool = False
+    replaces: Payment | None = None
+
+
+def find_repeat(ledger: Ledger, order: Order, has_coins_to_move: Callable[[PaymentState], bool]) -> Repeat:
+    """Apply the repeat rules to an order. Raise UsageError if its key or `replaces` contradicts the records."""
+    if order.key is not None and (keyed := ledger.index.with_key(order.key)) is not None:
+        return _by_key(ledger.state(keyed), keyed, order)
+    if order.replaces is not None:
+        return _retry(ledger, order, find_named(ledger, order.replaces))
+    # A new key asks for a new payment, but nothing can pay an invoice twice.
+    is_new = order.key is not None and order.kind is not PaymentKind.INVOICE
+    for state, payment in _loaded(ledger, () if is_new else ledger.index.equal(order.fingerprint)):
+        if state.status(payment) in OPEN or state.confirmations(payment):
+            has_more = order.kind in _MOVING and state.confirmations(payment) and has_coins_to_move(state)
+            if not has_more and (repeat := _without_key(state, payment, order)) is not None:
+                return repeat
+            break
+    for state, payment in _loaded(ledger, ledger.index.stopped(order.fingerprint)):
+        if not any(map(state.confirmations, state.line(payment))):
+            return Repeat(state, replaces=payment)
+    return Repeat(ledger.state())
+
+
+def _by_key(state: PaymentState, payment_id: bytes, order: Order) -> Repeat:
+    payment = state.payments[payment_id]
+    if payment.fingerprint != order.fingerprint:
+        raise UsageError(
+            f"the key {shown(order.key or '', 128)} belongs to payment {payment.short_id}, which has other payees or "
+            "amounts; give each payment its own key",
+            code="key-reused",
+        )
+    return Repeat(state, payment)
+
+
+def _without_key(state: PaymentState, payment: Payment, order: Order) -> Repeat | None:
+    """Return what an order does about the newest equal payment, or None if it starts a new payment."""
+    if not was_broadcast(state, payment):
+        return Repeat(state, payment)
+    if not order.again:
+        return Repeat(state, payment, is_too_late=state.is_final(payment))
+    # A repeat of the very command that made the second payment must not make a third.
+    if payment.record.again and not state.is_final(payment):
+        return Repeat(state, payment, is_too_late=True)
+    return None
+
+
+def _retry(ledger: Ledger, order: Order, named_id: bytes) -> Repeat:
+    """Handle an order that names the payment that it retries. Earlier retries of that payment count too."""
+    ids = [named_id]
+    while (later := ledger.index.replacement(ids[-1])) is not None and later not in ids:
+        ids.append(later)
+    state = ledger.state(ids[-1])
+    last = state.payments[ids[-1]]
+    is_repeat = len(ids) > 1 and order.key is None and last.fingerprint == order.fingerprint
+    if is_repeat and (state.status(last) in OPEN or state.confirmations(last)):
+        return Repeat(state, last, is_too_late=state.is_final(last))
+    if (paid := next(filter(state.confirmations, state.line(last)), None)) is not None:
+        return Repeat(state, paid, is_too_late=True)
+    if last.stop is None:
+        raise UsageError(
+            f"payment {last.short_id} is still open, so nothing can replace it; wait for it, or stop it with "
+            f"`assent cancel {last.short_id}`",
+            code="payment-still-open",
+        )
+    return Repeat(state, replaces=last)
+
+
+def was_broadcast(state: PaymentState, payment: Payment) -> bool:
+    """Return True if a payment is in a block, or if the network has accepted an attempt that can still be mined."""
+    if state.status(payment) is Status.CONFIRMED:
+        return True
+    return any(attempt.was_broadcast for attempt in state.wanted(payment) if attempt.pays)
+
+
+def find_named(ledger: Ledger, name: str) -> bytes:
+    """Return the id of the payment that `name` means: its key, or the start of its id or of an attempt's txid.
+
+    Raise UsageError unless exactly one payment matches.
+    """
+    keyed = ledger.index.with_key(name) if name.isprintable() else None
+    # A short key such as 1001 may also be the start of some txid, but is far less likely to mean that.
+    matches = [keyed] if keyed is not None else ledger.index.named(name)
+    if len(matches) == 1:
+        return matches[0]
+    if matches:
+        raise UsageError(
+            f"several payments start with {shown(name, 64)}; give more digits", code="ambiguous-id"
+        )
+    raise UsageError(
+        f"this wallet has no payment with the id, txid or key '{shown(name, 128)}'; see `assent payments`",
+        code="unknown-payment",
+    )
+
+
+def _loaded(ledger: Ledger, payment_ids: Iterable[bytes]) -> Iterator[tuple[PaymentState, Payment]]:
+    state = None
+    for payment_id in payment_ids:
+        if state is None or payment_id not in state.payments:
+            state = ledger.state(payment_id)
+        yield state, state.payments[payment_id]

@@ -1,0 +1,164 @@
+"""How a command asks the nodes for a signature, and waits for it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from assent._client import signing
+from assent._client.closing import close_requests
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.drafting import as_usage_error
+from assent._client.records import reading_records
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
+from assent._client.verdicts import Verdicts
+from cluster.devices.asked import ClientRequest, stored_request
+from cluster.devices.client_views import SigningView
+from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
+from cluster.messages.kinds import Decision
+from cluster.messages.states import StatusState
+from cluster.peers.heads import UNPROVEN
+from cluster.records.payments import PaymentKind
+from cluster.requests.subject import Subject
+
+__all__ = ["CommandSigner", "collect_signatures", "open_request", "request_life_s", "store_verdicts"]
+
+_FIRST_VERDICTS_S = 15
+"""How long the nodes get for their first verdicts, even if the caller does not want to wait."""
+
+_COLLECT_S = 2.0
+_LOOK_EVERY_S = 1.0
+
+_IDLE_S = 60.0
+"""A chain backend may close a connection that was idle for this long."""
+
+_MAX_REQUEST_LIFE_S = 24 * 3600
+
+_UNANSWERED = (StatusState.ASKED_BEFORE, StatusState.FINAL)
+"""The states of a request whose status, or whose announced signature, has yet to arrive."""
+
+
+@dataclass(slots=True)
+class CommandSigner:
+    """A `Signer` that connects for each request, reports the verdicts, and waits until `deadline` (monotonic)."""
+
+    client: ClientSession
+    wallet: SyncedWallet
+    deadline: float
+    _looked_at: float = 0.0
+
+    def request(self, payment: Payment, attempt: Attempt, subject: Subject) -> None:
+        """Ask for a signature, and return once it is stored or no longer wanted. Raise if the wait ends otherwise."""
+        started = time.monotonic()
+        try:
+            with as_usage_error():
+                view, verdicts = signing.ask(
+                    self.client,
+                    subject,
+                    open_request(self.wallet, attempt),
+                    max(_FIRST_VERDICTS_S, int(self.deadline - started)),
+                    request_life_s(self.wallet.ledger, attempt),
+                    offline=attempt.record.offline,
+                    until=lambda view, verdicts: self._has_waited_enough(payment, attempt, view, verdicts),
+                    resume="",
+                )
+        except ClusterError as error:
+            if self._is_wanted(payment, attempt, catch_up=True):
+                raise _without_unproven_refusal(error) from None
+            return
+        store_verdicts(self.wallet.ledger, payment, attempt, verdicts)
+        if view.final is None:
+            raise Waiting(
+                "waiting for an external co-signer: give it the PSBT from `assent psbt export`",
+                code="cosigner-needed",
+            )
+        if time.monotonic() - started > _IDLE_S:
+            self.wallet.disconnect()
+            self.wallet.sync()
+
+    def close(self, request_ids: Sequence[bytes]) -> None:
+        """Close requests, waiting only briefly for a coordinator."""
+        close_requests(self.client, self.wallet.ledger.wallet_id, request_ids)
+
+    def _has_waited_enough(
+        self, payment: Payment, attempt: Attempt, view: SigningView, verdicts: Verdicts
+    ) -> bool:
+        now_s = time.monotonic()
+        is_over = not view.open or (now_s >= self.deadline and _waits_for_people(view, verdicts))
+        if is_over or now_s - self._looked_at >= _LOOK_EVERY_S:
+            self._looked_at = now_s
+            store_verdicts(self.wallet.ledger, payment, attempt, verdicts)
+            return is_over or not self._is_wanted(payment, attempt, catch_up=False)
+        return False
+
+    def _is_wanted(self, payment: Payment, attempt: Attempt, *, catch_up: bool) -> bool:
+        """Return False once another process has stopped the attempt, or has stored its signature."""
+        state = refresh(self.wallet.ledger, payment.id) if catch_up else self.wallet.ledger.state(payment.id)
+        due = state.to_request(state.payments[payment.id])
+        return due is not None and due.txid == attempt.txid
+
+
+def _waits_for_people(view: SigningView, verdicts: Verdicts) -> bool:
+    """Return True if all reachable nodes have judged the request, and only an approval or a delay is missing."""
+    given = [node.verdict for node in view.nodes.values() if node.reach != "unreachable"]
+    if not given or any(verdict is None or UNPROVEN in verdict.codes for verdict in given):
+        return False
+    return len(verdicts.names(Decision.APPROVE)) < view.subject.route.approvals <= verdicts.willing()
+
+
+def _without_unproven_refusal(error: ClusterError) -> ClusterError:
+    """Keep a payment open if only the coordinator says that it was refused or withdrawn."""
+    if isinstance(error, Refused) and error.code in ("refusal-unproven", "request-withdrawn"):
+        return NoQuorum(str(error), code=error.code)
+    return error
+
+
+def store_verdicts(ledger: Ledger, payment: Payment, attempt: Attempt, verdicts: Verdicts) -> None:
+    """Store the nodes' verdicts for `assent payments`. A policy's delay extends the deadline, except an invoice's."""
+    summary = verdicts.summary()
+    is_delayed = any(verdict.decision == "wait" and UNPROVEN not in verdict.codes for verdict in summary)
+    if summary:
+        is_invoice = payment.record.kind is PaymentKind.INVOICE
+        ledger.index.store_verdicts(attempt.txid, summary, is_delayed=is_delayed and not is_invoice)
+
+
+def request_life_s(ledger: Ledger, attempt: Attempt) -> int:
+    """Return how long a new request for an attempt stays valid. A delayed attempt is requested again each day."""
+    left_s = max(1, (attempt.deadline_ms - ledger.now_ms()) // 1000)
+    return left_s if attempt.record.offline else min(left_s, _MAX_REQUEST_LIFE_S)
+
+
+def open_request(wallet: SyncedWallet, attempt: Attempt) -> ClientRequest | None:
+    """Return the attempt's request from the record log, or None if it has none that is open and unexpired."""
+    request, party = attempt.request, wallet.ledger.party
+    if request is None or party is None or request.expires_ms <= wallet.ledger.now_ms():
+        return None
+    with wallet.ledger.locked(), reading_records(party):
+        return stored_request(party.store.at(request.height)[0], wallet.known.wallet)
+
+
+def collect_signatures(client: ClientSession, wallet: SyncedWallet, skip: Collection[bytes] = ()) -> None:
+    """Fetch the signatures of other payments that were approved after their commands ended. Request nothing."""
+    state = wallet.ledger.state()
+    unattended = (
+        p for p in state.holders() if p.id not in skip and not wallet.locks.is_driven_elsewhere(p.id)
+    )
+    attempts = filter(None, map(state.to_request, unattended))
+    views = [
+        SigningView(asked, state=StatusState.ASKED_BEFORE)
+        for attempt in attempts
+        if (asked := open_request(wallet, attempt))
+    ]
+    if not views:
+        return
+    with suppress(ClusterError), client.line() as connection:
+        connection.client.signing.update({view.subject.request_id: view for view in views})
+        connection.wait(
+            lambda: all(view.final or view.state not in _UNANSWERED for view in views), _COLLECT_S
+        )
+    refresh(wallet.ledger)

@@ -1,0 +1,199 @@
+"""A payment's facts, as commands and devices report them."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from msgspec import Struct
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import OPEN, Attempt, Payment, Status
+from assent._client.payments.errors import paying_txid
+from assent._client.payments.wording import describe, explain_stop, shown_txid
+from assent._client.state import SyncedWallet
+from assent._client.verdicts import NodeVerdict
+from cluster.records.payments import Origin, PaymentKind, Role, StopReason
+from cluster.requests.subject import request_number
+from cluster.walletdb.states import OnChain
+from taproot import script_to_address
+
+__all__ = [
+    "AttemptInfo",
+    "Outcome",
+    "OutputInfo",
+    "PaymentInfo",
+    "PaymentResult",
+    "outcome_of",
+    "payment_info",
+    "payment_result",
+]
+
+
+class Outcome(StrEnum):
+    """What a call did about a payment. The values appear in output that scripts parse."""
+
+    PAID = "paid"
+    ALREADY_PAID = "already_paid"
+    PENDING = "pending"
+    NOT_PAID = "not_paid"
+
+
+class OutputInfo(Struct, frozen=True):
+    """A payee. `address` is None for a script without one, and `name` is unverified."""
+
+    address: str | None
+    sats: int
+    name: str
+
+
+class AttemptInfo(Struct, frozen=True):
+    """One transaction of a payment. `stopped` says why it was given up, and `broadcast` needs current evidence."""
+
+    txid: str
+    role: Role
+    leaf: str
+    fee_sats: int
+    rate_kvb: int
+    signed: bool
+    broadcast: bool
+    confirmations: int
+    stopped: StopReason | None
+
+
+class PaymentInfo(Struct, frozen=True):
+    """A payment and its status.
+
+    Attributes:
+        reason: why the payment was stopped, or None. `explanation` says the same in words.
+        final: the result can no longer change. A stopped payment that is not final can still be mined.
+        txid: the transaction that paid, or else the one most likely to.
+        approvals: the nodes' latest verdicts on the newest attempt.
+        request_id: the open signing request, if any. `number` is what its approvers may have to type.
+        replaces: the id of the stopped payment that this one retries, if any.
+    """
+
+    id: str
+    key: str | None
+    kind: PaymentKind
+    status: Status
+    reason: StopReason | None
+    explanation: str
+    final: bool
+    confirmations: int
+    txid: str | None
+    summary: str
+    outputs: tuple[OutputInfo, ...]
+    note: str
+    origin: Origin
+    device: str
+    created_ms: int
+    deadline_ms: int
+    replaces: str | None
+    attempts: tuple[AttemptInfo, ...]
+    approvals: tuple[NodeVerdict, ...]
+    request_id: str | None
+    number: str | None
+
+
+class PaymentResult(Struct, frozen=True):
+    """The result of paying, bumping or cancelling. The fields up to `verdicts` describe the command's own transaction.
+
+    `verdicts` is empty if an earlier run had already obtained the signature.
+    """
+
+    wallet: str
+    state: OnChain
+    txid: str
+    sent_sats: int
+    fee_sats: int
+    verdicts: tuple[NodeVerdict, ...]
+    payment: PaymentInfo
+    outcome: Outcome
+
+
+def outcome_of(status: Status, *, was_broadcast: bool) -> Outcome:
+    """Return a call's outcome from the payment's status now, and from whether it was broadcast before the call."""
+    if status in (Status.CONFIRMED, Status.BROADCAST):
+        return Outcome.ALREADY_PAID if was_broadcast else Outcome.PAID
+    return Outcome.PENDING if status in OPEN else Outcome.NOT_PAID
+
+
+def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> PaymentInfo:
+    """Return the facts of a payment."""
+    record, status, txid = payment.record, state.status(payment), paying_txid(state, payment)
+    stop = None if status is Status.CONFIRMED else payment.stop
+    newest, unsigned = next(reversed(payment.attempts), None), state.to_request(payment)
+    request = None if unsigned is None else unsigned.request
+    return PaymentInfo(
+        id=record.id.hex(),
+        key=record.key or None,
+        kind=record.kind,
+        status=status,
+        reason=None if stop is None else stop.reason,
+        explanation="" if stop is None else explain_stop(stop),
+        final=state.is_final(payment),
+        confirmations=state.confirmations(payment),
+        txid=shown_txid(txid) or None,
+        summary=describe(payment, wallet.book.wallet.network),
+        outputs=_outputs(wallet, payment, state.attempt(txid)),
+        note=record.note,
+        origin=record.origin,
+        device=record.device,
+        created_ms=record.at_ms,
+        deadline_ms=max((attempt.deadline_ms for attempt in payment.paying), default=record.deadline_ms),
+        replaces=record.replaces.hex() or None,
+        attempts=tuple(_attempt_info(state, payment, attempt) for attempt in payment.attempts),
+        approvals=() if newest is None else newest.verdicts,
+        request_id=None if request is None else request.id.hex(),
+        number=None if request is None else request_number(request.id),
+    )
+
+
+def _outputs(wallet: SyncedWallet, payment: Payment, attempt: Attempt | None) -> tuple[OutputInfo, ...]:
+    network, paid = wallet.book.wallet.network, dict(() if attempt is None else attempt.record.outputs)
+    return tuple(
+        OutputInfo(
+            script_to_address(output.script, network), output.sats or paid.get(output.script, 0), output.name
+        )
+        for output in payment.record.outputs
+    )
+
+
+def _attempt_info(state: PaymentState, payment: Payment, attempt: Attempt) -> AttemptInfo:
+    record, confirmations = attempt.record, state.graph.confirmations(attempt.txid)
+    return AttemptInfo(
+        txid=shown_txid(attempt.txid),
+        role=record.role,
+        leaf=record.leaf,
+        fee_sats=record.fee_sats,
+        rate_kvb=record.rate_kvb,
+        signed=bool(attempt.raw or confirmations),
+        broadcast=bool(confirmations) or (attempt.has_evidence and attempt is state.standing(payment)),
+        confirmations=confirmations,
+        stopped=None if attempt.stop is None else attempt.stop.reason,
+    )
+
+
+def payment_result(
+    wallet: SyncedWallet, state: PaymentState, payment: Payment, *, was_broadcast: bool, was_signed: bool
+) -> PaymentResult:
+    """Return a command's result. It describes the attempt that is in a block, or else the one that stands."""
+    info = payment_info(wallet, state, payment)
+    mined = next((a for a in payment.attempts if state.graph.confirmations(a.txid)), None)
+    standing = state.standing(payment)
+    attempt = mined or standing or payment.attempts[-1]
+    unconfirmed = OnChain.WAITING if standing else OnChain.UNKNOWN
+    own = wallet.book.own_outputs(attempt.txid)
+    is_known = (mined or standing) and payment.record.kind is not PaymentKind.REFUND
+    return PaymentResult(
+        wallet=wallet.known.wallet.charter.name,
+        state=OnChain.CONFIRMED if mined else unconfirmed,
+        txid=shown_txid(attempt.txid),
+        sent_sats=sum(
+            sats for vout, (_, sats) in enumerate(attempt.record.outputs) if is_known and vout not in own
+        ),
+        fee_sats=attempt.record.fee_sats,
+        verdicts=() if was_signed else attempt.verdicts,
+        payment=info,
+        outcome=outcome_of(info.status, was_broadcast=was_broadcast),
+    )

@@ -1,0 +1,227 @@
+"""Plans a payment: a new one, or the repeat of an earlier one."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from msgspec import structs
+
+from assent._client.fees import choose_rate
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import OPEN, Attempt, Payment, life_ms
+from assent._client.payments.authority import conforms
+from assent._client.payments.coins import classify
+from assent._client.payments.drafting import (
+    AttemptTerms,
+    draft_payment,
+    read_payment,
+    record_of,
+    selector_for,
+)
+from assent._client.payments.errors import already_paid, paying_txid
+from assent._client.payments.events import (
+    AttemptSuperseded,
+    FundsLeft,
+    PaymentResumed,
+    PaymentWithdrawn,
+    TermsIgnored,
+)
+from assent._client.payments.order import Order
+from assent._client.payments.plan import Plan, ancestor_notices, superseding
+from assent._client.payments.repeats import Repeat, find_repeat, was_broadcast
+from assent._client.payments.selection import Selector
+from assent._client.payments.wording import shown_txid, summarise
+from assent._client.state import SyncedWallet
+from assent.events import Event
+from cluster.errors import ChainError
+from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role, StopReason, StopRecord
+from taproot import OutPoint
+from taproot.build import DUST_SATS
+
+__all__ = ["PaymentPlanner"]
+
+
+@dataclass(slots=True)
+class PaymentPlanner:
+    """The `Planner` for an order.
+
+    Attributes:
+        complete: returns the order with its outputs. It is called only if a new transaction is needed, since an
+            invoice's outputs need an offer from a swap provider.
+        build: returns the PSBT at a given fee rate, for a payment whose inputs are given rather than selected.
+    """
+
+    wallet: SyncedWallet
+    order: Order
+    complete: Callable[[Order], Order] | None = None
+    build: Callable[[int], bytes] | None = None
+    _rate_kvb: int | None = None
+
+    def repeat(self) -> Repeat:
+        """Return how the order relates to the payments that are indexed now."""
+        return find_repeat(self.wallet.ledger, self.order, self._has_coins_to_move)
+
+    def __call__(self, earlier: Plan | None = None) -> Plan:
+        """Return the plan. Raise AlreadyPaid if the order repeats a paid payment, and ChainError for lack of coins."""
+        revision, repeat = self.wallet.ledger.revision, self.repeat()
+        if repeat.match is None:
+            return self._start(repeat, revision, earlier)
+        if repeat.is_too_late:
+            raise already_paid(repeat.state, repeat.match, self._advice())
+        return self._continue(repeat.state, repeat.match, revision, earlier)
+
+    def _advice(self) -> str:
+        if self.order.replaces is not None:
+            return "nothing more was paid"
+        if self.order.again:
+            return "that payment was itself made with --again, so to pay once more, give a new --key"
+        return "nothing was paid now; to pay the same again, add --again or a new --key"
+
+    def _has_coins_to_move(self, state: PaymentState) -> bool:
+        if self.build is not None:
+            return True
+        available = classify(self.wallet, state).available
+        worth = {outpoint for outpoint, held in available.items() if held.coin.amount_sats > 2 * DUST_SATS}
+        least = 2 if self.order.kind is PaymentKind.CONSOLIDATE else 1
+        return len(worth & (self.order.coins or worth)) >= least
+
+    def _start(self, repeat: Repeat, revision: int, earlier: Plan | None) -> Plan:
+        order = self.order if self.complete is None else self.complete(self.order)
+        state, terms, replaced = repeat.state, self._terms(repeat.state, None), repeat.replaces
+        payment = PaymentRecord(
+            state.now_ms,
+            id=earlier.payment.id if earlier is not None and earlier.is_new else os.urandom(16),
+            key=order.key or "",
+            kind=order.kind,
+            outputs=order.outputs,
+            reference=order.reference,
+            note=order.note,
+            origin=order.origin,
+            device=order.device,
+            rate_kvb=terms.rate_kvb,
+            again=order.again,
+            replaces=b"" if replaced is None else replaced.id,
+            deadline_ms=terms.deadline_ms,
+        )
+        plan = Plan(Role.PAY, payment, revision, is_new=True)
+        try:
+            return self._with_attempt(plan, state, terms, replaced, earlier)
+        except ChainError as error:
+            if error.code != "earlier-attempt-pending" or not order.again or order.replaces is not None:
+                raise
+        unprotected = replace(plan, payment=structs.replace(payment, replaces=b""))
+        return self._with_attempt(unprotected, state, terms, None, earlier)
+
+    def _continue(self, state: PaymentState, payment: Payment, revision: int, earlier: Plan | None) -> Plan:
+        is_sent, txid = was_broadcast(state, payment), paying_txid(state, payment)
+        resumed = PaymentResumed(
+            payment.short_id, shown_txid(txid) if is_sent else "", self.order.key is not None
+        )
+        signed, newest = state.best(payment), next(reversed(state.intended(payment)), None)
+        followed = state.attempt(txid)
+        plan = Plan(
+            Role.PAY,
+            payment.record,
+            revision,
+            followed=None if followed is None else followed.record,
+            was_broadcast=is_sent,
+        )
+        if payment.stop is not None and not is_sent:
+            return plan
+        plan = replace(plan, notices=(resumed,))
+        if state.status(payment) not in OPEN or newest is None:
+            return plan
+        if signed is not None:
+            ignored = TermsIgnored(payment.short_id, signed.record.rate_kvb)
+            return replace(plan, notices=(resumed, ignored)) if self._differs(signed) else plan
+        if (
+            self._differs(newest)
+            or (self.order.offline and not newest.record.offline)
+            or self._is_bad(payment, newest)
+        ):
+            notices = (resumed, AttemptSuperseded(newest.record.rate_kvb))
+            plan = replace(plan, stops=superseding(state, payment), notices=notices)
+            return self._with_attempt(plan, state, self._terms(state, newest), payment, earlier)
+        # An attempt from an earlier release has no instruction. Repeating its command gives it one.
+        return replace(
+            plan, followed=newest.record, attempt=None if newest.record.instruction else newest.record
+        )
+
+    def _differs(self, attempt: Attempt) -> bool:
+        order, record = self.order, attempt.record
+        has_other_coins = bool(order.coins) and order.coins != attempt.inputs
+        return (
+            order.fee.rate_kvb not in (None, record.rate_kvb) or has_other_coins or order.leaf != record.leaf
+        )
+
+    def _is_bad(self, payment: Payment, attempt: Attempt) -> bool:
+        record = attempt.record
+        return not conforms(payment.record, record, read_payment(self.wallet, record.psbt, record.leaf).spend)
+
+    def _terms(self, state: PaymentState, superseded: Attempt | None) -> AttemptTerms:
+        """Return the order's terms. What the order leaves open stays as it was in the superseded attempt."""
+        order, offline, coins = self.order, self.order.offline, self.order.coins
+        if superseded is not None:
+            offline |= superseded.record.offline
+            coins = coins or (superseded.inputs if superseded.record.has_chosen_coins else coins)
+        if superseded is not None and order.fee.rate_kvb is None:
+            self._rate_kvb = superseded.record.rate_kvb
+        elif self._rate_kvb is None:
+            self._rate_kvb = choose_rate(self.wallet, order.fee)
+        deadline_ms = state.now_ms + life_ms(offline=offline)
+        deadline_ms = min(deadline_ms, order.expires_ms or deadline_ms)
+        return AttemptTerms(Role.PAY, self._rate_kvb, deadline_ms, order.leaf, offline, coins)
+
+    def _with_attempt(
+        self, plan: Plan, state: PaymentState, terms: AttemptTerms, line: Payment | None, earlier: Plan | None
+    ) -> Plan:
+        """Add a transaction to `plan` that conflicts with the attempts of `line` and of the payments it replaces."""
+        wallet, payment = self.wallet, plan.payment
+        own = [] if plan.is_new or line is None else [line]
+        if self.build is not None:
+            attempt = record_of(wallet, payment.id, self.build(terms.rate_kvb), terms)
+            displaced = _displaced(state, {OutPoint(*outpoint) for outpoint in attempt.inputs}, own)
+            return self._withdrawing(replace(plan, attempt=attempt), state, displaced)
+        displaced, guards = _displaced(state, terms.coins, own), [] if line is None else state.guards(line)
+        selector = selector_for(wallet, state, terms, [*own, *displaced])
+        kept = None if earlier is None else earlier.attempt
+        if kept is None or kept.payments != (payment.id,) or not _still_fits(selector, kept, guards):
+            draft = draft_payment(selector, payment, terms, guards, self.order.most)
+            kept = record_of(wallet, payment.id, wallet.psbt_of(draft), terms)
+        notices: list[Event] = [*plan.notices, *ancestor_notices(state, kept)]
+        if (
+            payment.kind is PaymentKind.SWEEP
+            and not terms.coins
+            and (left := selector.coins.explain_unavailable())
+        ):
+            notices.append(FundsLeft(left))
+        return self._withdrawing(replace(plan, attempt=kept, notices=tuple(notices)), state, displaced)
+
+    def _withdrawing(self, plan: Plan, state: PaymentState, displaced: list[Payment]) -> Plan:
+        unsigned, network = [p for p in displaced if p.stop is None], self.wallet.book.wallet.network
+        stops = (StopRecord(state.now_ms, p.id, b"", StopReason.WITHDRAW, "") for p in unsigned)
+        notices = (PaymentWithdrawn(summarise(p, network)) for p in unsigned)
+        return replace(plan, stops=(*plan.stops, *stops), notices=(*plan.notices, *notices))
+
+
+def _displaced(
+    state: PaymentState, coins: frozenset[OutPoint] | set[OutPoint], own: list[Payment]
+) -> list[Payment]:
+    """Return the payments that give way when the user chooses `coins`: unsigned ones, and failed cancellations."""
+    holders = {
+        payment for outpoint in coins for payment in state.reserved.get(outpoint, ()) if payment not in own
+    }
+    return [
+        payment
+        for payment in sorted(holders, key=lambda payment: payment.number)
+        if (state.best(payment) is None if payment.stop is None else not state.wanted(payment))
+    ]
+
+
+def _still_fits(selector: Selector, attempt: AttemptRecord, guards: list[Attempt]) -> bool:
+    inputs, graph = {OutPoint(*outpoint) for outpoint in attempt.inputs}, selector.coins.state.graph
+    return inputs <= selector.candidates.keys() and all(
+        graph.conflicting(guard.txid, inputs) for guard in guards
+    )

@@ -1,0 +1,62 @@
+"""Describes payments in words, for messages and errors."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from assent._client.payment_state.model import SWEEPING, Payment
+from cluster.errors import one_line
+from cluster.records.payments import PaymentKind, StopReason, StopRecord
+from policy.profile.wording import sats
+from taproot import Network, script_to_address
+
+__all__ = ["date_of", "describe", "explain_stop", "shown_txid", "summarise"]
+
+_NOUNS = {
+    PaymentKind.CONSOLIDATE: "consolidation",
+    PaymentKind.INVOICE: "Lightning invoice",
+    PaymentKind.REFUND: "refund of a swap",
+}
+
+_STOPS = {
+    StopReason.WITHDRAW: "it was withdrawn",
+    StopReason.CANCEL: "it was cancelled",
+    StopReason.REFUSED: "the nodes refused it",
+    StopReason.REJECTED: "the network rejected it",
+    StopReason.EXPIRED: "it was not signed and broadcast before its deadline",
+    StopReason.CONFLICT: "another transaction spent its coins",
+    StopReason.DUPLICATE: "the stopped payment that it replaces was mined after all",
+}
+
+
+def describe(payment: Payment, network: Network) -> str:
+    """Return what a payment does, such as "5_000sat to Acme (bc1q...) and 2 more"."""
+    record = payment.record
+    if record.kind in _NOUNS or not record.outputs:
+        return _NOUNS.get(record.kind, "transfer within the wallet")
+    first = record.outputs[0]
+    address = script_to_address(first.script, network) or "a script"
+    payee = f"{one_line(first.name)} ({address})" if first.name else address
+    total = "all funds" if record.kind in SWEEPING else sats(sum(output.sats for output in record.outputs))
+    others = f" and {len(record.outputs) - 1:,} more" if len(record.outputs) > 1 else ""
+    return f"{total} to {payee}{others}"
+
+
+def summarise(payment: Payment, network: Network) -> str:
+    """Return a payment's id and purpose for use inside a sentence: "payment 3f2a... (5_000sat to bc1q...)"."""
+    return f"payment {payment.short_id} ({describe(payment, network)})"
+
+
+def explain_stop(stop: StopRecord) -> str:
+    """Return why a payment or an attempt was stopped."""
+    return stop.detail or _STOPS[stop.reason]
+
+
+def shown_txid(txid: bytes) -> str:
+    """Return a txid as block explorers show it."""
+    return txid[::-1].hex()
+
+
+def date_of(time_ms: int) -> str:
+    """Return a Unix time as a local date and time."""
+    return f"{datetime.fromtimestamp(time_ms // 1000).astimezone():%Y-%m-%d %H:%M}"

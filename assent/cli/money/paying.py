@@ -1,0 +1,104 @@
+"""What the commands that start, bump or cancel a payment share: the wallet, the confirmation and the passphrase."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.results import Outcome
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, open_wallet
+from assent.cli.call import Call
+from assent.cli.client import client_datadir
+from assent.cli.prompts import confirmed_by_user
+from cluster.errors import Refused, UsageError
+from cluster.keys.seed import ConnectionKeys
+from cluster.process.lending import lent_keys
+from cluster.process.party import Party, opened
+
+__all__ = ["paying", "unpaid_on_usage_error"]
+
+
+@contextmanager
+def paying(
+    call: Call, wallet: str | KnownWallet, *, wait_s: int, confirms: bool, replacing: bool = False
+) -> Iterator[PaymentCommand]:
+    """Open a wallet without syncing it, and yield a command for it. Errors in the block get `payment` and `outcome`.
+
+    Args:
+        confirms: an unlocked terminal may ask for confirmation. Any other terminal confirms with the passphrase.
+        replacing: the command bumps or cancels, so it has no outcome until it has found its payment.
+    """
+    with opened(client_datadir(call), "client") as party:
+        party.need_roster()
+        book = wallets_of_client(party)
+        known = KnownWallet.of(wallet_of(book, wallet)) if isinstance(wallet, str) else wallet
+        with open_wallet(call.output.report, party.datadir, known, party) as opened_wallet:
+            owner = _Owner(call, party, may_ask=confirms)
+            command = PaymentCommand(
+                opened_wallet,
+                lambda: ClientSession(call.output.report, party, owner.keys(), book),
+                owner.confirm if owner.is_present else None,
+                wait_s,
+            )
+            with command.reporting_outcome(needs_payment=replacing), _advising(call, command):
+                yield command
+
+
+@contextmanager
+def unpaid_on_usage_error() -> Iterator[None]:
+    """Give a UsageError in the `with` block the outcome `not_paid`, for options that are read before the wallet."""
+    try:
+        yield
+    except UsageError as error:
+        error.facts = {"payment": None, "outcome": Outcome.NOT_PAID}
+        raise
+
+
+class _Owner:
+    """The user of a command, who confirms a summary by typing the passphrase, or `yes` in an unlocked terminal."""
+
+    def __init__(self, call: Call, party: Party, *, may_ask: bool) -> None:
+        self._call, self._party = call, party
+        self._keys: ConnectionKeys | None = None
+        if call.passphrase.asks:
+            self._keys = lent_keys(party.datadir, party.part.identity)
+        is_typed = call.passphrase.asks and sys.stdin.isatty()
+        asks_if_unlocked = may_ask and not call.output.as_json and _is_started_by_hand()
+        self.is_present = is_typed and (self._keys is None or asks_if_unlocked)
+
+    def keys(self) -> ConnectionKeys:
+        """Return the client's keys, reading the passphrase if that is still needed."""
+        if self._keys is None:
+            self._keys = self._party.keys(self._call.unlock(self._party.datadir))
+        return self._keys
+
+    def confirm(self) -> None:
+        """Have the user confirm the summary that was just shown. Raise Refused if they do not."""
+        if self._keys is None:
+            self._call.output.talk("Go ahead? Your passphrase confirms it, and Ctrl-C does not.")
+            self.keys()
+        elif not confirmed_by_user("Go ahead? Type yes"):
+            raise Refused("not confirmed, so nothing was changed", code="not-confirmed")
+
+
+def _is_started_by_hand() -> bool:
+    """Return True if an interactive shell runs this command in the foreground, so that no script meets a prompt."""
+    with suppress(OSError, ValueError):
+        return os.tcgetpgrp(sys.stdin.fileno()) == os.getpid() != os.getsid(0)
+    return False
+
+
+@contextmanager
+def _advising(call: Call, command: PaymentCommand) -> Iterator[None]:
+    """Tell the user that the payment goes on if Ctrl-C interrupts the `with` block."""
+    try:
+        yield
+    except KeyboardInterrupt:
+        if not call.output.given and command.is_stored:
+            call.output.interruption_advice = f"the payment is not cancelled; {command.advice()}"
+        raise

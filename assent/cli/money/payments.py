@@ -1,0 +1,138 @@
+"""`assent payments`: list the wallet's payments, or show one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import click
+
+from assent._client import holdings
+from assent._client.payment_state.model import FINAL_DEPTH, OPEN, Status
+from assent._client.payments.listing import find_payment, list_payments
+from assent._client.payments.results import AttemptInfo, PaymentInfo
+from assent._client.payments.wording import date_of
+from assent._client.signing_events import with_codes
+from assent._client.state import synced_wallet
+from assent._client.verdicts import NodeVerdict, decided
+from assent.cli.call import Call, common
+from assent.cli.client import client_datadir
+from assent.cli.known_wallet import known_wallet
+from assent.cli.money.options import wallet_option
+from assent.cli.money.table import table
+from assent.cli.output import Output
+from assent.events import Level
+from cluster.errors import one_line
+from cluster.messages.kinds import Decision
+from cluster.records.payments import Origin
+from policy.profile.wording import rate, sats
+
+__all__ = ["payment_text", "payments", "payments_text"]
+
+_ORIGINS = {Origin.TERMINAL: "this device", Origin.CHAIN: "elsewhere; it was found in a block"}
+
+
+@click.command()
+@common
+@click.argument("name", default="", metavar="[ID]")
+@wallet_option
+@click.option(
+    "--most",
+    type=click.IntRange(0),
+    default=20,
+    show_default=True,
+    metavar="N",
+    help="How many of the newest payments to list. Open payments are always listed.",
+)
+def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
+    """List the wallet's payments with their status, newest last, or show one in full.
+
+    ID is a payment's id or the txid of any of its transactions, or their first digits, or its key.
+
+    \b
+    Examples:
+      assent payments
+      assent payments 3f2a9c --json
+    """
+    datadir = client_datadir(call)
+    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as synced:
+        holdings.resend(synced)
+        facts = {"online": synced.source is not None, "trouble": synced.trouble}
+        if synced.source is None:
+            call.output.talk(
+                one_line(f"this may be out of date; cannot reach the chain backend: {synced.trouble}"),
+                Level.WARNING,
+            )
+        if name:
+            payment = find_payment(synced, name)
+            call.output.give({"payment": payment, **facts}, payment_text(call.output, payment))
+        else:
+            listed = list_payments(synced, most)
+            call.output.give({"payments": listed, **facts}, payments_text(call.output, listed))
+
+
+def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
+    """Return a table with one row for each payment."""
+    if not listed:
+        return "no payments yet"
+    return table(
+        ["TIME", *(date_of(payment.created_ms) for payment in listed)],
+        ["ID", *(payment.id[:12] for payment in listed)],
+        ["STATUS", *map(_status, listed)],
+        ["PAYMENT", *(output.amounts(payment.summary) + _quoted(payment.note) for payment in listed)],
+    )
+
+
+def payment_text(output: Output, payment: PaymentInfo) -> str:
+    """Return everything about one payment, one fact on each line."""
+    return "\n".join(f"{name + ':':<10}{text}" for name, text in _lines(output, payment))
+
+
+def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
+    yield "payment", payment.id
+    yield "status", "; ".join(filter(None, (_status(payment), one_line(payment.explanation))))
+    for payee in payment.outputs:
+        yield (
+            "pays",
+            f"{output.amounts(sats(payee.sats))} to {payee.address or 'a script'}{_quoted(payee.name)}",
+        )
+    if not payment.outputs:
+        yield "purpose", payment.summary
+    facts = {"note": payment.note, "key": payment.key, "replaces": payment.replaces}
+    yield from ((name, one_line(text)) for name, text in facts.items() if text)
+    origin = one_line(payment.device) or _ORIGINS.get(payment.origin, payment.origin)
+    yield "started", f"{date_of(payment.created_ms)}, from {origin}"
+    yield from (("attempt", _attempt(output, attempt)) for attempt in payment.attempts)
+    yield from (("node", f"{verdict.node}: {_verdict(verdict)}") for verdict in payment.approvals)
+    if payment.request_id is not None:
+        yield "request", f"{payment.request_id[:16]}, verification number {payment.number}"
+    if payment.status in OPEN and payment.status is not Status.BROADCAST:
+        yield "expires", f"{date_of(payment.deadline_ms)}; `assent cancel {payment.id[:12]}` stops it earlier"
+
+
+def _status(payment: PaymentInfo) -> str:
+    text = payment.status.replace("_", " ")
+    if payment.status is Status.FAILED:
+        text += f": {payment.reason}"
+    if payment.final or payment.status in OPEN:
+        return text
+    if payment.status is Status.CONFIRMED:
+        return f"{text} ({payment.confirmations} of {FINAL_DEPTH} blocks)"
+    return f"{text} (not final yet)" if payment.status is Status.CANCELLED else f"{text} (can still be mined)"
+
+
+def _attempt(output: Output, attempt: AttemptInfo) -> str:
+    state = "broadcast" if attempt.broadcast else "signed" if attempt.signed else "unsigned"
+    state = "confirmed" if attempt.confirmations else state
+    stopped = "" if attempt.stopped is None or attempt.confirmations else f", given up ({attempt.stopped})"
+    fee = f"fee {output.amounts(sats(attempt.fee_sats))} at {rate(attempt.rate_kvb)}"
+    return f"{attempt.txid} ({attempt.role}, {fee}): {state}{stopped}"
+
+
+def _verdict(verdict: NodeVerdict) -> str:
+    if verdict.decision is None:
+        return f"has not answered ({one_line(verdict.reach)})"
+    return with_codes(decided(Decision[verdict.decision.upper()], verdict.codes), verdict.codes)
+
+
+def _quoted(text: str) -> str:
+    return f"  “{one_line(text)}”" if text else ""

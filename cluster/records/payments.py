@@ -1,0 +1,131 @@
+"""A client's records of its payments. docs/design/payments.md gives the rules that read them."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from cluster.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
+from cluster.records.log import Body
+
+MAX_KEY_CHARS = 128
+MAX_NAME_CHARS = 255
+
+_Sats = Annotated[int, Meta(ge=0, le=2**53)]
+_Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
+
+
+class PaymentKind(StrEnum):
+    """The purpose of a payment."""
+
+    PAY = "pay"
+    SWEEP = "sweep"
+    CONSOLIDATE = "consolidate"
+    INVOICE = "invoice"
+    REFUND = "refund"
+    RESCUE = "rescue"
+
+
+class Origin(StrEnum):
+    """Where a payment was started. CHAIN marks a confirmed spend that this client had no record of."""
+
+    TERMINAL = "terminal"
+    DEVICE = "device"
+    TOKEN = "token"  # noqa: S105
+    CHAIN = "chain"
+
+
+class Role(StrEnum):
+    """The purpose of one transaction of a payment."""
+
+    PAY = "pay"
+    BUMP = "bump"
+    CANCEL = "cancel"
+
+
+class StopReason(StrEnum):
+    """Why a payment or an attempt was stopped: by its owner (WITHDRAW, CANCEL), or by a failure."""
+
+    WITHDRAW = "withdraw"
+    CANCEL = "cancel"
+    REFUSED = "refused"
+    REJECTED = "rejected"
+    EXPIRED = "expired"
+    CONFLICT = "conflict"
+    DUPLICATE = "duplicate"
+
+
+class PaymentOutput(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A payee's script, amount and unverified name. The amount is 0 if the payee gets all that the fee leaves."""
+
+    script: bytes
+    sats: _Sats
+    name: _Name = ""
+
+
+class PaymentRecord(Body, frozen=True):
+    """A payment was started.
+
+    `reference` is an invoice's payment hash, or the lockup script of a refunded swap. `device` names the origin.
+    `replaces` is the id of a stopped payment that must not be mined as well as this one, or empty.
+    """
+
+    id: Bytes16
+    key: Annotated[str, Meta(max_length=MAX_KEY_CHARS)]
+    kind: PaymentKind
+    outputs: tuple[PaymentOutput, ...]
+    reference: bytes
+    note: Note
+    origin: Origin
+    device: _Name
+    rate_kvb: _Sats
+    again: bool
+    replaces: bytes
+    deadline_ms: Millis
+
+
+class AttemptRecord(Body, frozen=True):
+    """A transaction was drafted for a payment. The fields from `txid` to `change_index` repeat facts of the PSBT.
+
+    `has_chosen_coins` is True if the user picked the inputs. `transaction` is empty unless the transaction was signed
+    before it was recorded. `instruction` is the client key's signature of this record and its payment.
+    """
+
+    payments: Annotated[tuple[Bytes16, ...], Meta(min_length=1)]
+    role: Role
+    leaf: str
+    rate_kvb: _Sats
+    psbt: bytes
+    txid: Bytes32
+    inputs: tuple[tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]], ...]
+    outputs: tuple[tuple[bytes, _Sats], ...]
+    fee_sats: _Sats
+    vsize: Count
+    change_index: Count | None
+    has_chosen_coins: bool
+    offline: bool
+    deadline_ms: Millis
+    transaction: bytes
+    instruction: SignedMessage | None
+
+
+class StopRecord(Body, frozen=True):
+    """A payment was stopped for good or, if `txid` is not empty, only that attempt. `detail` explains a failure."""
+
+    payment: Bytes16
+    txid: bytes
+    reason: StopReason
+    detail: Note
+
+
+class SettledRecord(Body, frozen=True):
+    """A payment's result became final: paid by `txid` in block `height`, or unpaid if `txid` is empty.
+
+    This keeps the result known if the wallet database is lost and the chain backend has pruned that block.
+    """
+
+    payment: Bytes16
+    txid: bytes
+    height: Count
