@@ -13,6 +13,7 @@ from e2e.joined import FRIEND, SyncedWallet, root_of
 from e2e.terminals import PROGRAM, Terminal
 from e2e.tour import free_port
 
+from assent._client.addresses import last_address
 from cluster.process.control_socket import process_at
 from cluster.storage.datadir import DataDir
 
@@ -21,6 +22,11 @@ pytestmark = pytest.mark.slow
 
 def test_the_first_payment_takes_one_command_more(synced_wallet: SyncedWallet) -> None:
     synced_wallet.pays(150_000)
+
+
+def test_the_address_that_set_up_showed_counts_as_handed_out(synced_wallet: SyncedWallet) -> None:
+    last = last_address(root_of(synced_wallet.devices, "home").beside("client"), "")
+    assert last is not None and last[1] == 0
 
 
 def test_commands_find_their_party(synced_wallet: SyncedWallet) -> None:
