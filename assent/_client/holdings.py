@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from assent._client.payment_state.labels import transaction_labels
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.broadcasting import Broadcaster
@@ -187,7 +188,7 @@ def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
 
 def history(wallet: SyncedWallet) -> History:
     """Return the wallet's transactions, and the payments that are not known to be on the network."""
-    labels, state = wallet.labels.of("tx"), wallet.ledger.state()
+    labels, state = transaction_labels(wallet.ledger, wallet.labels), wallet.ledger.state()
     owners = dict(wallet.book.rows("SELECT txid, lower(hex(payment)) FROM payment_attempt"))
     entries = tuple(
         HistoryEntry(

@@ -1,12 +1,20 @@
-"""Label addresses, coins and transactions, and import or export the labels (BIP 329)."""
+"""Label addresses, coins, transactions and payments, and import or export the labels (BIP 329)."""
 
 from __future__ import annotations
 
+import re
+from contextlib import AbstractContextManager
+from functools import partial
 from pathlib import Path
 
 from msgspec import Struct
 
+from assent._client.payment_state.labels import attempt_txids, standing_labels
+from assent._client.payments.repeats import find_named
+from assent._client.payments.wording import shown_txid
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.values import coin_of, script_of
+from assent.events import ignore
 from cluster.errors import StateError, UsageError
 from cluster.inputs.text import lines_of
 from cluster.settings.user_files import read_user_file
@@ -18,6 +26,7 @@ from taproot import script_to_address
 
 __all__ = ["Label", "export_labels", "import_labels", "set_label"]
 
+_PAYMENT_ID = re.compile(r"[0-9a-fA-F]{4,63}")
 _MAX_BYTES = 64 * 1024 * 1024
 
 
@@ -32,26 +41,64 @@ class Label(Struct, frozen=True):
 
 
 def set_label(datadir: DataDir, wallet: Wallet, ref: str, text: str, *, frozen: bool | None = None) -> Label:
-    """Set the label of `ref`, which is an address, an outpoint or a txid. Empty `text` removes the label.
+    """Set the label of `ref`: an address, an outpoint, a txid, or a payment's id or key. Empty `text` removes it.
 
     For an outpoint, `frozen=True` excludes the coin from spending and `frozen=False` allows it again; empty
     `text` then keeps the label.
     """
-    kind, ref = label_type(ref.strip()), canonical_ref(ref.strip())
+    kind, text = label_type(ref.strip()), text.encode(errors="replace").decode()
     if frozen is not None and kind != "output":
         raise UsageError("--freeze and --thaw apply only to a coin; give it as TXID:INDEX")
-    if kind == "addr":
+    if kind == "output":
+        return _label_coin(datadir, wallet, canonical_ref(ref.strip()), text, frozen=frozen)
+    if kind == "tx":
+        return _label_transaction(datadir, wallet, canonical_ref(ref.strip()), text)
+    try:
         script = script_of(ref, datadir.network, "the address to label")
-        ref = script_to_address(script, wallet.public.network) or ref
+    except UsageError:
+        if (txid := _newest_txid(datadir, wallet, ref)) is None:
+            raise
+        return _label_transaction(datadir, wallet, txid, text)
+    address = script_to_address(script, wallet.public.network) or ref
     with WalletDb.opened(datadir, wallet) as book:
-        labels, warnings = Labels(book), _coin_warnings(book, ref) if kind == "output" else ()
-        labels.put(
-            kind,
-            ref,
-            text.encode(errors="replace").decode(),
-            spendable=None if frozen is None else not frozen,
+        Labels(book).put("addr", address, text)
+    return Label("addr", address, text)
+
+
+def _opened(datadir: DataDir, wallet: Wallet) -> AbstractContextManager[SyncedWallet]:
+    """Open the wallet with its payments indexed, without contacting the chain backend."""
+    return open_wallet(ignore, datadir, KnownWallet(wallet, wallet.next_indexes))
+
+
+def _newest_txid(datadir: DataDir, wallet: Wallet, name: str) -> str | None:
+    """Return the txid of the newest attempt of the payment `name`, or None if `name` is meant as an address."""
+    with _opened(datadir, wallet) as opened:
+        try:
+            payment = opened.ledger.index.load(find_named(opened.ledger, name))
+        except UsageError:
+            if _PAYMENT_ID.fullmatch(name):
+                raise
+            return None
+    if payment is None or not payment.attempts:
+        raise UsageError(
+            f"payment {name} has no transaction to label; see `assent payments`", code="no-transaction"
         )
-        return Label(kind, ref, labels.get(kind, ref), ref in labels.frozen(), warnings)
+    return shown_txid(payment.attempts[-1].txid)
+
+
+def _label_transaction(datadir: DataDir, wallet: Wallet, txid: str, text: str) -> Label:
+    with _opened(datadir, wallet) as opened:
+        opened.labels.put_transactions(attempt_txids(opened.ledger, txid), text)
+    return Label("tx", txid, text)
+
+
+def _label_coin(datadir: DataDir, wallet: Wallet, outpoint: str, text: str, *, frozen: bool | None) -> Label:
+    with WalletDb.opened(datadir, wallet) as book:
+        labels, warnings = Labels(book), _coin_warnings(book, outpoint)
+        labels.put("output", outpoint, text, spendable=None if frozen is None else not frozen)
+        return Label(
+            "output", outpoint, labels.get("output", outpoint), outpoint in labels.frozen(), warnings
+        )
 
 
 def _coin_warnings(book: WalletDb, outpoint: str) -> tuple[str, ...]:
@@ -67,8 +114,8 @@ def import_labels(datadir: DataDir, wallet: Wallet, file: Path) -> LabelImport:
         lines = lines_of(read_user_file(file, max_bytes=_MAX_BYTES))
     except StateError as error:
         raise UsageError(str(error)) from None
-    with WalletDb.opened(datadir, wallet) as book:
-        result = Labels(book).take(lines)
+    with _opened(datadir, wallet) as opened:
+        result = opened.labels.take(lines, partial(attempt_txids, opened.ledger))
     if not result.records:
         cause = "".join(f" (line {note.line}: {note.reason})" for note in result.left_out[:1])
         raise UsageError(
@@ -80,5 +127,5 @@ def import_labels(datadir: DataDir, wallet: Wallet, file: Path) -> LabelImport:
 
 def export_labels(datadir: DataDir, wallet: Wallet) -> str:
     """Return all labels of the wallet as the lines of a BIP 329 file."""
-    with WalletDb.opened(datadir, wallet) as book:
-        return "\n".join(Labels(book).lines())
+    with _opened(datadir, wallet) as opened:
+        return "\n".join(opened.labels.lines(standing_labels(opened.ledger, opened.labels)))

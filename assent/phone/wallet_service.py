@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 from assent._client import remote_payment
 from assent._client.lightning.offers import lockup_notes
+from assent._client.payment_state.labels import transaction_labels
 from assent._client.records import wallets_of_client
 from assent._client.remote_payment import Proposal
 from assent._client.session import ClientSession
@@ -133,7 +134,7 @@ def _recent_history(wallet: SyncedWallet) -> tuple[Movement, ...]:
     Unsigned or failed payments that phones entered in the last day come first. The wallet's transactions
     follow, newest first.
     """
-    notes, entries = wallet.labels.of("tx") | lockup_notes(wallet), []
+    notes, entries = transaction_labels(wallet.ledger, wallet.labels) | lockup_notes(wallet), []
     for tx in reversed(wallet.book.history()[-MAX_HISTORY:]):
         txid = tx.txid[::-1].hex()
         state = OnChain.CONFIRMED if tx.height else OnChain.WAITING

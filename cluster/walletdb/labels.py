@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from msgspec import Struct
 
@@ -90,6 +90,10 @@ class Labels:
         """Set the label or `spendable` flag of the address, output or transaction `ref`. Pass neither to unlabel it."""
         self._store([(kind, ref, label, spendable)])
 
+    def put_transactions(self, txids: Iterable[str], label: str) -> None:
+        """Give several transactions the same label, all or none. An empty label removes theirs."""
+        self._store(("tx", txid, label, None) for txid in txids)
+
     def _store(self, rows: Iterable[tuple[str, str, str, bool | None]]) -> None:
         with self._database.writing() as db:
             db.executemany(_PUT, rows)
@@ -119,16 +123,21 @@ class Labels:
             for (ref,) in self._database.rows("SELECT ref FROM label WHERE kind = 'output' AND spendable = 0")
         }
 
-    def lines(self) -> Iterator[str]:
-        """Yield all labels in BIP 329 format, one JSON object per line."""
-        for kind, ref, label, spendable in self._database.rows("SELECT * FROM label ORDER BY kind, ref"):
+    def lines(self, transactions: Mapping[str, str]) -> Iterator[str]:
+        """Yield all labels in BIP 329 format, one JSON object per line. `transactions` replaces those of type `tx`."""
+        rows = self._database.rows("SELECT * FROM label WHERE kind <> 'tx'")
+        rows += [("tx", txid, label, None) for txid, label in transactions.items()]
+        for kind, ref, label, spendable in sorted(rows):
             entry = {"type": kind, "ref": ref} | ({"label": label} if label else {})
             yield json.dumps(entry if spendable is None else {**entry, "spendable": bool(spendable)})
 
-    def take(self, lines: Iterable[str]) -> LabelImport:
+    def take(
+        self, lines: Iterable[str], attempts: Callable[[str], list[str]] = lambda txid: [txid]
+    ) -> LabelImport:
         """Import the lines of a BIP 329 file.
 
         An import erases no label. It does not rename an address either, because users pay to addresses by label.
+        `attempts` returns the txids that share the label of a transaction.
         """
         named, frozen = self.of("addr"), self.frozen()
         taken, left_out, warnings, records = list[_Record](), list[LineNote](), list[LineNote](), 0
@@ -146,7 +155,13 @@ class Labels:
             warnings += [LineNote(number, warning) for warning in record.warnings]
             if record.spendable and record.ref in frozen:
                 warnings.append(LineNote(number, "it makes a frozen coin spendable"))
-        self._store((record.kind, record.ref, record.label, record.spendable) for record in taken)
+        self._store(
+            [
+                (record.kind, ref, record.label, record.spendable)
+                for record in taken
+                for ref in (attempts(record.ref) if record.kind == "tx" else [record.ref])
+            ]
+        )
         return LabelImport(len(taken), len(left_out), records, tuple(left_out), tuple(warnings))
 
 

@@ -6,6 +6,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Attempt, Payment, Status
 from assent._client.payments.errors import paying_txid
@@ -67,6 +68,7 @@ class PaymentInfo(Struct, frozen=True):
         reason: why the payment was stopped, or None. `explanation` says the same in words.
         final: the result can no longer change. A stopped payment that is not final can still be mined.
         txid: the transaction that paid, or else the one most likely to.
+        label: set by `assent label` at any time. Unlike `note`, it is not sent to the approvers.
         approvals: the nodes' latest verdicts on the newest attempt.
         request_id: the open signing request, if any. `number` is what its approvers may have to type.
         replaces: the id of the stopped payment that this one retries, if any.
@@ -84,6 +86,7 @@ class PaymentInfo(Struct, frozen=True):
     summary: str
     outputs: tuple[OutputInfo, ...]
     note: str
+    label: str
     origin: Origin
     device: str
     created_ms: int
@@ -137,6 +140,7 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
         summary=describe(payment, wallet.book.wallet.network),
         outputs=_outputs(wallet, payment, state.attempt(txid)),
         note=record.note,
+        label=payment_label(wallet.labels, payment),
         origin=record.origin,
         device=record.device,
         created_ms=record.at_ms,

@@ -33,10 +33,10 @@ _MAX_LINES_SHOWN = 20
     help="Exclude a coin from payments, or make it spendable again.",
 )
 def label(call: Call, *, what: str, name: str, wallet: str, frozen: bool | None) -> None:
-    """Label an address, a coin or a transaction.
+    """Label an address, a coin, a transaction or a payment.
 
-    WHAT is an address, TXID:INDEX or a TXID. NAME is the label; omit it to remove the label. `assent pay` accepts the
-    label of an address as a payee.
+    WHAT is an address, TXID:INDEX, a TXID, or a payment's id or key. NAME is the label; omit it to remove the label.
+    A payment keeps its label when its fee is raised. `assent pay` accepts the label of an address as a payee.
 
     \b
     Examples:

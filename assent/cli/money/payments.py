@@ -78,7 +78,13 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
         ["TIME", *(date_of(payment.created_ms) for payment in listed)],
         ["ID", *(payment.id[:12] for payment in listed)],
         ["STATUS", *map(_status, listed)],
-        ["PAYMENT", *(output.amounts(payment.summary) + _quoted(payment.note) for payment in listed)],
+        [
+            "PAYMENT",
+            *(
+                output.amounts(payment.summary) + _quoted(payment.note) + _quoted(payment.label)
+                for payment in listed
+            ),
+        ],
     )
 
 
@@ -97,7 +103,7 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
         )
     if not payment.outputs:
         yield "purpose", payment.summary
-    facts = {"note": payment.note, "key": payment.key, "replaces": payment.replaces}
+    facts = {"note": payment.note, "label": payment.label, "key": payment.key, "replaces": payment.replaces}
     yield from ((name, one_line(text)) for name, text in facts.items() if text)
     origin = one_line(payment.device) or _ORIGINS.get(payment.origin, payment.origin)
     yield "started", f"{date_of(payment.created_ms)}, from {origin}"

@@ -1,0 +1,99 @@
+"""A label belongs to a payment, whichever of its transactions stands."""
+
+import json
+from pathlib import Path
+
+import pytest
+from worlds.btcd import MINER
+from worlds.paper_money import Pocket, a_home
+
+from assent.cli.commands import run
+from cluster.errors import Waiting
+
+PAY = ("pay", MINER, "30_000sat", "--fee")
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory):
+    return a_home(tmp_path_factory.mktemp("home"))
+
+
+@pytest.fixture
+def pocket(home, monkeypatch, capsys):
+    pocket = Pocket(home, monkeypatch, capsys)
+    pocket.earn(1_000_000)
+    return pocket
+
+
+def bump(pocket, rate=9):
+    return pocket("bump", "--fee", f"{rate}sat/vB")["txid"]
+
+
+def assert_labelled(pocket, txid, label):
+    """Check that history, the export and the payment show `label` on the transaction `txid`, and nowhere else."""
+    expected = {txid: label} if label else {}
+    history = pocket("history")["history"]
+    assert {entry["txid"]: entry["label"] for entry in history if entry["label"]} == expected
+    assert {
+        record["ref"]: record["label"] for record in map(json.loads, pocket("labels")["labels"])
+    } == expected
+    assert pocket("payments", txid)["payment"]["label"] == label
+
+
+def test_row_14_a_label_survives_a_bump(pocket):
+    pocket("label", pocket(*PAY, "2sat/vB")["txid"], "dentist")
+    assert_labelled(pocket, bump(pocket), "dentist")
+    for words in (["payments"], ["history"]):
+        assert run([*words, "--datadir", "client"]) == 0
+        assert "“dentist”" in pocket.capsys.readouterr().out
+
+
+def test_row_14_the_label_is_on_the_earlier_attempt_if_that_is_mined(pocket):
+    first = pocket(*PAY, "2sat/vB")["txid"]
+    [transaction] = pocket.node.pool.values()
+    pocket("label", bump(pocket), "dentist")
+    pocket.node.confirm(transaction)
+    assert_labelled(pocket, first, "dentist")
+
+
+def test_row_14_any_name_of_a_payment_sets_or_removes_its_one_label(pocket):
+    paid = pocket(*PAY, "2sat/vB", "--key", "bill-7")
+    second, payment_id = bump(pocket), paid["payment"]["id"]
+    for number, name in enumerate((second, paid["txid"], payment_id, payment_id[:12], "bill-7")):
+        pocket("label", name, f"label {number}")
+        assert_labelled(pocket, second, f"label {number}")
+    pocket("label", paid["txid"])
+    assert_labelled(pocket, second, "")
+
+
+def test_row_14_an_import_for_an_earlier_attempt_labels_the_payment(pocket):
+    first, second = pocket(*PAY, "2sat/vB")["txid"], bump(pocket)
+    pocket("label", second, "old")
+    Path("labels.jsonl").write_text(json.dumps({"type": "tx", "ref": first, "label": "dentist"}))
+    assert pocket("labels", "--take", "labels.jsonl")["taken"] == 1
+    assert_labelled(pocket, second, "dentist")
+
+
+def test_row_14_a_label_survives_a_redraft(pocket):
+    pocket.fault = Waiting("nobody has approved yet")
+    waiting = pocket(*PAY, "2sat/vB", fails=Waiting.exit_code)["payment"]
+    pocket("label", waiting["id"], "dentist")
+    pocket.fault = None
+    txid = pocket(*PAY, "5sat/vB")["txid"]
+    assert txid != waiting["txid"]
+    assert_labelled(pocket, txid, "dentist")
+
+
+def test_row_14_an_unsigned_bump_does_not_take_the_label_away(pocket):
+    txid = pocket(*PAY, "2sat/vB")["txid"]
+    pocket.fault = Waiting("nobody has approved yet")
+    pocket("bump", "--fee", "9sat/vB", fails=Waiting.exit_code)
+    pocket("label", txid, "dentist")
+    assert_labelled(pocket, txid, "dentist")
+
+
+@pytest.mark.parametrize(
+    ("name", "code"), [("0123456789ab", "unknown-payment"), (MINER[:-1], "invalid-address")]
+)
+def test_an_unknown_name_is_not_labelled(pocket, name, code):
+    assert pocket("label", name, "dentist", fails=2)["error"]["code"] == code
