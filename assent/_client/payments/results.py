@@ -86,7 +86,6 @@ class PaymentInfo(Struct, frozen=True):
     summary: str
     outputs: tuple[OutputInfo, ...]
     note: str
-    label: str
     origin: Origin
     device: str
     created_ms: int
@@ -96,6 +95,7 @@ class PaymentInfo(Struct, frozen=True):
     approvals: tuple[NodeVerdict, ...]
     request_id: str | None
     number: str | None
+    label: str = ""
 
 
 class PaymentResult(Struct, frozen=True):
