@@ -24,7 +24,7 @@ FORBIDDEN = {
         "import assent.phone.serving",
     ),
     "Nothing imports the shim cluster.cli": ("assent/cli/sign", "import cluster.cli"),
-    "Only assent.cli imports click": ("assent/_client/payment", "import click"),
+    "Only assent.cli imports click": ("assent/_client/state", "import click"),
     "Imports go down only, and taproot, frost and musig2 never meet": ("frost", "import taproot"),
     "policy sees plain facts: nothing of frost, nothing that parses": ("policy", "import yaml"),
     "policy uses only taproot's public names and plain values": ("policy/verdict", "import taproot.stranger"),

@@ -41,18 +41,18 @@ def pocket(home, monkeypatch, capsys):
 
 def leave_unsigned(pocket):
     pocket.fault = Waiting("for an owner")
-    pocket(*PAY, fails=Waiting.exit_code)
+    return pocket(*PAY, fails=Waiting.exit_code)["payment"]["id"][:12]
 
 
 @pytest.mark.parametrize(
     ("command", "exit_code"),
-    [(OTHER, 9), (("pay", "--all", MINER), 9), (("cancel",), 2), (("bump",), 2), (("consolidate",), 2)],
+    [(OTHER, 9), (("pay", "--all", MINER), 9), (("consolidate",), 2)],
 )
 def test_an_error_names_the_unsigned_payment_that_reserves_the_coins(pocket, command, exit_code):
-    leave_unsigned(pocket)
+    short_id = leave_unsigned(pocket)
     pocket(*command, fails=exit_code)
-    assert f"1_250_000_000sat is reserved by the unsigned payment of 30_000sat to {MINER};" in pocket.said
-    assert "`assent refuse ID`" in pocket.said
+    assert f"1_250_000_000sat is reserved by payment {short_id} (30_000sat to {MINER})" in pocket.said
+    assert f"`assent cancel {short_id}`" in pocket.said
 
 
 def test_a_refusal_frees_the_coins_once_the_command_is_repeated(pocket):
@@ -66,14 +66,14 @@ def test_a_refusal_frees_the_coins_once_the_command_is_repeated(pocket):
 def test_history_names_the_payee_and_amount_of_an_unsigned_payment(pocket):
     leave_unsigned(pocket)
     assert [set(payment) for payment in pocket("history")["unfinished"]] == [{"txid", "state"}]
-    assert f"payment of 30_000sat to {MINER}" in pocket.said
+    assert f"30_000sat to {MINER}" in pocket.said
 
 
 @pytest.mark.parametrize(("more", "repeat"), [((), "again"), (("--again",), "without --again")])
 def test_ctrl_c_says_how_to_resume(pocket, more, repeat):
     pocket.fault = KeyboardInterrupt()
     pocket(*PAY, *more, fails=130)
-    assert pocket.said.endswith(f"run the same command {repeat} to resume it\n")
+    assert f"run the same command {repeat}, or" in pocket.said
 
 
 def test_ctrl_c_does_not_advise_repeating_a_bump_that_was_broadcast(pocket, monkeypatch):
@@ -81,13 +81,13 @@ def test_ctrl_c_does_not_advise_repeating_a_bump_that_was_broadcast(pocket, monk
         raise KeyboardInterrupt
 
     pocket(*PAY)
-    monkeypatch.setattr("assent._client.payment._await_confirmation", interrupt)
+    monkeypatch.setattr("assent._client.payments.command.PaymentCommand._await_block", interrupt)
     pocket.fault = KeyboardInterrupt()
     pocket("bump", "--fee", "9sat/vB", fails=130)
     assert "resume" in pocket.said
     pocket.fault = None
     pocket("bump", "--fee", "9sat/vB", fails=130)
-    assert pocket.said.endswith("assent: interrupted\n")
+    assert "resume" not in pocket.said
 
 
 @pytest.mark.parametrize("is_running", [False, True])
@@ -101,10 +101,10 @@ def test_a_node_names_the_client_to_use(pocket, last_error, command, is_running)
 def test_a_node_without_a_backend_says_that_its_balance_is_unknown(pocket, monkeypatch):
     monkeypatch.setattr(state, "connect_backends", connect_backends)
     with pocket.home.running():
-        assert run(["balance", "--datadir", "node0"]) == 0
+        assert run(["balance", "--datadir", "node0"]) == 9
     out, err = pocket.capsys.readouterr()
-    assert (out, "assent regtest" in err) == ("0sat\n", False)
-    assert all(part in err for part in ("funds are not shown", "on client,", "`assent chain use URL`"))
+    assert (out, "assent regtest" in err) == ("", False)
+    assert all(part in err for part in ("balance is unknown", "on client,", "`assent chain use URL`"))
 
 
 def test_a_stopped_test_chain_is_named(pocket, monkeypatch, tmp_path):

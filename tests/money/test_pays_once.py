@@ -187,8 +187,8 @@ def test_who_was_not_told_of_the_block_does_not_pay_again(
         pocket(*PAY, fails=130)
     assert pocket(*PAY)["state"] == "confirmed"
     assert paid(pocket) == [30_000]
-    pocket(*PAY)
-    assert paid(pocket) == [30_000, 30_000], "told of the first, the same words mean another"
+    pocket(*PAY, "--again")
+    assert paid(pocket) == [30_000, 30_000]
 
 
 def _hung_up(*what: object) -> None:
@@ -220,7 +220,7 @@ def test_coins_are_promised_for_a_day(pocket: Pocket, monkeypatch: pytest.Monkey
     pocket.fault = None
     assert pocket(*PAY, fails=9)["error"]["code"] == "insufficient-funds"
     clock = time.time
-    monkeypatch.setattr("cluster.walletdb.payments.time.time", lambda: clock() + 25 * 3600)
+    monkeypatch.setattr("time.time", lambda: clock() + 25 * 3600)
     pocket(*PAY)
     assert paid(pocket) == [30_000]
 
@@ -236,7 +236,9 @@ def test_nothing_hangs_on_what_was_not_sent(pocket: Pocket) -> None:
     send, pocket.node.send = pocket.node.send, _cut
     pocket("pay", "--all", pocket.wallet.public.address(WalletPath(0, 9)), "--fee", "2sat/vB", fails=9)
     pocket.node.send = send
-    assert pocket(*PAY, fails=9)["error"]["code"] == "insufficient-funds"
+    pocket(*PAY)
+    assert len(pocket.node.pool) == 2, "the parent is broadcast first"
+    assert paid(pocket) == [30_000]
 
 
 def test_nobody_is_asked_for_what_cannot_be_sent(pocket: Pocket) -> None:
@@ -259,7 +261,7 @@ def test_a_wallet_file_that_was_lost(pocket: Pocket) -> None:
     for known in Path("client/regtest").glob("coins-*"):
         known.unlink()
     pocket("balance")
-    pocket(*PAY, "--coins", coins[1], fails=9)
+    assert pocket(*PAY, "--coins", coins[1])["txid"] == first.txid[::-1].hex()
     pocket("pay", MINER, "30_000sat", "--fee", "5sat/vB")
     pocket.node.confirm(first)
     assert pocket(*PAY)["txid"] == first.txid[::-1].hex()

@@ -49,11 +49,11 @@ def test_a_payment_whose_result_was_not_printed_is_not_made_again(pocket, monkey
     txid = pocket(*PAY)["txid"]
     pocket.node.confirm()
 
-    def disk_full(result):
+    def disk_full(output, result):
         raise OSError(28, "No space left on device")
 
     with monkeypatch.context() as patch:
-        patch.setattr(pay, "payment_printer", lambda output: disk_full)
+        patch.setattr(pay, "print_payment", disk_full)
         pocket(*PAY, fails=3)
     assert (pocket(*PAY)["txid"], pocket.asked) == (txid, 1)
 
@@ -65,8 +65,7 @@ def test_a_signed_payment_is_broadcast_while_the_coordinator_is_stopped(pocket, 
     with monkeypatch.context() as patch:
         patch.setattr(pocket.node, "send", lost)
         pocket(*PAY, fails=9)
-    for module in (coordinator, pay):
-        monkeypatch.setattr(module, "is_hosted_coordinator_stopped", lambda party: True)
+    monkeypatch.setattr(coordinator, "is_hosted_coordinator_stopped", lambda party: True)
     monkeypatch.setattr(coordinator, "_refuses_connections", lambda endpoint, socks: True)
     assert pocket("pay", MINER, "1,000", "sat", fails=7)["error"]["code"] == "coordinator-not-running"
     assert pocket(*PAY)["txid"] == next(iter(pocket.node.pool))[::-1].hex()

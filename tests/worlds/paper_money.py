@@ -147,6 +147,10 @@ class Pocket:
         client.party.append(new)
         return view, Verdicts(client.party.need_roster())
 
+    def forget_requests(self) -> None:
+        """Keep the simulated world's requests so far, and their signatures, out of the client's records."""
+        self._laid_down = len(self.home.world.seats["client"].disk)
+
     def own(self, index: int, branch: int = 0) -> bytes:
         return self.wallet.public.script(WalletPath(branch, index))
 

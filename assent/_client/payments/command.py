@@ -66,6 +66,7 @@ class PaymentCommand:
     wait_s: float = 0
     payment_id: bytes | None = None
     _was_broadcast: bool | None = None
+    _is_again: bool = False
     _deadline: float = field(init=False)
 
     def __post_init__(self) -> None:
@@ -113,7 +114,7 @@ class PaymentCommand:
 
         Raise PeerError at once if this is a first attempt and this device's coordinator is stopped.
         """
-        party = self.wallet.ledger.party
+        party, self._is_again = self.wallet.ledger.party, planner.order.again
         with suppress(
             UsageError
         ):  # it may rest on outdated data, and is raised after the sync if it does not
@@ -236,7 +237,10 @@ class PaymentCommand:
             if is_sent and not is_announced:
                 wallet.progress(ConfirmationAwaited())
                 is_announced = True
-            self._pause(_LOOK_EVERY_S if is_driven or is_sent else _QUEUE_EVERY_S, sync=is_driven or is_sent)
+            if is_driven or is_sent:
+                self._await_block()
+            else:
+                time.sleep(_QUEUE_EVERY_S)
 
     def _advance(self, plan: Plan, *, force: bool) -> bool:
         """Run the driver once, and return True. Return False if another process is driving the payment."""
@@ -279,23 +283,36 @@ class PaymentCommand:
         needs_people = unsigned is not None and any(v.decision in ("ask", "wait") for v in unsigned.verdicts)
         return needs_people or time.monotonic() > self._deadline + _OVERRUN_S
 
-    def _pause(self, pause_s: float, *, sync: bool) -> None:
+    def _await_block(self) -> None:
         wallet = self.wallet
-        time.sleep(min(pause_s, max(_QUEUE_EVERY_S if not sync else 0.0, self._deadline - time.monotonic())))
+        time.sleep(min(_LOOK_EVERY_S, max(0.0, self._deadline - time.monotonic())))
         was_online = wallet.source is not None
-        if sync:
-            wallet.sync()
+        wallet.sync()
         if was_online and wallet.source is None:
             wallet.progress(BackendLost(wallet.trouble))
 
     def advice(self) -> str:
         """Return what happens next to the command's open payment, and how to stop it."""
         short_id = (self.payment_id or b"").hex()[:12]
+        info = self.info()
+        if (
+            info is None
+            or info.status not in HOLDING
+            or all(a.broadcast or a.stopped for a in info.attempts[-1:])
+        ):
+            return f"`assent payments {short_id}` shows its status"
         if self._has_service():
             next_step = f"the wallet service goes on with payment {short_id}"
         else:
-            next_step = f"payment {short_id} stays open: run the same command again, or `assent service run`, to go on"
-        return f"{next_step}; `assent cancel {short_id}` stops it"
+            repeat = "without --again" if self._is_again else "again"
+            next_step = (
+                f"to resume payment {short_id}, run the same command {repeat}, or start `assent service run`"
+            )
+        return (
+            next_step
+            if info.status is Status.CANCELLING
+            else f"{next_step}; `assent cancel {short_id}` stops it"
+        )
 
     def _with_advice(self, error: ClusterError) -> ClusterError:
         return type(error)(f"{error}; {self.advice()}", code=error.code)

@@ -100,5 +100,5 @@ def _advising(call: Call, command: PaymentCommand) -> Iterator[None]:
         yield
     except KeyboardInterrupt:
         if not call.output.given and command.is_stored:
-            call.output.interruption_advice = f"the payment is not cancelled; {command.advice()}"
+            call.output.interruption_advice = f"nothing was undone; {command.advice()}"
         raise

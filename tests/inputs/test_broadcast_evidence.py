@@ -51,7 +51,7 @@ def test_a_payment_that_was_taken_is_broadcast(cluster, core):
     assert run(cluster, *PAY).facts["txid"] == paid.facts["txid"]
 
 
-def test_a_payment_that_was_dropped_is_not_and_a_bump_delivers_it(cluster, core):
+def test_row_01_a_payment_that_was_dropped_is_not_broadcast_and_a_bump_delivers_it(cluster, core):
     """The node's mempool asks for more than its `feefilter` said, as when it has just filled up."""
     dropped = run(cluster, *PAY, "--fee", "2sat/vB", code=9)
     assert core.node("getrawmempool") == []
@@ -65,7 +65,7 @@ def test_a_payment_that_was_dropped_is_not_and_a_bump_delivers_it(cluster, core)
     assert (again["txid"], again["state"]) == (bumped.facts["txid"], "confirmed")
 
 
-def test_the_fee_filter_is_honoured(cluster, core):
+def test_row_01_the_fee_filter_is_honoured(cluster, core):
     core.fee_filter_kvb = 5_000
     too_low = run(cluster, *PAY, "--fee", "2sat/vB", code=9)
     assert too_low.facts["error"]["code"] == "fee-below-relay-minimum"
@@ -74,7 +74,7 @@ def test_the_fee_filter_is_honoured(cluster, core):
     assert core.node("getrawmempool") == [paid.facts["txid"]]
 
 
-def test_a_node_that_takes_no_transactions_is_named(cluster, core):
+def test_row_01_a_node_that_takes_no_transactions_is_named(cluster, core):
     core.blocks_only = True
     refused = run(cluster, *PAY, "--fee", "6sat/vB", code=9)
     assert f"{core.where} takes no transactions" in refused.talk
@@ -82,3 +82,22 @@ def test_a_node_that_takes_no_transactions_is_named(cluster, core):
     core.blocks_only = False
     paid = run(cluster, *PAY)
     assert core.node("getrawmempool") == [paid.facts["txid"]]
+
+
+@pytest.mark.parametrize(
+    "command", [("history",), ("pay", MINER, "210000sat", "--fee", "7sat/vB", "--wait", "0s")]
+)
+def test_row_02_another_node_gets_the_unconfirmed_payments_parents_first(cluster, core, tmp_path, command):
+    coin = next(coin["coin"] for coin in cluster.run(CLIENT, "coins").need()["coins"] if coin["ready"])
+    parent = run(cluster, *PAY, "--fee", "6sat/vB", "--coins", coin).facts["txid"]
+    child = run(
+        cluster, "pay", MINER, "9000sat", "--fee", "6sat/vB", "--coins", f"{parent}:1", "--wait", "0s"
+    )
+    with Btcd(tmp_path / "other") as other:
+        for height in range(1, core.node("getblockcount") + 1):
+            other("submitblock", core.node("getblock", core.node("getblockhash", height), 0))
+        cluster.run(CLIENT, "chain", "use", other.where).need()
+        cluster.run(CLIENT, *command, passphrase=command[0] == "pay").need()
+        pool = other("getrawmempool")
+    assert {parent, child.facts["txid"]} <= set(pool)
+    assert len(pool) == 2 + (command[0] == "pay")
