@@ -9,7 +9,7 @@ from cluster.process.party import opened
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 
-__all__ = ["client_device", "reject_node"]
+__all__ = ["client_device", "reject_node", "roster_of_node"]
 
 _UNNAMED = "the device that has the wallet's client"
 
@@ -30,7 +30,7 @@ def client_device(datadir: DataDir) -> str:
     If the roster in the node's `datadir` cannot be read, return "the device that has the wallet's client".
     """
     try:
-        roster = _roster(datadir)
+        roster = roster_of_node(datadir)
     except ClusterError:
         return _UNNAMED
     # Pairing names a client after the node whose device it shares.
@@ -38,7 +38,8 @@ def client_device(datadir: DataDir) -> str:
     return " or ".join(devices.get(client.name, client.name) for client in roster.clients) or _UNNAMED
 
 
-def _roster(datadir: DataDir) -> Roster:
+def roster_of_node(datadir: DataDir) -> Roster:
+    """Return the roster of a node, whether or not it is running."""
     node = Node(datadir)
     if node.is_running():
         return node.roster()

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from typing import ClassVar
+from typing import ClassVar, Protocol
 
 from assent.events import Event, Level, Progress
 from chain.source import Step
 from cluster.errors import one_line
-from cluster.records.payments import PaymentRecord
+from cluster.records.payments import PaymentOutput
 from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines
 from policy.profile.wording import fee_words, place, rate, remaining, sats
 from taproot import Spend
@@ -94,11 +94,23 @@ class SpendPrepared(Event, frozen=True):
         return "\n".join(f"  {line}" for line in describe(self.spend, self.replaces))
 
 
+class Named(Protocol):
+    """A payment, stored or only asked for, as far as its summary needs it."""
+
+    @property
+    def outputs(self) -> tuple[PaymentOutput, ...]:
+        """The payees, with their names."""
+
+    @property
+    def note(self) -> str:
+        """The note for the approvers."""
+
+
 class PaymentPrepared(Event, frozen=True):
     """A payment that this wallet built is about to be signed or resumed. `payment` has its names and its note."""
 
     spend: Spend
-    payment: PaymentRecord | None = None
+    payment: Named | None = None
 
     def describe(self) -> str:
         """Return the payees, the amounts and the fee."""
@@ -148,7 +160,7 @@ class PaymentUnusual(Event, frozen=True):
         return "\n".join(self.unusual.lines())
 
 
-def report_payment(progress: Progress, spend: Spend, payment: PaymentRecord | None = None) -> None:
+def report_payment(progress: Progress, spend: Spend, payment: Named | None = None) -> None:
     """Report a payment's payees and fee, its totals as a detail, and anything unusual as a warning."""
     progress(PaymentPrepared(spend, payment))
     progress(PaymentTotals(spend.change_sats, spend.sent_sats + spend.fee_sats, spend.network.value))

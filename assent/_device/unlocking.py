@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
+from assent._client.relayed.connection import shares_a_client
 from assent.node import Node, Signer
 from cluster.admin.sessions import LONGEST_MS
 from cluster.errors import UsageError
@@ -19,7 +20,7 @@ __all__ = ["UnlockedTerminal", "lock_terminals", "unlock_terminal"]
 class UnlockedTerminal(Struct, frozen=True):
     """The result of `assent unlock`, which lets a terminal act without the passphrase for `duration_s` seconds.
 
-    `can_pay` is False if this device has no client. The terminal can then approve payments, but not make them.
+    `can_pay` is False if this device has no client, and shares none. The terminal can then only approve payments.
     """
 
     duration_s: int
@@ -45,7 +46,8 @@ def unlock_terminal(node: Node, duration_s: int, owner_signer: Callable[[], Sign
     token = os.urandom(TOKEN_BYTES)
     node.unlock(token, duration_s * 1000, owner_signer(), shell=current_shell())
     store_token(path, token)
-    return UnlockedTerminal(duration_s, can_pay=node.datadir.beside("client").config_file.exists())
+    has_client = node.datadir.beside("client").config_file.exists()
+    return UnlockedTerminal(duration_s, can_pay=has_client or shares_a_client(node.datadir))
 
 
 def lock_terminals(node: Node) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import click
@@ -19,6 +20,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.swap_view import swap_facts
 from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
+from assent.cli.money.relayed import is_relayed, pay_relayed
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
 from cluster.errors import AlreadyPaid, UsageError
@@ -127,11 +129,13 @@ def pay(
         inputs = frozenset(coin_of(text.strip(), "--coins") for text in coins.split(",") if text.strip())
         kind = PaymentKind.SWEEP if everything else PaymentKind.PAY
         order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
+    read = partial(read_payees, payees, batch=batch, everything=everything, prefer_invoice=bool(provider))
+    if is_relayed(call):
+        pay_relayed(call, wallet, order, read, wait_s=wait_s, yes=yes, dry_run=dry_run)
+        return
     with paying(call, wallet, wait_s=wait_s, confirms=not yes and not dry_run) as command:
-        network, labels = command.wallet.book.wallet.network, command.wallet.labels
-        asked = read_payees(
-            payees, network, labels, batch=batch, everything=everything, prefer_invoice=bool(provider)
-        )
+        network = command.wallet.book.wallet.network
+        asked = read(network, command.wallet.labels)
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)
         if not asked.invoice:

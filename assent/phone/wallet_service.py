@@ -1,69 +1,56 @@
-"""Answer phones' requests to show the balance, draft a payment or pay, on the device that ran `assent start`."""
+"""Answers the signed requests of phones and of nodes' owners, on the device that ran `assent start`."""
 
 from __future__ import annotations
 
-import os
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from assent._client import remote_payment
-from assent._client.lightning.offers import lockup_notes
-from assent._client.payment_state.labels import transaction_labels
+from assent._client.addresses import hand_out_address
+from assent._client.payments.authority import Authority
 from assent._client.records import wallets_of_client
-from assent._client.remote_payment import Proposal
-from assent._client.session import ClientSession
-from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
-from cluster.errors import AuthenticationError, ClusterError, Refused, StateError, one_line
+from assent.phone import reports
+from assent.phone.instructions import DeviceInstructions
+from assent.phone.tokens import Tokens
+from cluster.errors import ClusterError, Refused, StateError, UsageError
 from cluster.keys.seed import Keys
+from cluster.messages.codec import encode
+from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.process.party import opened
+from cluster.requests import wallet_payloads as payloads
 from cluster.requests.phone_requests import (
-    MAX_HISTORY,
     Declined,
     DraftPayment,
     GetBalance,
-    Holdings,
-    Movement,
+    OldWish,
     Pay,
     PaymentAccepted,
-    PaymentDraft,
     PhoneRequest,
     Result,
+    Wish,
     read_phone_request,
     write_result,
 )
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.states import OnChain
 
-__all__ = ["PhoneWalletService", "open_wallet"]
+__all__ = ["PhoneWalletService"]
 
+_Reading = GetBalance | payloads.GetOverview | payloads.GetPayments | payloads.GetStanding
+_Receiving = payloads.GetToken | payloads.TakeAddress
 
-@contextmanager
-def open_wallet(
-    progress: Progress, datadir: DataDir, keys: Keys, wallet_id: bytes
-) -> Iterator[tuple[ClientSession, SyncedWallet]]:
-    """Open the client and sync one of its wallets. Raise StateError if it does not have that wallet."""
-    with opened(datadir, "client") as party:
-        client = ClientSession(progress, party, keys, wallets_of_client(party))
-        wallets = {
-            known.wallet.wallet_id: known for known in map(KnownWallet.of, client.book.wallets.values())
-        }
-        if wallet_id not in wallets:
-            raise StateError(
-                "the device that ran `assent start` does not have this wallet yet; run `assent wallet take` there",
-                code="unknown-wallet",
-            )
-        with synced_wallet(progress, datadir, wallets[wallet_id], party) as wallet:
-            yield client, wallet
+_MAX_RESULT_BYTES = MAX_RELAYED_BYTES - 1024
+"""The largest result that still fits into a message once it is signed."""
 
 
 @dataclass(slots=True)
 class PhoneWalletService:
-    """Answers phones' requests to show a wallet's balance or make a payment.
+    """Answers other devices' requests to show a wallet, hand out an address, pay or cancel.
 
-    `payers` lists the phones, by node name, that may make payments. None allows every node of the wallet.
+    It only stores instructions. The wallet service's driver then requests and broadcasts them like any others.
+    `payers` names the nodes that may pay and cancel. None allows every node of the wallet.
 
     An approver's phone may only view the wallet. All payments are requested under this client's name, so if an
     approver could pay, no policy could stop them from approving their own payment.
@@ -74,73 +61,107 @@ class PhoneWalletService:
     keys: Keys
     roster: Roster
     payers: Collection[str] | None = None
-    _proposals: dict[tuple[bytes, bytes], tuple[bytes, Proposal]] = field(default_factory=dict)
-    _accepted: dict[bytes, bytes] = field(default_factory=dict)
+    _instructions: DeviceInstructions = field(default_factory=DeviceInstructions)
+    _addresses: Tokens[payloads.AddressTaken | None] = field(default_factory=Tokens)
 
     def answer(self, message: bytes) -> bytes:
-        """Return the signed answer to a phone's request. Raise AuthenticationError if the request is not authentic."""
+        """Return the signed answer to a device's request. Raise AuthenticationError if it is not authentic."""
         sender, request = read_phone_request(message, self.roster)
-        if not isinstance(request.wish, GetBalance | DraftPayment | Pay):
-            raise AuthenticationError("the request is not from a device of this cluster")
         try:
-            # A gateway that replays a request must not get a signed refusal of a payment that is in progress.
-            result = (
-                PaymentAccepted() if self._accepted.get(sender) == message else self._handle(sender, request)
-            )
+            result = self._handle(sender, request)
+            if len(encode(result)) > _MAX_RESULT_BYTES:
+                raise UsageError(
+                    "the answer is too large; run this on the first device", code="relay-too-large"
+                )
         except ClusterError as error:
-            result = Declined(_short(str(error)))
-        if isinstance(result, PaymentAccepted):
-            self._accepted[sender] = message
+            result = (
+                Declined(reports.short(str(error)))
+                if isinstance(request.wish, OldWish)
+                else reports.failed(error)
+            )
         return write_result(result, message, self.keys.identity())
 
     def _handle(self, sender: bytes, request: PhoneRequest) -> Result:
-        name, action, slot = self.roster.name_of(sender), request.wish, (sender, request.wallet_id)
-        with open_wallet(self.progress, self.datadir, self.keys, request.wallet_id) as (client, wallet):
-            is_member = wallet.known.wallet.charter.participant(sender) is not None
-            if isinstance(action, GetBalance) and (is_member or self.roster.role_of(sender) == "person"):
-                return _holdings(wallet)
-            if not is_member or (self.payers is not None and name not in self.payers):
-                raise Refused(
-                    f"{name} may not pay from this wallet; see `door.payers` in the coordinator's config.yaml",
-                    code="not-a-payer",
+        device, wish = self.roster.name_of(sender), request.wish
+        with self._opened(request.wallet_id) as wallet:
+            self._check_allowed(wallet, sender, wish)
+            if isinstance(wish, _Reading):
+                return _report(wallet, device, wish)
+            if isinstance(wish, payloads.GetToken):
+                return payloads.Token(self._addresses.issue(wallet, device, None))
+            if isinstance(wish, payloads.TakeAddress):
+                return self._take_address(wallet, device, wish)
+            wallet.sync()
+            return self._instruct(wallet, device, wish)
+
+    def _check_allowed(self, wallet: SyncedWallet, sender: bytes, wish: Wish) -> None:
+        name, is_member = (
+            self.roster.name_of(sender),
+            wallet.known.wallet.charter.participant(sender) is not None,
+        )
+        if isinstance(wish, _Reading):
+            is_allowed = is_member or self.roster.role_of(sender) == "person"
+        else:
+            is_allowed = is_member and (
+                isinstance(wish, _Receiving) or self.payers is None or name in self.payers
+            )
+        if not is_allowed:
+            raise Refused(
+                f"{name} may not pay from this wallet; see `door.payers` in the coordinator's config.yaml",
+                code="not-a-payer",
+            )
+
+    def _instruct(
+        self,
+        wallet: SyncedWallet,
+        device: str,
+        wish: DraftPayment | Pay | payloads.DraftTransfer | payloads.DraftCancel | payloads.ConfirmDraft,
+    ) -> Result:
+        match wish:
+            case payloads.DraftTransfer():
+                return self._instructions.draft_payment(wallet, device, wish)
+            case payloads.DraftCancel():
+                return self._instructions.draft_cancel(wallet, device, wish)
+            case DraftPayment():
+                return self._instructions.draft_for_older_app(wallet, device, wish)
+        authority = Authority(self.keys.identity(), self.roster.cluster_id, wallet.ledger.wallet_id)
+        accepted = self._instructions.confirm(wallet, device, wish.token, authority)
+        return PaymentAccepted() if isinstance(wish, Pay) else accepted
+
+    def _take_address(self, wallet: SyncedWallet, device: str, wish: payloads.TakeAddress) -> Result:
+        """Hand out an address once for each token, so that replays cannot use up the gap limit."""
+        if (taken := self._addresses.find(wallet, device, wish.token)) is None:
+            assert wallet.ledger.party is not None  # the service runs on a client
+            wallet.sync()
+            new = hand_out_address(wallet.ledger.party, wallet)
+            taken = payloads.AddressTaken(new.index, reports.short(new.warning))
+            self._addresses.update(wallet, device, wish.token, taken)
+            if wish.label:
+                wallet.labels.put("addr", new.address, wish.label)
+        return taken
+
+    @contextmanager
+    def _opened(self, wallet_id: bytes) -> Iterator[SyncedWallet]:
+        with opened(self.datadir, "client") as party:
+            known = map(KnownWallet.of, wallets_of_client(party).wallets.values())
+            wanted = next((one for one in known if one.wallet.wallet_id == wallet_id), None)
+            if wanted is None:
+                raise StateError(
+                    "the device that ran `assent start` does not have this wallet yet; run `assent wallet take` there",
+                    code="unknown-wallet",
                 )
-            if isinstance(action, DraftPayment):
-                proposal = remote_payment.propose(wallet, action.to, action.sats, action.within, name)
-                token = os.urandom(16)
-                self._proposals[slot] = token, proposal
-                attempt = proposal.plan.transaction
-                return PaymentDraft(token, b"" if attempt is None else attempt.psbt, 0)
-            if slot not in self._proposals or action != Pay(self._proposals[slot][0]):
-                raise remote_payment.stale_proposal()
-            remote_payment.accept(client, wallet, self._proposals.pop(slot)[1])
-            return PaymentAccepted()
+            with open_wallet(self.progress, self.datadir, wanted, party) as wallet:
+                yield wallet
 
 
-def _holdings(wallet: SyncedWallet) -> Holdings:
-    history = _recent_history(wallet)
-    return Holdings(
-        *wallet.book.totals(),
-        height=max(0, wallet.book.height),
-        tip_s=0 if wallet.tip is None else wallet.tip.time_s,
-        trouble=_short(wallet.trouble),
-        next_receive=max(wallet.known.used[0], wallet.book.next_index(0)),
-        history=history,
-    )
-
-
-def _recent_history(wallet: SyncedWallet) -> tuple[Movement, ...]:
-    """Return the entries for the phone app's payment history.
-
-    Unsigned or failed payments that phones entered in the last day come first. The wallet's transactions
-    follow, newest first.
-    """
-    notes, entries = transaction_labels(wallet.ledger, wallet.labels) | lockup_notes(wallet), []
-    for tx in reversed(wallet.book.history()[-MAX_HISTORY:]):
-        txid = tx.txid[::-1].hex()
-        state = OnChain.CONFIRMED if tx.height else OnChain.WAITING
-        entries.append(Movement(txid, tx.change_sats, tx.at_s, state.value, _short(notes.get(txid, ""))))
-    return tuple(entries[:MAX_HISTORY])
-
-
-def _short(text: str) -> str:
-    return one_line(text)[:400]
+def _report(wallet: SyncedWallet, device: str, wish: _Reading) -> Result:
+    """Answer a request that changes nothing. Those that devices repeat every second do not sync the wallet."""
+    if isinstance(wish, payloads.GetStanding):
+        return reports.standing(wallet, device, wish)
+    if not isinstance(wish, payloads.GetPayments) or wish.sync:
+        wallet.sync()
+    if isinstance(wish, payloads.GetPayments):
+        return reports.payments(wallet, device, wish)
+    if isinstance(wish, payloads.GetOverview):
+        return reports.overview(wallet, device, wish.limit)
+    return reports.holdings_for_older_app(wallet, device)

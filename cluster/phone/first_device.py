@@ -22,7 +22,6 @@ from cluster.requests.phone_requests import (
     read_result,
     write_phone_request,
 )
-from cluster.requests.subject import request_number
 from cluster.requests.wallet_payloads import GetOverview, Overview, PaymentShown
 from cluster.wallets.wallet import Wallet
 
@@ -121,10 +120,13 @@ class FirstDevice:
 
 
 def payment_facts(payment: PaymentShown) -> Facts:
-    """Return a payment for the page, with the `number` that approvers type if it was entered on this phone."""
-    has_number = payment.is_own and len(payment.request_id) == 64
-    number = request_number(bytes.fromhex(payment.request_id)) if has_number else ""
-    return {**_fields(payment), "number": number}
+    """Return a payment for the page, with the sum of its outputs and the fee of its current transaction."""
+    fee_sats = next((attempt.fee_sats for attempt in payment.attempts if attempt.txid == payment.txid), 0)
+    return {
+        **_fields(payment),
+        "sent_sats": sum(output.sats for output in payment.outputs),
+        "fee_sats": fee_sats,
+    }
 
 
 def _overview_facts(cached: OverviewRecord) -> Facts:

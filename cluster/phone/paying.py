@@ -10,7 +10,7 @@ from msgspec.structs import asdict
 
 from cluster.admin.app_views import invoices_of
 from cluster.admin.facts import called
-from cluster.errors import ClusterError, PeerError, Refused, StateError, UsageError
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError, UsageError
 from cluster.judge.judgement import NO_REPLIES
 from cluster.keys.seed import Seed
 from cluster.messages.codec import stored_message
@@ -130,7 +130,10 @@ class Paying:
                 f"A note is one line of at most {MAX_NOTE_CHARS} characters.", code="invalid-note"
             )
         wish = DraftTransfer((Payee(typed.to, typed.sats, typed.name),), note, within=within, again=again)
-        shown = await self._fetch_draft(wallet, wish)
+        try:
+            shown = await self._fetch_draft(wallet, wish)
+        except AlreadyPaid as error:
+            return _repeat_facts(error, again=again)
         if shown.subject is None:  # an equal payment is on the network
             return _draft_facts(shown, 0)
         spend = shown.subject.spend
@@ -308,6 +311,14 @@ class Paying:
                 return request_ids[0]
             await self.world.pause(50)
         return b""
+
+
+def _repeat_facts(error: AlreadyPaid, *, again: bool) -> Facts:
+    """Return the payment that a draft would repeat, so that the owner can ask for a second one."""
+    earlier = error.facts.get("payment")
+    if again or not isinstance(earlier, PaymentShown):
+        raise AlreadyPaid("This was paid again only lately. Wait until that payment has six confirmations.")
+    return {"earlier": payment_facts(earlier)}
 
 
 def _draft_facts(shown: _Shown, paid_sats: int) -> Facts:

@@ -26,6 +26,7 @@ from cluster.requests.wallet_payloads import (
     Failed,
     GetOverview,
     GetPayments,
+    GetStanding,
     GetToken,
     Overview,
     Payload,
@@ -33,6 +34,7 @@ from cluster.requests.wallet_payloads import (
     Sats,
     Seconds,
     ShortText,
+    Standing,
     TakeAddress,
     Token,
 )
@@ -64,24 +66,16 @@ class Pay(Payload, frozen=True, tag="pay"):
 
 
 OldWish = GetBalance | DraftPayment | Pay
-Wish = (
-    OldWish | GetOverview | GetPayments | DraftTransfer | DraftCancel | ConfirmDraft | GetToken | TakeAddress
-)
+_Harmless = (
+    GetBalance | DraftPayment
+    | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress
+)  # fmt: skip
+Wish = _Harmless | Pay | ConfirmDraft
 
 
 def needs_owner(wish: Wish) -> bool:
     """Return True if a request starts or stops a payment, so that only the device's owner may have it signed."""
-    return not isinstance(
-        wish,
-        GetBalance
-        | DraftPayment
-        | GetOverview
-        | GetPayments
-        | DraftTransfer
-        | DraftCancel
-        | GetToken
-        | TakeAddress,
-    )
+    return not isinstance(wish, _Harmless)
 
 
 class PhoneRequest(Payload, frozen=True):
@@ -136,7 +130,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 
 Result = (
     Holdings | PaymentDraft | PaymentAccepted | Declined
-    | Overview | PaymentList | Drafted | Accepted | Token | AddressTaken | Failed
+    | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | Failed
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)
 
@@ -202,7 +196,9 @@ def expect(result: Result, kind: type[Wanted]) -> Wanted:
     if isinstance(result, Declined):
         raise Refused(f"the first device declined: {one_line(result.words)}", code="phone-request-declined")
     if isinstance(result, Failed):
-        raise error_of(result.kind, result.text, result.code)
+        error = error_of(result.kind, result.text, result.code)
+        error.facts = {} if result.payment is None else {"payment": result.payment}
+        raise error
     if not isinstance(result, kind):
         raise _malformed()
     return result

@@ -10,6 +10,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
 
+from cluster.messages.signing import MAX_CODES
 from cluster.messages.types import MAX_NODES, Bytes16, Code, Count, Note
 
 MAX_SATS = 21 * 10**14
@@ -23,6 +24,9 @@ Seconds = Annotated[int, Meta(ge=0, le=2**36)]
 ShortText = Annotated[str, Meta(max_length=400)]
 LongText = Annotated[str, Meta(max_length=8_192)]
 HexText = Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")]
+PaymentId = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
+Instant = Annotated[int, Meta(ge=0, le=2**46)]
+Role = Literal["pay", "bump", "cancel"]
 Blocks = Annotated[int, Meta(ge=1, le=1008)]
 Limit = Annotated[int, Meta(ge=0, le=MAX_LISTED)]
 
@@ -57,10 +61,11 @@ class GetOverview(Payload, frozen=True, tag="get-overview"):
 
 
 class GetPayments(Payload, frozen=True, tag="get-payments"):
-    """A request for the payment whose id or txid starts with `name`, or for the newest `limit` if it is empty."""
+    """A request for the payment `name`, or else for the newest `limit`. With `sync`, the chain is read first."""
 
     name: ShortText
     limit: Limit = 1
+    sync: bool = False
 
 
 class DraftTransfer(Payload, frozen=True, tag="draft-transfer"):
@@ -72,12 +77,12 @@ class DraftTransfer(Payload, frozen=True, tag="draft-transfer"):
 
     payees: Payees
     note: Note = ""
-    key: ShortText = ""
+    key: ShortText | None = None
     rate_kvb: Count = 0
     within: Blocks = 6
     everything: bool = False
     again: bool = False
-    replaces: ShortText = ""
+    replaces: ShortText | None = None
 
 
 class DraftCancel(Payload, frozen=True, tag="draft-cancel"):
@@ -95,6 +100,14 @@ class ConfirmDraft(Payload, frozen=True, tag="confirm-draft"):
     token: Bytes16
 
 
+class GetStanding(Payload, frozen=True, tag="get-standing"):
+    """A request for how far an accepted instruction has come. `txid` is that of its draft, if it had one."""
+
+    payment: PaymentId
+    role: Role
+    txid: HexText
+
+
 class GetToken(Payload, frozen=True, tag="get-token"):
     """A request for the single-use token that `TakeAddress` needs."""
 
@@ -109,46 +122,67 @@ class TakeAddress(Payload, frozen=True, tag="take-address"):
 # Answers.
 
 
-class Approval(Payload, frozen=True):
-    """What a node or an approver has answered to a payment's signing request."""
+class VerdictShown(Payload, frozen=True):
+    """A node's reachability and its verdict on a request. `decision` is None if it gave no verdict."""
 
+    node: ShortText
+    reach: ShortText
+    decision: Literal["approve", "ask", "wait", "refuse"] | None
+    codes: Annotated[tuple[Code, ...], Meta(max_length=MAX_CODES)]
+
+
+VerdictsShown = Annotated[tuple[VerdictShown, ...], Meta(max_length=MAX_NODES)]
+
+
+class OutputShown(Payload, frozen=True):
+    """One payee of a stored payment. `address` is None for a script without one."""
+
+    address: Annotated[str, Meta(pattern=r"^[0-9A-Za-z]{1,100}\Z")] | None
+    sats: Sats
     name: ShortText
-    answer: Literal["approved", "refused", "missing"]
 
 
 class AttemptShown(Payload, frozen=True):
-    """One transaction that was drafted for a payment. `role` is `pay`, `bump` or `cancel`."""
+    """One transaction of a payment. `stopped` says why it was given up."""
 
-    role: Code
     txid: HexText
+    role: Role
+    leaf: ShortText
     fee_sats: Sats
+    rate_kvb: Sats
+    signed: bool
+    broadcast: bool
+    confirmations: Count
+    stopped: Code | None
 
 
 class PaymentShown(Payload, frozen=True):
-    """A payment as the first device reports it.
+    """A payment as the first device reports it, with the fields of `assent payments --json`.
 
-    `txid`, `sent_sats` and `fee_sats` describe its current transaction. `request_id` names the open signing
-    request, if any. `is_own` is True if the payment was entered on the device that asks; only that device
-    displays the request's number.
+    Only the device on which the payment was entered gets the `number` that approvers may have to type.
     """
 
-    id: HexText
-    key: ShortText
+    id: PaymentId
+    key: ShortText | None
+    kind: Code
     status: Status
-    reason: ShortText
+    reason: Code | None
+    explanation: Note
     final: bool
-    payees: Payees
+    confirmations: Count
+    txid: HexText | None
+    summary: LongText
+    outputs: Annotated[tuple[OutputShown, ...], Meta(max_length=MAX_PAYEES)]
     note: Note
-    origin: ShortText
-    is_own: bool
-    created_s: Seconds
-    deadline_s: Seconds
-    txid: HexText
-    sent_sats: Sats
-    fee_sats: Sats
-    request_id: HexText
+    origin: Code
+    device: ShortText
+    created_ms: Instant
+    deadline_ms: Instant
+    replaces: PaymentId | None
     attempts: Annotated[tuple[AttemptShown, ...], Meta(max_length=MAX_LISTED)]
-    approvals: Annotated[tuple[Approval, ...], Meta(max_length=2 * MAX_NODES)]
+    approvals: VerdictsShown
+    request_id: Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")] | None
+    number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
 
 
 PaymentsShown = Annotated[tuple[PaymentShown, ...], Meta(max_length=MAX_LISTED)]
@@ -171,7 +205,7 @@ class TransactionShown(Payload, frozen=True):
 
     txid: HexText
     sats: SignedSats
-    fee_sats: Sats | None
+    fee_sats: SignedSats | None
     height: Count
     at_s: Seconds
     state: Code
@@ -179,11 +213,19 @@ class TransactionShown(Payload, frozen=True):
     payment_id: HexText
 
 
+class UnfinishedShown(Payload, frozen=True):
+    """A transaction of a payment that is not known to be on the network. `state` is `asked` or `signed`."""
+
+    txid: HexText
+    state: Code
+    summary: ShortText
+
+
 class Overview(Payload, frozen=True, tag="overview"):
     """The balance, the payments that have no transaction on the network, and the history, both newest first.
 
-    If the chain backend is unreachable, `tip_s` is 0 and `trouble` says why. A wallet that was never synced
-    has no overview: the answer is `Failed`.
+    If the chain backend is unreachable, `tip_s` is 0, `trouble` says why, and `synced_s` is the time of the last
+    known block. A wallet that was never synced has no overview: the answer is `Failed`.
     """
 
     funds: Funds
@@ -193,12 +235,15 @@ class Overview(Payload, frozen=True, tag="overview"):
     payments: PaymentsShown
     history: Annotated[tuple[TransactionShown, ...], Meta(max_length=MAX_LISTED)]
     left_out: Count
+    synced_s: Seconds = 0
+    unfinished: Annotated[tuple[UnfinishedShown, ...], Meta(max_length=MAX_LISTED)] = ()
 
 
 class PaymentList(Payload, frozen=True, tag="payments"):
-    """Payments, newest first."""
+    """Payments, oldest first. `trouble` says why a sync failed."""
 
     payments: PaymentsShown
+    trouble: ShortText = ""
 
 
 class Drafted(Payload, frozen=True, tag="drafted"):
@@ -220,6 +265,7 @@ class Accepted(Payload, frozen=True, tag="accepted"):
     """The service has stored the instruction, and will complete it without the device."""
 
     payment: PaymentShown
+    was_broadcast: bool = False
 
 
 class Token(Payload, frozen=True, tag="token"):
@@ -232,6 +278,7 @@ class AddressTaken(Payload, frozen=True, tag="address"):
     """The index of a receive address that no other request gets. The device derives the address itself."""
 
     index: Count
+    warning: ShortText = ""
 
 
 class Failed(Payload, frozen=True, tag="failed"):
@@ -241,3 +288,18 @@ class Failed(Payload, frozen=True, tag="failed"):
     code: Code
     text: LongText
     payment: PaymentShown | None = None
+
+
+class Standing(Payload, frozen=True, tag="standing"):
+    """How far an instruction has come. The fields after `unsent` describe its transaction as `assent pay` does.
+
+    `unsent` is the error that a command ends with if it stops waiting now, or None once the network has it.
+    """
+
+    payment: PaymentShown
+    unsent: Failed | None
+    state: Code
+    txid: HexText
+    sent_sats: Sats
+    fee_sats: Sats
+    verdicts: VerdictsShown

@@ -1,21 +1,18 @@
 """A phone's requests to the first device's wallet: only allowed payers pay, once, and exactly what was typed."""
 
-import os
 import time
 
 import pytest
+from msgspec.structs import replace
 from worlds.btcd import MINER
+from worlds.counter import Counter
 from worlds.paper_money import Pocket, a_home
-from worlds.phones import STRANGER as NOBODY
 from worlds.spends import STRANGER
 
-from assent._client.payment import read_payment, sign_and_broadcast
-from assent.events import ignore
-from assent.phone.wallet_service import PhoneWalletService, open_wallet
 from chain.source import ChainFault
 from cluster.errors import (
     AuthenticationError,
-    ChainError,
+    ClusterError,
     Misbehaviour,
     PeerError,
     Refused,
@@ -29,54 +26,26 @@ from cluster.requests.phone_requests import (
     GetBalance,
     Holdings,
     Pay,
-    PaymentAccepted,
-    PaymentDraft,
-    PhoneRequest,
     read_result,
-    write_phone_request,
     write_result,
 )
 from cluster.requests.subject import describe
-from cluster.storage.datadir import DataDir
+from cluster.requests.wallet_payloads import (
+    ConfirmDraft,
+    DraftCancel,
+    DraftTransfer,
+    GetOverview,
+    GetPayments,
+    GetToken,
+    Payee,
+    TakeAddress,
+)
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, build_psbt
 
 
 @pytest.fixture(scope="module")
 def home(tmp_path_factory):
     return a_home(tmp_path_factory.mktemp("home"))
-
-
-class Counter:
-    def __init__(self, pocket):
-        self.pocket, self.world = pocket, pocket.home.world
-        datadir = DataDir(pocket.home.datadir.root.with_name("client"), "regtest")
-        self.wallet_service = PhoneWalletService(
-            ignore, datadir, self.world.keys["client"], self.world.roster
-        )
-
-    def question(self, wish, who="node1"):
-        identity = self.world.seats[who].identity if who else NOBODY
-        return write_phone_request(
-            PhoneRequest(self.pocket.wallet.wallet_id, os.urandom(16), wish), identity, self.world.roster
-        )
-
-    def __call__(self, wish, who="node1"):
-        question, kind = (
-            self.question(wish, who),
-            {GetBalance: Holdings, DraftPayment: PaymentDraft, Pay: PaymentAccepted}[type(wish)],
-        )
-        return read_result(self.wallet_service.answer(question), question, self.world.roster, kind)[1]
-
-    def carries(self):
-        with open_wallet(
-            ignore, self.wallet_service.datadir, self.wallet_service.keys, self.pocket.wallet.wallet_id
-        ) as (
-            client,
-            found,
-        ):
-            for begun in found.payments.unfinished():
-                client.party.enter()
-                sign_and_broadcast(client, found, begun, read_payment(client, found, begun.psbt, ""), 1)
 
 
 @pytest.fixture
@@ -87,6 +56,17 @@ def counter(home, monkeypatch, capsys):
 
 
 RENT = DraftPayment(MINER, 5_000, 6)
+TRANSFER = DraftTransfer((Payee(MINER, 5_000, "Landlord"),), note="January")
+
+
+def code_of(counter, wish, who="node1"):
+    with pytest.raises(ClusterError) as raised:
+        counter(wish, who)
+    return raised.value.code
+
+
+def start(counter, wish=TRANSFER, who="node1"):
+    return counter(ConfirmDraft(counter(wish, who).token), who).payment
 
 
 @pytest.mark.slow
@@ -95,8 +75,8 @@ def test_a_payment_from_a_phone_is_made_once(counter):
     assert len(counter(GetBalance()).history) == 3, "a draft is no payment"
     counter(Pay(first.token))
     assert counter(GetBalance()).history[0].state == "asked"
-    with pytest.raises(Refused, match="try again"):
-        counter(Pay(first.token))
+    counter(Pay(first.token))
+    assert len(counter(GetPayments("", 10)).payments) == 1
     assert counter(RENT).psbt == first.psbt
     counter.carries()
     with pytest.raises(Refused, match="on its way"):
@@ -104,7 +84,9 @@ def test_a_payment_from_a_phone_is_made_once(counter):
     [txid] = counter.pocket.node.pool
     counter.pocket.node.confirm()
     assert (first.paid_s, counter(RENT).paid_s > 0) == (0, True)
-    assert counter.pocket("pay", MINER, "5_000sat")["txid"] != txid[::-1].hex(), "next month's is another one"
+    counter(Pay(counter(RENT).token))
+    counter.carries()
+    assert counter.pocket.node.pool.keys() - {txid}, "an older app warns of a repeat, and then pays it"
 
 
 def test_a_draft_is_void_once_a_command_began_a_payment(counter):
@@ -113,8 +95,7 @@ def test_a_draft_is_void_once_a_command_began_a_payment(counter):
     counter.pocket("pay", MINER, "5_000sat", fails=Waiting.exit_code)
     with pytest.raises(Refused, match="has changed"):
         counter(Pay(drawn.token))
-    with pytest.raises(Refused, match="already started on the device that ran `assent start`"):
-        counter(RENT)
+    assert counter(TRANSFER).payment.origin == "terminal", "a repeat follows that payment"
 
 
 def test_the_gateway_can_neither_pay_nor_answer(counter):
@@ -191,8 +172,7 @@ def test_what_is_being_cancelled_is_not_sent_in_passing(counter, monkeypatch):
     counter(Pay(counter(RENT).token))
     with monkeypatch.context() as patch:
         patch.setattr(pocket.node, "send", lost)
-        with pytest.raises(ChainError):
-            counter.carries()
+        counter.carries()
     pocket.fault = Waiting("for an owner")
     pocket("cancel", "--fee", "20sat/vB", fails=Waiting.exit_code)
     pocket("history")
@@ -208,6 +188,134 @@ def test_an_unanswered_payment_can_be_typed_again_days_later(counter, monkeypatc
     assert len(counter.pocket.node.pool) == 1
 
 
-def test_a_gateway_that_repeats_an_phone_request_gets_no_refusal_to_show(counter):
+def test_a_gateway_that_repeats_a_request_gets_no_refusal_to_show(counter):
     question = counter.question(Pay(counter(RENT).token))
     assert counter.wallet_service.answer(question) == counter.wallet_service.answer(question)
+
+
+def test_a_payment_keeps_its_names_note_key_and_origin(counter):
+    started = start(counter, replace(TRANSFER, key="rent-1", rate_kvb=3_000))
+    stored = counter.pocket("payments", "rent-1")["payment"]
+    assert (stored["id"], stored["origin"], stored["device"]) == (started.id, "device", "node1")
+    assert (stored["note"], stored["outputs"][0]["name"], stored["attempts"][0]["rate_kvb"]) == (
+        "January",
+        "Landlord",
+        3_000,
+    )
+    overview = counter(GetOverview(10))
+    assert (overview.funds.available_sats, overview.funds.reserved_sats) == (200_000, 100_000)
+    assert [payment.status for payment in overview.payments] == ["awaiting_approval"]
+    counter.carries()
+    overview = counter(GetOverview(10))
+    assert (overview.payments, overview.history[0].state, overview.history[0].payment_id) == (
+        (),
+        "waiting",
+        started.id,
+    )
+
+
+def test_an_unknown_balance_is_an_error(home, monkeypatch, capsys):
+    counter = Counter(Pocket(home, monkeypatch, capsys))
+    counter.pocket.node.away = True
+    assert code_of(counter, GetOverview(0)) == "never-synced"
+    assert code_of(counter, GetBalance()) == "phone-request-declined"
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_replayed_confirmation_neither_pays_again_nor_is_refused(counter, restarts):
+    confirm = counter.question(ConfirmDraft(counter(replace(TRANSFER, again=True)).token))
+    first = counter.answer(confirm).payment
+    counter.carries()
+    counter.pocket.node.confirm()
+    if restarts:
+        counter.restart()
+    assert counter.answer(confirm).payment.id == first.id
+    assert len(counter(GetPayments("", 10)).payments) == 1
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_replayed_cancellation_stops_no_later_payment(counter, restarts):
+    first, draft = start(counter), counter.question(DraftCancel(""))
+    confirm = counter.question(ConfirmDraft(counter.answer(draft).token))
+    assert counter.answer(confirm).payment.status == "withdrawn"
+    second = start(counter)
+    if restarts:
+        counter.restart()
+    for question in (draft, confirm):
+        counter.wallet_service.answer(question)
+    statuses = {payment.id: payment.status for payment in counter(GetPayments("", 10)).payments}
+    assert statuses == {first.id: "withdrawn", second.id: "awaiting_approval"}
+
+
+def test_a_confirmation_that_was_refused_cannot_succeed_later(counter):
+    coins = [coin["coin"] for coin in counter.pocket("coins")["coins"]]
+    confirm = ConfirmDraft(counter(TRANSFER).token)
+    for option in ("--freeze", "--thaw"):
+        for coin in coins:
+            counter.pocket("label", coin, option)
+        with pytest.raises(ClusterError):
+            counter(confirm)
+    assert counter(GetPayments("", 10)).payments == ()
+
+
+def test_a_draft_expires(counter, monkeypatch):
+    token, clock = counter(TRANSFER).token, time.time
+    monkeypatch.setattr(time, "time", lambda: clock() + 601)
+    assert code_of(counter, ConfirmDraft(token)) == "stale-draft"
+
+
+def test_a_signed_payment_is_cancelled_by_a_transaction(counter):
+    started = start(counter)
+    counter.carries()
+    drafted = counter(DraftCancel(started.id))
+    assert not describe(
+        counter.pocket.wallet, Request(drafted.psbt, "", NO_ID, None, ""), NO_ID
+    ).spend.sent_sats
+    assert counter(ConfirmDraft(drafted.token)).payment.status == "cancelling"
+    counter.carries()
+    counter.pocket.node.confirm()
+    assert counter(GetPayments(started.id, sync=True)).payments[0].status == "cancelled"
+
+
+def test_a_device_changes_only_its_own_payments(counter):
+    other = start(counter, who="node2")
+    assert code_of(counter, DraftCancel(other.id)) == "not-own-payment"
+    assert code_of(counter, replace(TRANSFER, rate_kvb=50_000)) == "not-own-payment"
+    assert code_of(counter, DraftCancel("")) == "no-unconfirmed-payment"
+    counter.wallet_service.payers = ["node1"]
+    assert code_of(counter, DraftCancel(other.id), "node2") == "not-a-payer"
+
+
+def test_a_device_has_a_limited_number_of_unsigned_payments(counter, monkeypatch):
+    monkeypatch.setattr("assent.phone.instructions.MAX_OPEN", 1)
+    start(counter)
+    another = DraftTransfer((Payee(MINER, 6_000),))
+    assert code_of(counter, another) == "too-many-payments"
+    assert counter(another, "node2").psbt
+
+
+@pytest.mark.parametrize(
+    ("wish", "code"),
+    [
+        (DraftTransfer(()), "no-payee"),
+        (DraftTransfer((Payee(MINER, 1),)), "dust-output"),
+        (DraftTransfer((Payee("nobody", 5_000),)), "invalid-address"),
+        (DraftTransfer((Payee(MINER, 0),) * 2, everything=True), "no-payee"),
+        (DraftTransfer((Payee(MINER, 900_000),)), "insufficient-funds"),
+        (replace(TRANSFER, key=""), "invalid-key"),
+    ],
+)
+def test_an_invalid_payment_is_refused_with_its_code(counter, wish, code):
+    assert code_of(counter, wish) == code
+
+
+def test_no_address_is_handed_out_twice_and_a_replay_takes_none(counter):
+    counter.wallet_service.payers = []
+    take = counter.question(TakeAddress(counter(GetToken()).token, "salary"))
+    first = counter.answer(take).index
+    assert first >= 3, "the chain shows the first three as paid"
+    assert counter.answer(take).index == first
+    counter.restart()
+    counter.wallet_service.answer(take)
+    assert counter.pocket("receive")["index"] == first + 1
+    assert counter(TakeAddress(counter(GetToken()).token)).index == first + 2

@@ -13,16 +13,16 @@ from worlds.first_device import PAYMENT
 
 from cluster.errors import PeerError
 from cluster.phone.first_device import OverviewRecord, _overview_facts, payment_facts
-from cluster.requests.subject import request_number
-from cluster.requests.wallet_payloads import Approval, Funds, Overview, Payee, TransactionShown
+from cluster.requests.wallet_payloads import Funds, OutputShown, Overview, TransactionShown, VerdictShown
 
 pytestmark = pytest.mark.slow
 
 NOW_S = int(time.time())
+VERDICTS = {"phone": "approve", "home": "ask", "offline": "refuse"}
 RENT = replace(
-    PAYMENT, payees=(Payee(MINER, 600_000, "Landlord"),), note="Rent <b>January</b>", sent_sats=600_000, fee_sats=310,
-    created_s=NOW_S, deadline_s=NOW_S + 86_400, request_id="cd" * 32,
-    approvals=(Approval("phone", "approved"), Approval("home", "missing"), Approval("offline", "refused")),
+    PAYMENT, outputs=(OutputShown(MINER, 600_000, "Landlord"),), note="Rent <b>January</b>", number="158243",
+    created_ms=NOW_S * 1000, deadline_ms=(NOW_S + 86_400) * 1000, request_id="cd" * 32,
+    approvals=tuple(VerdictShown(node, "online", decision, ()) for node, decision in VERDICTS.items()),
 )  # fmt: skip
 DRAFT = {
     "spend": "ef" * 32, "wallet": "savings", "payments": [{"to": MINER, "amount_sats": 600_000}], "invoices": [],
@@ -53,7 +53,7 @@ def test_a_payment_is_followed_by_its_real_status_and_cancelled(
     at.phone.sees("It waits for approval")
     shown = "".join(at.phone.text.split())
     for part in (
-        request_number(bytes.fromhex(RENT.request_id)),
+        RENT.number,
         "Approvedphone",
         "Refusedoffline",
         "Noansweryethome",

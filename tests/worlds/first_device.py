@@ -12,9 +12,9 @@ from cluster.requests import wallet_payloads as new
 from cluster.requests.phone_requests import read_phone_request, write_result
 
 PAYMENT = new.PaymentShown(
-    id="ab" * 16, key="", status="awaiting_approval", reason="", final=False, payees=(), note="",
-    origin="phone", is_own=True, created_s=0, deadline_s=0, txid="", sent_sats=0, fee_sats=0, request_id="",
-    attempts=(), approvals=(),
+    id="ab" * 16, key=None, kind="pay", status="awaiting_approval", reason=None, explanation="", final=False,
+    confirmations=0, txid=None, summary="", outputs=(), note="", origin="device", device="phone", created_ms=0,
+    deadline_ms=0, replaces=None, attempts=(), approvals=(), request_id=None, number=None,
 )  # fmt: skip
 
 

@@ -13,11 +13,11 @@ from assent._client.events import BackendLost, ConfirmationAwaited, report_payme
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Payment, Status
 from assent._client.payment_state.upkeep import refresh
+from assent._client.payments import standing
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.drafting import read_payment
 from assent._client.payments.driver import Driver
-from assent._client.payments.errors import already_paid, stop_error
 from assent._client.payments.events import ApproversExpected, CoinsAwaited, WithdrawalPlanned
 from assent._client.payments.plan import Plan, Planner, StalePlan, commit
 from assent._client.payments.repeats import Repeat
@@ -34,9 +34,9 @@ from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.wording import summarise
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet, backend_unreachable
-from cluster.errors import AlreadyPaid, ChainError, ClusterError, Refused, UsageError, Waiting
+from cluster.errors import AlreadyPaid, ChainError, ClusterError, Refused, UsageError
 from cluster.process.control_socket import process_at
-from cluster.records.payments import Role, StopReason
+from cluster.records.payments import Role
 
 __all__ = ["PaymentCommand"]
 
@@ -225,15 +225,20 @@ class PaymentCommand:
             is_first &= not is_driven
             state = refresh(wallet.ledger, payment_id)
             payment = state.payments[payment_id]
-            _check_not_failed(state, payment, plan)
-            is_sent = state.status(payment) not in HOLDING or _is_on_network(state, payment, plan)
+            standing.check_not_failed(
+                state, payment, plan.role, plan.transaction.txid if plan.transaction else b""
+            )
+            is_sent = standing.is_sent(state, payment, plan.role)
             is_late = time.monotonic() >= self._deadline
             if is_sent and (is_late or not until_confirmed or state.status(payment) not in HOLDING):
                 return payment_result(
                     wallet, state, payment, was_broadcast=plan.was_broadcast, was_signed=was_signed
                 )
             if not is_sent and is_late and (is_driven or self._has_watched_enough(state, payment)):
-                raise self._with_advice(_still_open(wallet, state, payment))
+                is_offline = wallet.source is None
+                raise self._with_advice(
+                    backend_unreachable(wallet.trouble) if is_offline else standing.still_open(state, payment)
+                )
             if is_sent and not is_announced:
                 wallet.progress(ConfirmationAwaited())
                 is_announced = True
@@ -328,47 +333,3 @@ class PaymentCommand:
 def _is_signed(state: PaymentState, plan: Plan) -> bool:
     attempt = None if plan.transaction is None else state.attempt(plan.transaction.txid)
     return attempt is not None and bool(attempt.raw)
-
-
-def _is_on_network(state: PaymentState, payment: Payment, plan: Plan) -> bool:
-    """Return True if there is evidence for the payment. A bump or a cancellation needs it for its own attempt."""
-    best = state.best(payment)
-    return (
-        best is not None
-        and best.has_evidence
-        and (plan.role is Role.PAY or best is state.wanted(payment)[-1])
-    )
-
-
-def _check_not_failed(state: PaymentState, payment: Payment, plan: Plan) -> None:
-    """Raise the error that ends the command, if its payment or its own attempt has been stopped."""
-    if state.confirmations(payment):
-        if plan.role is Role.CANCEL:
-            raise already_paid(state, payment, "the cancellation was not mined", lead="too late: ")
-        return
-    if plan.role is not Role.CANCEL and payment.stop is not None:
-        if payment.stop.reason is StopReason.DUPLICATE:
-            paid = next(filter(state.confirmations, state.line(payment)), payment)
-            raise already_paid(state, paid, "this retry was dropped")
-        risk = "" if state.is_final(payment) else ", and a retry with the same payees cannot pay them twice"
-        raise stop_error(payment.stop, f"nothing was paid{risk}")
-    own = None if plan.transaction is None else state.attempt(plan.transaction.txid)
-    if (
-        plan.role is not Role.PAY
-        and own is not None
-        and own.stop is not None
-        and state.status(payment) is not Status.CANCELLED
-    ):
-        raise stop_error(own.stop, "the original payment is unchanged, and can still be mined")
-
-
-def _still_open(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> ClusterError:
-    if wallet.source is None:
-        return backend_unreachable(wallet.trouble)
-    if state.to_request(payment) is not None:
-        return Waiting("the payment is not signed yet", code="awaiting-approval")
-    if state.best(payment) is not None:
-        return ChainError(
-            "the payment is signed, but may not have reached the network", code="broadcast-uncertain"
-        )
-    return ChainError("the payment's coins were replaced, and it has no others yet", code="payment-queued")

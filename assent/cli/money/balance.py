@@ -11,10 +11,10 @@ import click
 from msgspec.structs import asdict
 
 from assent._client import holdings
-from assent._client.holdings import Balance, History, HistoryEntry, Utxo
-from assent._client.state import SyncedWallet
+from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
 from assent.cli.call import Call, common
 from assent.cli.money.options import wallet_option, watching
+from assent.cli.money.relayed import relayed_report
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output
 from assent.events import Level
@@ -35,12 +35,19 @@ def balance(call: Call, *, wallet: str) -> None:
       assent balance
       assent balance --wallet savings --json
     """
+    if (report := relayed_report(call, wallet)) is not None:
+        _print_balance(call.output, report.balance, report.freshness)
+        return
     with watching(call, wallet) as synced:
         holdings.resend(synced)
-        funds, sync_facts = holdings.balance(synced), _report_freshness(call.output, synced)
-        if not sys.stdout.isatty() and (funds.reserved_sats or funds.frozen_sats or funds.in_swaps_sats):
-            call.output.talk(", ".join(f"{sats(amount)} {name}" for name, amount in _parts(funds).items()))
-        call.output.give({**asdict(funds), **sync_facts}, _balance_text(call.output, funds))
+        _print_balance(call.output, holdings.balance(synced), holdings.freshness(synced))
+
+
+def _print_balance(output: Output, funds: Balance, freshness: Freshness) -> None:
+    sync_facts = _report_freshness(output, freshness)
+    if not sys.stdout.isatty() and (funds.reserved_sats or funds.frozen_sats or funds.in_swaps_sats):
+        output.talk(", ".join(f"{sats(amount)} {name}" for name, amount in _parts(funds).items()))
+    output.give({**asdict(funds), **sync_facts}, _balance_text(output, funds))
 
 
 @click.command()
@@ -54,7 +61,7 @@ def coins(call: Call, *, wallet: str) -> None:
       assent coins
     """
     with watching(call, wallet) as synced:
-        sync_facts, utxos = _report_freshness(call.output, synced), holdings.utxos(synced)
+        sync_facts, utxos = _report_freshness(call.output, holdings.freshness(synced)), holdings.utxos(synced)
         call.output.give({"coins": utxos, **sync_facts}, _coins_text(utxos) if utxos else "no coins")
 
 
@@ -70,28 +77,34 @@ def history(call: Call, *, wallet: str) -> None:
     Examples:
       assent history
     """
+    if (report := relayed_report(call, wallet, with_history=True)) is not None:
+        if report.left_out:
+            call.output.talk(f"{report.left_out:,} older transactions are shown only on the first device")
+        _print_history(call.output, report.history, report.freshness)
+        return
     with watching(call, wallet) as synced:
         holdings.resend(synced)
-        sync_facts, result = _report_freshness(call.output, synced), holdings.history(synced)
-        for payment in result.unfinished:
-            state = (
-                "is signed, but not known to be on the network"
-                if payment.state == "signed"
-                else "is not signed yet"
-            )
-            call.output.talk(
-                f"{result.summaries[payment.txid]} {state}; see `assent payments`", Level.WARNING
-            )
-        facts = {"history": result.entries, "unfinished": result.unfinished, **sync_facts}
-        call.output.give(facts, _history_text(result) if result.entries else "nothing yet")
+        _print_history(call.output, holdings.history(synced), holdings.freshness(synced))
 
 
-def _report_freshness(output: Output, wallet: SyncedWallet) -> dict[str, object]:
+def _print_history(output: Output, result: History, freshness: Freshness) -> None:
+    sync_facts = _report_freshness(output, freshness)
+    for payment in result.unfinished:
+        state = (
+            "is signed, but not known to be on the network"
+            if payment.state == "signed"
+            else "is not signed yet"
+        )
+        output.talk(f"{result.summaries[payment.txid]} {state}; see `assent payments`", Level.WARNING)
+    facts = {"history": result.entries, "unfinished": result.unfinished, **sync_facts}
+    output.give(facts, _history_text(result) if result.entries else "nothing yet")
+
+
+def _report_freshness(output: Output, state: Freshness) -> dict[str, object]:
     """Tell the user how current the wallet's chain data is, and return the same facts as JSON fields.
 
     The message gives the last synced block, and the reason if syncing failed.
     """
-    state = holdings.freshness(wallet)
     height = state.height or 0
     facts = {"height": height, "online": state.tip_time is not None, "trouble": state.trouble}
     if state.tip_time is None:

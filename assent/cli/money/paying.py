@@ -20,7 +20,7 @@ from cluster.keys.seed import ConnectionKeys
 from cluster.process.lending import lent_keys
 from cluster.process.party import Party, opened
 
-__all__ = ["paying", "unpaid_on_usage_error"]
+__all__ = ["is_started_by_hand", "paying", "unpaid_on_usage_error"]
 
 
 @contextmanager
@@ -68,7 +68,7 @@ class _Owner:
         if call.passphrase.asks:
             self._keys = lent_keys(party.datadir, party.part.identity)
         is_typed = call.passphrase.asks and sys.stdin.isatty()
-        asks_if_unlocked = may_ask and not call.output.as_json and _is_started_by_hand()
+        asks_if_unlocked = may_ask and not call.output.as_json and is_started_by_hand()
         self.is_present = is_typed and (self._keys is None or asks_if_unlocked)
 
     def keys(self) -> ConnectionKeys:
@@ -86,7 +86,7 @@ class _Owner:
             raise Refused("not confirmed, so nothing was changed", code="not-confirmed")
 
 
-def _is_started_by_hand() -> bool:
+def is_started_by_hand() -> bool:
     """Return True if an interactive shell runs this command in the foreground, so that no script meets a prompt."""
     with suppress(OSError, ValueError):
         return os.tcgetpgrp(sys.stdin.fileno()) == os.getpid() != os.getsid(0)

@@ -11,6 +11,7 @@ from assent._client.payment_state.model import FINAL_DEPTH, OPEN, Status
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import date_of
+from assent._client.relayed.reading import fetch_payments
 from assent._client.signing_events import with_codes
 from assent._client.state import synced_wallet
 from assent._client.verdicts import NodeVerdict, decided
@@ -18,6 +19,7 @@ from assent.cli.call import Call, common
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import wallet_option
+from assent.cli.money.relayed import first_device, is_relayed
 from assent.cli.money.table import table
 from assent.cli.output import Output
 from assent.events import Level
@@ -28,7 +30,7 @@ from policy.profile.wording import rate, sats
 
 __all__ = ["payment_text", "payments", "payments_text"]
 
-_ORIGINS = {Origin.TERMINAL: "this device", Origin.CHAIN: "elsewhere; it was found in a block"}
+_ORIGINS = {Origin.TERMINAL: "the client's own terminal", Origin.CHAIN: "elsewhere; it was found in a block"}
 
 
 @click.command()
@@ -53,21 +55,26 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
       assent payments
       assent payments 3f2a9c --json
     """
+    if is_relayed(call):
+        listed, trouble = fetch_payments(first_device(call, wallet), name, most)
+    else:
+        listed, trouble = _read_payments(call, wallet, name, most)
+    facts = {"online": not trouble, "trouble": trouble}
+    if trouble:
+        call.output.talk(
+            one_line(f"this may be out of date; cannot reach the chain backend: {trouble}"), Level.WARNING
+        )
+    if name:
+        call.output.give({"payment": listed[0], **facts}, payment_text(call.output, listed[0]))
+    else:
+        call.output.give({"payments": listed, **facts}, payments_text(call.output, listed))
+
+
+def _read_payments(call: Call, wallet: str, name: str, most: int) -> tuple[list[PaymentInfo], str]:
     datadir = client_datadir(call)
     with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as synced:
         holdings.resend(synced)
-        facts = {"online": synced.source is not None, "trouble": synced.trouble}
-        if synced.source is None:
-            call.output.talk(
-                one_line(f"this may be out of date; cannot reach the chain backend: {synced.trouble}"),
-                Level.WARNING,
-            )
-        if name:
-            payment = find_payment(synced, name)
-            call.output.give({"payment": payment, **facts}, payment_text(call.output, payment))
-        else:
-            listed = list_payments(synced, most)
-            call.output.give({"payments": listed, **facts}, payments_text(call.output, listed))
+        return [find_payment(synced, name)] if name else list(list_payments(synced, most)), synced.trouble
 
 
 def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
@@ -110,7 +117,8 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
     yield from (("attempt", _attempt(output, attempt)) for attempt in payment.attempts)
     yield from (("node", f"{verdict.node}: {_verdict(verdict)}") for verdict in payment.approvals)
     if payment.request_id is not None:
-        yield "request", f"{payment.request_id[:16]}, verification number {payment.number}"
+        number = f", verification number {payment.number}" if payment.number else ""
+        yield "request", f"{payment.request_id[:16]}{number}"
     if payment.status in OPEN and payment.status is not Status.BROADCAST:
         yield "expires", f"{date_of(payment.deadline_ms)}; `assent cancel {payment.id[:12]}` stops it earlier"
 

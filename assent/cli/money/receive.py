@@ -6,10 +6,12 @@ import click
 
 from assent._client.addresses import NewAddress, new_address
 from assent._client.labels import set_label
+from assent._client.relayed.reading import take_address
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import known_wallet
 from assent.cli.money.options import wallet_option
+from assent.cli.money.relayed import first_device, is_relayed
 from assent.events import Level
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import qr_text
@@ -39,8 +41,13 @@ def receive(call: Call, *, wallet: str, name: str, qr: bool, no_sync: bool) -> N
       assent receive
       assent receive --label rent --qr
     """
-    datadir = client_datadir(call)
-    new = hand_out(call, datadir, wallet, sync=not no_sync)
+    if is_relayed(call):
+        datadir, new = call.locate(), take_address(first_device(call, wallet), name)
+        if new.warning:
+            call.output.talk(new.warning, Level.WARNING)
+    else:
+        datadir = client_datadir(call)
+        new = hand_out(call, datadir, wallet, sync=not no_sync)
     address = new.address
     if name:
         set_label(datadir, known_wallet(datadir, wallet).wallet, address, name)

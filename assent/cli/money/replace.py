@@ -11,8 +11,10 @@ from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying
+from assent.cli.money.relayed import cancel_relayed, is_relayed
 from assent.cli.money.results import print_payment
 from cluster.records.payments import PaymentKind, Role
+from cluster.requests.wallet_payloads import DraftCancel
 
 __all__ = ["bump", "cancel", "consolidate"]
 
@@ -74,6 +76,10 @@ def cancel(
       assent cancel 3f2a9c --fee 20sat/vB
     """
     wanted_fee = fee_of(fee, within)
+    if is_relayed(call):
+        wish = DraftCancel(txid, on_chain, wanted_fee.rate_kvb or 0, within)
+        cancel_relayed(call, wallet, wish, wait_s=duration_s(wait, "--wait", zero=True), yes=yes)
+        return
     with paying(
         call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes, replacing=True
     ) as command:

@@ -56,8 +56,8 @@ const transaction = (app, wallet, one) =>
 // Nothing has left the wallet for such a payment, so its amount has no minus sign.
 const unsent = (app, wallet, one) =>
   el("li", {}, card(
-    el("p", { class: "line" }, el("b", {}, sats(one.sent_sats)), el("time", {}, moment(one.created_s * 1000))),
-    (one.note || one.payees[0]?.name) && el("p", {}, el("bdi", {}, one.note || one.payees[0].name)),
+    el("p", { class: "line" }, el("b", {}, sats(one.sent_sats)), el("time", {}, moment(one.created_ms))),
+    (one.note || one.outputs[0]?.name) && el("p", {}, el("bdi", {}, one.note || one.outputs[0].name)),
     el("p", { class: "soft" }, STATES[one.status]),
     details(app, wallet, one.id)));
 

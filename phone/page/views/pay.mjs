@@ -41,7 +41,7 @@ function repeated(app, { earlier, order }) {
   const again = async () => app.go("review", { ...(await app.phone.act("draft", { ...order, again: true })), order }, { replace: true });
   return {
     title: "This was paid already",
-    lead: `An equal payment was started on ${moment(earlier.created_s * 1000)}, and is ${STATES[earlier.status]}.`,
+    lead: `An equal payment was started on ${moment(earlier.created_ms)}, and is ${STATES[earlier.status]}.`,
     back: app.back,
     body: [card(summary(earlier))],
     acts: [

@@ -15,6 +15,12 @@ const STATUS = {
   failed: ["bad", "It was not paid", "It has failed."],
 };
 
+// These statuses are those of the swap's coins, and say nothing of the invoice.
+const SWAP = {
+  broadcast: ["wait", "The swap's coins are sent", "The provider pays the invoice once they are confirmed."],
+  confirmed: ["wait", "The swap's coins are confirmed", "The invoice is paid only once the provider has taken them. The history then says so."],
+};
+
 const REASONS = {
   refused: "Too many devices refused it.",
   rejected: "The network rejected it.",
@@ -25,13 +31,13 @@ const REASONS = {
 
 const OPEN = ["queued", "awaiting_approval", "signed", "broadcast"];
 
-const answered = (one, answer) => names(one.approvals.filter((said) => said.answer === answer).map((said) => said.name));
+const answered = (one, ...decisions) => names(one.approvals.filter((said) => decisions.includes(said.decision)).map((said) => said.node));
 
 export const summary = (one) => [
   amount(one.sent_sats),
-  one.payees.length === 1
-    ? [el("p", { class: "soft to" }, "to ", one.payees[0].name && el("bdi", {}, `“${one.payees[0].name}”`)), address(one.payees[0].to)]
-    : el("p", { class: "soft to" }, `to ${one.payees.length} payees`),
+  one.outputs.length === 1
+    ? [el("p", { class: "soft to" }, "to ", one.outputs[0].name && el("bdi", {}, `“${one.outputs[0].name}”`)), address(one.outputs[0].address ?? "a script")]
+    : el("p", { class: "soft to" }, `to ${one.outputs.length} payees`),
 ];
 
 // The latest answer about each payment, so that the view never waits for the first device.
@@ -41,7 +47,7 @@ export async function progress(app, { wallet, id }) {
   const fault = app.chores.every(2_000, `payment ${id}`, async () => known.set(id, await app.phone.act("payment", { wallet, payment: id })));
   const one = known.get(id), done = button("Done", app.home);
   if (!one) return { title: "Asking the first device…", body: [fault && notice("wait", `Its status is not known: ${plain(fault)}`)], acts: [done] };
-  const [kind, title, lead] = STATUS[one.status];
+  const [kind, title, lead] = (one.kind === "invoice" && SWAP[one.status]) || STATUS[one.status];
   const isAsking = one.request_id && ["awaiting_approval", "cancelling"].includes(one.status);
   const isAskedHere = isAsking && (await app.ask({ do: "pending" })).pending.some((asked) => asked.id === one.request_id);
   const cancel = async () => app.go("cancel", await app.phone.act("draft-cancel", { wallet, payment: id }));
@@ -55,11 +61,12 @@ export async function progress(app, { wallet, id }) {
       card(summary(one), facts([
         ["Note", one.note && el("bdi", {}, `“${one.note}”`)],
         ["Fee", one.fee_sats > 0 && sats(one.fee_sats)],
-        ["Approved", answered(one, "approved")],
-        ["Refused", answered(one, "refused")],
-        ["No answer yet", isAsking && answered(one, "missing")],
-        ["Time left", isAsking && length(one.deadline_s * 1000 - Date.now())],
-        ["Started", moment(one.created_s * 1000), one.origin && el("span", { class: "soft" }, `on ${one.origin}`)],
+        ["Approved", answered(one, "approve")],
+        ["Refused", answered(one, "refuse")],
+        ["No answer yet", isAsking && answered(one, "ask", null)],
+        ["Waits for a delay", isAsking && answered(one, "wait")],
+        ["Time left", isAsking && length(one.deadline_ms - Date.now())],
+        ["Started", moment(one.created_ms), one.device && el("span", { class: "soft" }, `on ${one.device}`)],
         ["Transaction", one.txid && el("code", {}, short(one.txid))],
         ["Payment", el("code", {}, one.id.slice(0, 12))],
       ])),
@@ -67,7 +74,7 @@ export async function progress(app, { wallet, id }) {
     acts: [
       isAskedHere && button("Answer it", () => app.go("payment", { id: one.request_id })),
       done,
-      app.state.role === "node" && OPEN.includes(one.status) && button("Cancel this payment", cancel, "no"),
+      one.origin === "device" && one.device === app.state.name && OPEN.includes(one.status) && button("Cancel this payment", cancel, "no"),
     ],
   };
 }

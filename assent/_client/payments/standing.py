@@ -1,0 +1,52 @@
+"""Tells how far an instruction has come, for a command or a device that waits for it."""
+
+from __future__ import annotations
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import HOLDING, Payment, Status
+from assent._client.payments.errors import already_paid, stop_error
+from cluster.errors import ChainError, ClusterError, Waiting
+from cluster.records.payments import Role, StopReason
+
+__all__ = ["check_not_failed", "is_sent", "still_open"]
+
+
+def is_sent(state: PaymentState, payment: Payment, role: Role) -> bool:
+    """Return True if a payment has ended or has evidence. A bump or a cancellation needs that for its own attempt."""
+    if state.status(payment) not in HOLDING:
+        return True
+    best = state.best(payment)
+    return best is not None and best.has_evidence and (role is Role.PAY or best is state.wanted(payment)[-1])
+
+
+def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: bytes) -> None:
+    """Raise the error that ends the wait, if the payment or the instruction's own attempt, `txid`, has been stopped."""
+    if state.confirmations(payment):
+        if role is Role.CANCEL:
+            raise already_paid(state, payment, "the cancellation was not mined", lead="too late: ")
+        return
+    if role is not Role.CANCEL and payment.stop is not None:
+        if payment.stop.reason is StopReason.DUPLICATE:
+            paid = next(filter(state.confirmations, state.line(payment)), payment)
+            raise already_paid(state, paid, "this retry was dropped")
+        risk = "" if state.is_final(payment) else ", and a retry with the same payees cannot pay them twice"
+        raise stop_error(payment.stop, f"nothing was paid{risk}")
+    own = state.attempt(txid)
+    if (
+        role is not Role.PAY
+        and own is not None
+        and own.stop is not None
+        and state.status(payment) is not Status.CANCELLED
+    ):
+        raise stop_error(own.stop, "the original payment is unchanged, and can still be mined")
+
+
+def still_open(state: PaymentState, payment: Payment) -> ClusterError:
+    """Return the error for a wait that ends before the instruction's transaction is on the network."""
+    if state.to_request(payment) is not None:
+        return Waiting("the payment is not signed yet", code="awaiting-approval")
+    if state.best(payment) is not None:
+        return ChainError(
+            "the payment is signed, but may not have reached the network", code="broadcast-uncertain"
+        )
+    return ChainError("the payment's coins were replaced, and it has no others yet", code="payment-queued")

@@ -1,0 +1,146 @@
+"""Sends requests to the first device's wallet service through this device's running node."""
+
+from __future__ import annotations
+
+import os
+import time
+from dataclasses import dataclass
+from typing import Self
+
+from assent._client.client_device import client_device, roster_of_node
+from assent._client.wallets import running_wallet
+from assent.node import Node, Signer
+from cluster.errors import AuthenticationError, ClusterError, PeerError, UsageError
+from cluster.messages.codec import decode, encode
+from cluster.process.config import read_config
+from cluster.process.lending import LentKeys, stored_token
+from cluster.requests.phone_requests import PhoneRequest, Result, Wanted, Wish, expect, open_result
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
+from cluster.wallets.wallet import Wallet
+
+__all__ = ["OwnerProof", "RelayError", "ServiceConnection", "shares_a_client"]
+
+_ACKNOWLEDGE_S = 10.0
+_ANSWER_S = 60.0
+_POLL_S = 0.03
+
+
+class RelayError(PeerError):
+    """A request got no answer from the wallet service. It may have been carried out nevertheless."""
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class OwnerProof:
+    """What shows the node that its owner asks: a `signer` from the passphrase, or an unlocked terminal's `token`."""
+
+    signer: Signer | None = None
+    token: bytes | None = None
+
+
+def shares_a_client(datadir: DataDir) -> bool:
+    """Return True if `datadir` is a node's, and was paired with a first device that hosts a client."""
+    if read_config(datadir).role != "node":
+        return False
+    try:
+        roster = roster_of_node(datadir)
+    except ClusterError:
+        return False
+    # Pairing names a client and a coordinator after the node whose device they share.
+    host = roster.coordinators[0].name.removesuffix("-coordinator")
+    return any(client.name == f"{host}-client" for client in roster.clients)
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceConnection:
+    """One wallet at the wallet service, as a node's owner reaches it."""
+
+    node: Node
+    wallet: Wallet
+    roster: Roster
+
+    @classmethod
+    def open(cls, datadir: DataDir, name: str) -> Self:
+        """Look up the wallet `name`, or the only one, at the running node. Raise StateError if it is not running."""
+        summary, backup, wallet = running_wallet(datadir, name)
+        return cls(
+            Node(datadir), wallet.with_used(summary.next_receive, summary.next_change), backup.read_roster()
+        )
+
+    def terminal_proof(self) -> OwnerProof | None:
+        """Return this terminal's token, or None unless `assent unlock` has unlocked it."""
+        if not (token := stored_token(self.node.datadir)):
+            return None
+        try:
+            LentKeys(self.node.datadir, token, b"").transport()
+        except AuthenticationError as error:
+            if error.code != "no-client-on-device":  # the node says this only to a valid token
+                return None
+        return OwnerProof(token=token)
+
+    def ask(self, wish: Wish, kind: type[Wanted]) -> Wanted:
+        """Send a request that needs no passphrase, and return the answer. Raise the service's error, or RelayError."""
+        return expect(self.call(wish)[1], kind)
+
+    def call(self, wish: Wish, proof: OwnerProof | None = None) -> tuple[bytes, Result]:
+        """Send a request, and return the answering client's identity key and its verified answer of any kind."""
+        request, proof = (
+            _encoded(PhoneRequest(self.wallet.wallet_id, os.urandom(16), wish)),
+            proof or OwnerProof(),
+        )
+        try:
+            started = self.node.start_wallet_call(request, signer=proof.signer, token=proof.token)
+        except UsageError as error:
+            if error.code != "unknown-verb":
+                raise
+            raise RelayError(str(error), code=error.code) from None
+        try:
+            return open_result(self._answer_to(started.id), bytes.fromhex(started.data), self.roster)
+        except ClusterError as error:
+            raise RelayError(str(error), code=error.code) from None
+
+    def _answer_to(self, call_id: str) -> bytes:
+        started_s = time.monotonic()
+        while (call := self.node.wallet_call(call_id)).state != "answered":
+            limit_s = {"sent": _ACKNOWLEDGE_S, "forwarded": _ANSWER_S}.get(call.state, -1.0)
+            if time.monotonic() - started_s > limit_s:
+                raise self._failure(call.state)
+            time.sleep(_POLL_S)
+        return bytes.fromhex(call.data)
+
+    def _failure(self, state: str) -> ClusterError:
+        host = client_device(self.node.datadir)
+        match state:
+            case "sent" if not self._is_connected():
+                return PeerError(
+                    f"cannot reach {host}; run `assent run` there", code="coordinator-unreachable"
+                )
+            case "sent" | "unreadable":
+                return PeerError(
+                    f"{host} does not answer this request; upgrade Assent there, or run the command there",
+                    code="upgrade-needed",
+                )
+            case "no-service":
+                return PeerError(
+                    f"the wallet service on {host} is not running; run `assent run` there",
+                    code="service-not-running",
+                )
+            case _:
+                return PeerError(
+                    f"the wallet service on {host} is busy or syncing; try again", code="service-busy"
+                )
+
+    def _is_connected(self) -> bool:
+        return self.node.status().links.get(self.roster.coordinators[0].name) == "connected"
+
+
+def _encoded(request: PhoneRequest) -> bytes:
+    """Encode a request. Raise UsageError if a typed value breaks the format's limits."""
+    try:
+        data = encode(request)
+        decode(data, PhoneRequest)
+    except (ValueError, OverflowError):
+        raise UsageError(
+            "an id, label or note is too long or is not valid text", code="invalid-field"
+        ) from None
+    return data

@@ -1,0 +1,275 @@
+"""Pays or cancels through the first device: check its draft, confirm it, and follow it while the user waits."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import ClassVar
+
+from assent._client.dry_run import Preview
+from assent._client.events import ConfirmationAwaited, report_payment
+from assent._client.payment_state.model import HOLDING, Status
+from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
+from assent._client.payments.order import Order
+from assent._client.payments.results import Outcome, PaymentResult, outcome_of
+from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
+from assent._client.relayed.views import info_of, result_of
+from assent._client.signing_events import (
+    ApprovalAwaited,
+    NodeDelays,
+    NodeRefused,
+    NumberNeeded,
+    RequestIdentified,
+)
+from assent.events import Event, Level, Progress
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, error_of, one_line
+from cluster.records.payments import PaymentKind
+from cluster.requests.draft_checks import check_cancel, check_fee, check_payees, read_draft
+from cluster.requests.phone_requests import Wanted, Wish, expect
+from cluster.requests.subject import Subject
+from cluster.requests.wallet_payloads import (
+    Accepted,
+    ConfirmDraft,
+    DraftCancel,
+    Drafted,
+    DraftTransfer,
+    Failed,
+    GetStanding,
+    Payee,
+    PaymentShown,
+    Standing,
+)
+from taproot import CHANGE, Payment, script_to_address
+
+__all__ = ["FirstDeviceNotice", "RelayedCommand"]
+
+_LOOK_EVERY_S = 1.0
+
+_OVERRUN_S = 60.0
+"""How long a command may wait past its deadline for the first verdicts and for evidence of the broadcast."""
+
+_DRAFTS = 10
+"""How often an unattended command drafts anew, because other payments changed the wallet in the meantime."""
+
+
+class FirstDeviceNotice(Event, frozen=True):
+    """A line that the first device has about a draft, such as the coins that a sweep leaves."""
+
+    level: ClassVar[Level] = Level.WARNING
+    text: str
+
+    def describe(self) -> str:
+        """Return the line, escaped and marked as the first device's."""
+        return f"the first device says: {one_line(self.text)}"
+
+
+@dataclass(slots=True)
+class RelayedCommand:
+    """One command that starts or cancels a payment at the first device's wallet service.
+
+    Attributes:
+        authorise: has the user confirm the summary, and returns the owner's proof. It may prompt.
+        wait_s: how long to wait for approvals and for the confirmation.
+        is_attended: a user confirms the summary, so no other draft may take its place.
+        payment: the latest report of the payment that the command is about.
+        may_be_stored: the instruction was sent, and the first device has not refused it.
+    """
+
+    service: ServiceConnection
+    progress: Progress
+    authorise: Callable[[], OwnerProof]
+    wait_s: float = 0
+    is_attended: bool = False
+    payment: PaymentShown | None = None
+    may_be_stored: bool = False
+    _was_broadcast: bool = True
+    _reported: set[Event] = field(default_factory=set)
+
+    def preview(self, order: Order) -> Preview:
+        """Fetch and check the draft of `order`. The nodes' verdicts are missing, as only a client can ask for them."""
+        drafted, subject = self._draft(self._transfer(order), order)
+        if subject is None or drafted.payment is not None:
+            raise UsageError(
+                "this payment has already started, so it cannot be previewed", code="already-started"
+            )
+        spend = subject.spend
+        coins = tuple(str(coin.outpoint) for coin in spend.inputs)
+        change_sats = sum(out.amount_sats for out in spend.outputs if out.path and out.path.branch == CHANGE)
+        trouble = "only the first device can ask the nodes"
+        return Preview(coins, spend.fee_sats, change_sats, spend.signed_vsize, (), trouble)
+
+    def pay(self, order: Order) -> PaymentResult:
+        """Start or continue the payment `order`, and wait for it. Raises as `PaymentCommand.settle` does."""
+        subject = self._instruct(self._transfer(order), order)
+        return self._follow(GetStanding(self._payment_id(), "pay", _txid(subject)))
+
+    def cancel(self, wish: DraftCancel) -> PaymentResult:
+        """Withdraw or cancel a payment that this device started, and wait for the cancellation."""
+        subject = self._instruct(wish, None)
+        return self._follow(GetStanding(self._payment_id(), "cancel", _txid(subject)))
+
+    @contextmanager
+    def reporting_outcome(self, *, needs_payment: bool = False) -> Iterator[None]:
+        """Add `payment` and `outcome` to the facts of any ClusterError in the `with` block.
+
+        If no payment was found or made, the outcome is `not_paid`, or None with `needs_payment`.
+        """
+        try:
+            yield
+        except ClusterError as error:
+            info = None if self.payment is None else info_of(self.payment)
+            if isinstance(error, AlreadyPaid):
+                outcome: Outcome | None = Outcome.ALREADY_PAID
+            elif info is not None:
+                outcome = outcome_of(info.status, was_broadcast=self._was_broadcast)
+            else:
+                outcome = (
+                    Outcome.PENDING if self.may_be_stored else None if needs_payment else Outcome.NOT_PAID
+                )
+            error.facts = {"payment": info, "outcome": outcome}
+            raise
+
+    def _transfer(self, order: Order) -> DraftTransfer:
+        network = self.service.wallet.public.network
+        payees = (
+            Payee(script_to_address(out.script, network) or "", out.sats, out.name) for out in order.outputs
+        )
+        return DraftTransfer(
+            tuple(payees),
+            order.note,
+            order.key,
+            order.fee.rate_kvb or 0,
+            order.fee.within,
+            everything=order.kind is PaymentKind.SWEEP,
+            again=order.again,
+            replaces=order.replaces,
+        )
+
+    def _instruct(self, wish: DraftTransfer | DraftCancel, order: Order | None) -> Subject | None:
+        drafts_left = 1 if self.is_attended else _DRAFTS
+        while True:
+            drafted, subject = self._draft(wish, order)
+            proof, drafts_left = self.authorise(), drafts_left - 1
+            self.may_be_stored = True
+            try:
+                accepted = self._ask(ConfirmDraft(drafted.token), Accepted, proof)[1]
+            except RelayError as error:
+                raise PeerError(
+                    f"{error}; the first device may have accepted it, so see `assent payments` or repeat this command",
+                    code=error.code,
+                ) from None
+            except ClusterError as error:
+                self.may_be_stored = False
+                if error.code != "stale-draft" or not drafts_left:
+                    raise
+            else:
+                self.payment, self._was_broadcast = accepted.payment, accepted.was_broadcast
+                return subject
+
+    def _draft(
+        self, wish: DraftTransfer | DraftCancel, order: Order | None
+    ) -> tuple[Drafted, Subject | None]:
+        client, drafted = self._ask(wish, Drafted)
+        self.payment = drafted.payment
+        subject = read_draft(self.service.wallet, drafted.psbt, client) if drafted.psbt else None
+        if order is None and drafted.payment is not None:
+            summary = f"payment {drafted.payment.id[:12]} ({one_line(drafted.payment.summary)})"
+            self.progress(WithdrawalPlanned(summary, on_chain=subject is not None))
+        if subject is not None:
+            _check(subject, order)
+            if order is None or drafted.payment is None or drafted.payment.status != "signed":
+                check_fee(subject.spend, wish.rate_kvb)
+            self._show(subject, order)
+        elif drafted.payment is None:
+            raise PeerError("the first device sent an empty draft", code="invalid-draft")
+        for notice in drafted.notices:
+            self.progress(FirstDeviceNotice(notice))
+        return drafted, subject
+
+    def _show(self, subject: Subject, order: Order | None) -> None:
+        report_payment(self.progress, subject.spend, order)
+        if self.is_attended:
+            members, roster = subject.wallet.charter.members, self.service.roster
+            nodes = tuple(roster.name_of(members[index].identity) for index in sorted(subject.route.nodes))
+            self.progress(ApproversExpected(nodes, subject.route.approvals))
+
+    def _follow(self, wish: GetStanding) -> PaymentResult:
+        deadline = time.monotonic() + self.wait_s
+        while True:
+            try:
+                standing = self._ask(wish, Standing)[1]
+            except RelayError:
+                if time.monotonic() >= deadline:
+                    raise
+            else:
+                if (result := self._result(standing, time.monotonic() - deadline)) is not None:
+                    return result
+            time.sleep(_LOOK_EVERY_S)
+
+    def _result(self, standing: Standing, late_s: float) -> PaymentResult | None:
+        """Return the command's result, or None while it should go on waiting. Raise if the wait ends unpaid."""
+        self.payment = payment = standing.payment
+        self._report(*_waits(payment))
+        status = Status(payment.status)
+        if standing.unsent is None:
+            if late_s < 0 and status in HOLDING:
+                self._report(ConfirmationAwaited())
+                return None
+            outcome = outcome_of(status, was_broadcast=self._was_broadcast)
+            return result_of(self.service.wallet.charter.name, standing, outcome)
+        needs_people = payment.request_id and any(
+            said.decision in ("ask", "wait") for said in payment.approvals
+        )
+        if late_s < (0 if needs_people else _OVERRUN_S):
+            return None
+        unsent, short_id = standing.unsent, payment.id[:12]
+        advice = f"the first device goes on with payment {short_id}; `assent cancel {short_id}` stops it"
+        raise error_of(unsent.kind, f"{unsent.text}; {advice}", unsent.code)
+
+    def _report(self, *events: Event) -> None:
+        for event in events:
+            if event not in self._reported:
+                self._reported.add(event)
+                self.progress(event)
+
+    def _ask(self, wish: Wish, kind: type[Wanted], proof: OwnerProof | None = None) -> tuple[bytes, Wanted]:
+        client, result = self.service.call(wish, proof)
+        if isinstance(result, Failed) and result.payment is not None:
+            self.payment = result.payment
+        return client, expect(result, kind)
+
+    def _payment_id(self) -> str:
+        assert self.payment is not None  # the instruction was accepted
+        return self.payment.id
+
+
+def _check(subject: Subject, order: Order | None) -> None:
+    if order is None:
+        check_cancel(subject.spend)
+        return
+    payees = [Payment(output.script, output.sats) for output in order.outputs]
+    check_payees(subject.spend, payees, everything=order.kind is PaymentKind.SWEEP)
+
+
+def _txid(subject: Subject | None) -> str:
+    return "" if subject is None else subject.spend.txid_hex
+
+
+def _waits(payment: PaymentShown) -> Iterator[Event]:
+    """Yield an event for each node that has not approved the open request, and what its owner needs to approve."""
+    held_up = [said for said in info_of(payment).approvals if said.decision not in (None, "approve")]
+    if payment.request_id is None or not held_up:
+        return
+    request_id = bytes.fromhex(payment.request_id)
+    yield RequestIdentified(request_id)
+    for said in held_up:
+        if said.decision == "ask":
+            yield ApprovalAwaited(said.node, said.codes, request_id)
+        elif said.decision == "wait":
+            yield NodeDelays(said.node, said.codes, request_id)
+        else:
+            yield NodeRefused(said.node, said.codes)
+    if payment.number is not None and any(said.decision == "ask" for said in held_up):
+        yield NumberNeeded(request_id, is_certain=False)

@@ -1,0 +1,81 @@
+"""Fetches a wallet's balance, history, payments and new addresses from the first device."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from msgspec.structs import asdict
+
+from assent._client.addresses import NewAddress, process_address
+from assent._client.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment
+from assent._client.payments.results import PaymentInfo
+from assent._client.relayed.connection import ServiceConnection
+from assent._client.relayed.views import info_of
+from cluster.errors import PeerError, one_line
+from cluster.requests.wallet_payloads import (
+    MAX_LISTED,
+    AddressTaken,
+    GetOverview,
+    GetPayments,
+    GetToken,
+    Overview,
+    PaymentList,
+    TakeAddress,
+    Token,
+    TransactionShown,
+)
+
+__all__ = ["WalletReport", "fetch_payments", "fetch_report", "take_address"]
+
+
+class WalletReport(NamedTuple):
+    """A wallet as the first device reports it. `left_out` counts the transactions too old for `history`."""
+
+    balance: Balance
+    freshness: Freshness
+    history: History
+    left_out: int
+
+
+def fetch_report(service: ServiceConnection, *, with_history: bool) -> WalletReport:
+    """Return the wallet's balance and, if wanted, its history. Raise ChainError if the balance is unknown."""
+    said = service.ask(GetOverview(MAX_LISTED if with_history else 0), Overview)
+    history = History(
+        tuple(map(_entry, reversed(said.history))),
+        tuple(UnfinishedPayment(entry.txid, entry.state) for entry in said.unfinished),
+        frozenset(entry.txid for entry in said.history if entry.state == "signed"),
+        {entry.txid: one_line(entry.summary) for entry in said.unfinished},
+    )
+    freshness = Freshness(said.height, said.tip_s or None, said.synced_s or None, said.trouble)
+    return WalletReport(
+        Balance(service.wallet.charter.name, **asdict(said.funds)), freshness, history, said.left_out
+    )
+
+
+def fetch_payments(service: ServiceConnection, name: str, most: int) -> tuple[list[PaymentInfo], str]:
+    """Return the payment `name`, or else the newest `most` and the open ones; and the chain backend's fault, or ""."""
+    said = service.ask(GetPayments(name, min(most, MAX_LISTED), sync=True), PaymentList)
+    if name and len(said.payments) != 1:
+        raise PeerError("the first device did not answer with one payment", code="malformed-reply")
+    return [info_of(payment) for payment in said.payments], said.trouble
+
+
+def take_address(service: ServiceConnection, label: str) -> NewAddress:
+    """Have the first device hand out an index, and return the address that this device's node derives for it."""
+    token = service.ask(GetToken(), Token).token
+    taken = service.ask(TakeAddress(token, label), AddressTaken)
+    address, index = process_address(service.node.datadir, service.wallet.charter.name, taken.index)
+    return NewAddress(address, index, one_line(taken.warning))
+
+
+def _entry(shown: TransactionShown) -> HistoryEntry:
+    return HistoryEntry(
+        txid=shown.txid,
+        sats=shown.sats,
+        fee_sats=shown.fee_sats,
+        height=shown.height or None,
+        time=shown.at_s,
+        label=shown.label,
+        reverted=shown.state == "reverted",
+        payment=shown.payment_id or None,
+    )

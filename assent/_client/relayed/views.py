@@ -1,0 +1,59 @@
+"""Converts the payments that the first device reports into the types that commands print."""
+
+from __future__ import annotations
+
+from typing import TypeVar
+
+from msgspec import ValidationError, convert
+from msgspec.structs import replace
+
+from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
+from assent._client.verdicts import NodeVerdict
+from cluster.errors import PeerError, one_line
+from cluster.requests.wallet_payloads import PaymentShown, Standing, VerdictShown
+from cluster.walletdb.states import OnChain
+
+__all__ = ["info_of", "result_of"]
+
+T = TypeVar("T")
+
+
+def info_of(shown: PaymentShown) -> PaymentInfo:
+    """Return a payment that the first device reported, with the texts that commands print unquoted escaped."""
+    escaped = replace(
+        shown,
+        explanation=one_line(shown.explanation),
+        summary=one_line(shown.summary),
+        device=one_line(shown.device),
+        attempts=tuple(replace(attempt, leaf=one_line(attempt.leaf)) for attempt in shown.attempts),
+        approvals=_escaped(shown.approvals),
+    )
+    return _converted(escaped, PaymentInfo)
+
+
+def result_of(wallet: str, standing: Standing, outcome: Outcome) -> PaymentResult:
+    """Return the result of a command from the first device's last report."""
+    return PaymentResult(
+        wallet=wallet,
+        state=_converted(standing.state, OnChain),
+        txid=standing.txid,
+        sent_sats=standing.sent_sats,
+        fee_sats=standing.fee_sats,
+        verdicts=_converted(_escaped(standing.verdicts), tuple[NodeVerdict, ...]),
+        payment=info_of(standing.payment),
+        outcome=outcome,
+    )
+
+
+def _escaped(verdicts: tuple[VerdictShown, ...]) -> tuple[VerdictShown, ...]:
+    return tuple(replace(said, node=one_line(said.node), reach=one_line(said.reach)) for said in verdicts)
+
+
+def _converted(value: object, kind: type[T]) -> T:
+    try:
+        return convert(value, kind, from_attributes=True)
+    except ValidationError:
+        raise PeerError(
+            "the first device reports a payment that this release cannot read; upgrade Assent here",
+            code="upgrade-needed",
+        ) from None

@@ -1,0 +1,129 @@
+"""The money commands on a computer that has only a node, such as the partner's in a couple."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from assent._client.client_device import client_device
+from assent._client.payees import PayeeList
+from assent._client.payments.order import Order, output_of
+from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection, shares_a_client
+from assent._client.relayed.paying import RelayedCommand
+from assent._client.relayed.reading import WalletReport, fetch_report
+from assent.cli.call import Call
+from assent.cli.money.paying import is_started_by_hand
+from assent.cli.money.results import print_payment, print_preview
+from assent.cli.owner import owner_signer
+from assent.cli.prompts import confirmed_by_user
+from assent.events import Level
+from cluster.errors import ConfigError, Refused
+from cluster.process.config import read_config
+from cluster.requests.wallet_payloads import DraftCancel
+from cluster.walletdb.database import WalletDb
+from cluster.walletdb.labels import Labels
+from taproot import Network
+
+__all__ = ["cancel_relayed", "first_device", "is_relayed", "pay_relayed", "relayed_report"]
+
+
+def is_relayed(call: Call) -> bool:
+    """Return True if this device has no client, and uses the wallet service of the first device instead."""
+    return shares_a_client(call.locate("client"))
+
+
+def first_device(call: Call, wallet: str) -> ServiceConnection:
+    """Return the wallet `wallet` at the first device's service."""
+    return ServiceConnection.open(call.locate(), wallet)
+
+
+def relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
+    """Return the first device's report of a wallet, or None if this device should read the chain itself.
+
+    It does so if it has a client, if it has its own chain backend, or if the first device does not answer.
+    """
+    if read_config(call.locate("client")).chain or not is_relayed(call):
+        return None
+    try:
+        return fetch_report(first_device(call, wallet), with_history=with_history)
+    except RelayError as error:
+        call.output.talk(
+            f"{error}; reading the chain here instead, which shows no open payments", Level.WARNING
+        )
+        return None
+
+
+def pay_relayed(
+    call: Call,
+    wallet: str,
+    order: Order,
+    read: Callable[[Network, Labels], PayeeList],
+    *,
+    wait_s: int,
+    yes: bool,
+    dry_run: bool,
+) -> None:
+    """Run `assent pay` through the first device. `read` parses the payees, with this device's own labels."""
+    with _command(call, wallet, wait_s, may_ask=not yes) as command, command.reporting_outcome():
+        service = command.service
+        with WalletDb.opened(service.node.datadir, service.wallet) as book:
+            asked = read(service.wallet.public.network, Labels(book))
+        if asked.invoice or order.coins or order.leaf or order.offline:
+            raise ConfigError(
+                "invoices, --coins, --leaf and --offline need the wallet's client; "
+                f"run this command on {client_device(service.node.datadir)}",
+                code="wrong-role",
+            )
+        for warning in asked.warnings:
+            call.output.talk(warning, Level.WARNING)
+        order = replace(order, outputs=tuple(output_of(p.script, p.sats, p.name) for p in asked.payees))
+        if dry_run:
+            print_preview(call.output, command.preview(order))
+        else:
+            print_payment(call.output, command.pay(order))
+
+
+def cancel_relayed(call: Call, wallet: str, wish: DraftCancel, *, wait_s: int, yes: bool) -> None:
+    """Run `assent cancel` through the first device."""
+    with (
+        _command(call, wallet, wait_s, may_ask=not yes) as command,
+        command.reporting_outcome(needs_payment=True),
+    ):
+        print_payment(call.output, command.cancel(wish))
+
+
+@contextmanager
+def _command(call: Call, wallet: str, wait_s: int, *, may_ask: bool) -> Iterator[RelayedCommand]:
+    service = first_device(call, wallet)
+    owner = _Owner(call, service, may_ask=may_ask)
+    command = RelayedCommand(service, call.output.report, owner.authorise, wait_s, owner.is_present)
+    try:
+        yield command
+    except KeyboardInterrupt:
+        if not call.output.given and command.may_be_stored:
+            call.output.interruption_advice = "that stops nothing at the first device; see `assent payments`"
+        raise
+
+
+class _Owner:
+    """The node's owner, who confirms a summary by typing the passphrase, or `yes` in an unlocked terminal."""
+
+    def __init__(self, call: Call, service: ServiceConnection, *, may_ask: bool) -> None:
+        self._call, self._node = call, service.node
+        self._proof = service.terminal_proof() if call.passphrase.asks else None
+        asks_if_unlocked = may_ask and not call.output.as_json and is_started_by_hand()
+        self.is_present = (
+            call.passphrase.asks and sys.stdin.isatty() and (self._proof is None or asks_if_unlocked)
+        )
+
+    def authorise(self) -> OwnerProof:
+        """Have the owner confirm the summary that was just shown. Raise Refused if they do not."""
+        if self._proof is None:
+            if self.is_present:
+                self._call.output.talk("Go ahead? Your passphrase confirms it, and Ctrl-C does not.")
+            self._proof = OwnerProof(signer=owner_signer(self._call, self._node))
+        elif self.is_present and not confirmed_by_user("Go ahead? Type yes"):
+            raise Refused("not confirmed, so nothing was changed", code="not-confirmed")
+        return self._proof

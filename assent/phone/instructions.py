@@ -1,0 +1,228 @@
+"""Drafts the payments and cancellations that other devices ask for, and stores them once their owners confirm."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+
+from assent._client.fees import Fee
+from assent._client.lightning.invoices import parse_invoice
+from assent._client.lightning.payment import InvoicePayment
+from assent._client.payment_state.model import OPEN, fingerprint
+from assent._client.payments.authority import Authority
+from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.order import Order, output_of
+from assent._client.payments.plan import Plan, commit
+from assent._client.payments.repeats import find_named
+from assent._client.payments.replacing import ReplacementPlanner
+from assent._client.payments.starting import PaymentPlanner
+from assent._client.state import SyncedWallet
+from assent._client.values import script_of
+from assent.phone.reports import is_own, short, shown_payment
+from assent.phone.tokens import Tokens
+from cluster.errors import ClusterError, Refused, UsageError
+from cluster.records.payments import Origin, PaymentKind, Role
+from cluster.requests.phone_requests import DraftPayment, PaymentDraft
+from cluster.requests.wallet_payloads import Accepted, DraftCancel, Drafted, DraftTransfer, Payee
+from policy.profile.wording import sats
+from taproot import least_sats
+from taproot.invoices import is_lightning
+
+__all__ = ["MAX_OPEN", "DeviceInstructions"]
+
+MAX_OPEN = 20
+"""How many unsigned payments one device may have, so that a stolen one cannot use up the client's requests."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Draft:
+    """A plan that a device has been shown. `planner` is None once the plan is stored."""
+
+    plan: Plan
+    planner: PaymentPlanner | ReplacementPlanner | None
+
+
+@dataclass(slots=True)
+class DeviceInstructions:
+    """The drafts that devices have not confirmed yet, and those that they confirmed lately."""
+
+    _drafts: Tokens[_Draft] = field(default_factory=Tokens)
+
+    def draft_payment(self, wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Drafted:
+        """Plan a payment for `device`, by the repeat rules of `assent pay`. Nothing is stored."""
+        planner = _planner_for(wallet, device, wish)
+        match = planner.repeat().match
+        with _naming(wallet, device, b"" if match is None else match.id):
+            Broadcaster(
+                wallet, patient=False
+            ).resend_all()  # coin selection needs to know which change exists
+            plan = planner()
+            _check_permitted(wallet, device, plan)
+        is_over = plan.was_broadcast or (match is not None and match.stop is not None)
+        return self._offer(wallet, device, _Draft(plan, planner), has_transaction=not is_over)
+
+    def draft_cancel(self, wallet: SyncedWallet, device: str, wish: DraftCancel) -> Drafted:
+        """Plan the withdrawal or cancellation of a payment that `device` started. Nothing is stored."""
+        payment_id = (
+            find_named(wallet.ledger, wish.name) if wish.name else _newest_unconfirmed(wallet, device)
+        )
+        fee = Fee(wish.rate_kvb or None, wish.within)
+        planner = ReplacementPlanner(wallet, payment_id, Role.CANCEL, fee, wish.on_chain)
+        with _naming(wallet, device, payment_id):
+            plan = planner()
+            _check_permitted(wallet, device, plan)
+        return self._offer(wallet, device, _Draft(plan, planner), has_transaction=True)
+
+    def draft_for_older_app(self, wallet: SyncedWallet, device: str, old: DraftPayment) -> PaymentDraft:
+        """Plan a payment for an app up to release 3. It has no `--again`, and warns of a confirmed repeat instead."""
+        wish = DraftTransfer((Payee(old.to, old.sats),), within=old.within)
+        repeat = _planner_for(wallet, device, wish).repeat()
+        is_confirmed = repeat.match is not None and repeat.state.confirmations(repeat.match) > 0
+        if is_confirmed and not is_lightning(old.to):
+            wish = DraftTransfer(wish.payees, within=old.within, again=True)
+        drafted = self.draft_payment(wallet, device, wish)
+        if not drafted.psbt:
+            raise Refused(
+                "the same payment is on its way already; you can make it again once it is confirmed",
+                code="already-broadcast",
+            )
+        return PaymentDraft(drafted.token, drafted.psbt, drafted.paid_s)
+
+    def confirm(self, wallet: SyncedWallet, device: str, token: bytes, authority: Authority) -> Accepted:
+        """Sign and store the draft with this token, if it is unchanged. A replay only repeats the answer."""
+        # A coordinator that replays a request must not get a signed refusal of a payment that was started.
+        if (started := wallet.ledger.index.load(token)) is not None and is_own(started.record, device):
+            return Accepted(shown_payment(wallet, device, token))
+        draft = self._drafts.find(wallet, device, token)
+        plan = draft.plan
+        if draft.planner is not None:
+            self._drafts.discard(wallet, device, token)  # a refusal is final, or a replay could succeed later
+            with _naming(wallet, device, plan.payment.id):
+                plan = _store(wallet, device, plan, replace(draft.planner, wallet=wallet), authority)
+            self._drafts.issue(wallet, device, _Draft(plan, None), token)
+        return Accepted(shown_payment(wallet, device, plan.payment.id), plan.was_broadcast)
+
+    def _offer(self, wallet: SyncedWallet, device: str, draft: _Draft, *, has_transaction: bool) -> Drafted:
+        plan = draft.plan
+        attempt = plan.transaction if has_transaction else None
+        return Drafted(
+            # A new payment's id is its token, so that a replay is recognised after a restart too.
+            token=self._drafts.issue(wallet, device, draft, plan.payment.id if plan.is_new else b""),
+            psbt=b"" if attempt is None else attempt.psbt,
+            payment=None if plan.is_new else shown_payment(wallet, device, plan.payment.id),
+            paid_s=_last_paid_s(wallet, draft),
+            deadline_s=0 if attempt is None else attempt.deadline_ms // 1000,
+            notices=tuple(short(notice.describe()) for notice in plan.notices),
+        )
+
+
+def _store(
+    wallet: SyncedWallet,
+    device: str,
+    shown: Plan,
+    planner: PaymentPlanner | ReplacementPlanner,
+    authority: Authority,
+) -> Plan:
+    def checked(earlier: Plan | None) -> Plan:
+        plan = planner(earlier)
+        _check_permitted(wallet, device, plan)
+        return plan
+
+    # No revision matches -1, so the plan is checked against the blocks and labels that have changed meanwhile.
+    return commit(wallet, replace(shown, revision=-1), checked, authority, was_shown=True)
+
+
+def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> PaymentPlanner:
+    network = wallet.book.wallet.network
+    order = Order(
+        PaymentKind.SWEEP if wish.everything else PaymentKind.PAY,
+        fee=Fee(wish.rate_kvb or None, wish.within),
+        again=wish.again,
+        key=wish.key,
+        note=wish.note,
+        replaces=wish.replaces,
+        origin=Origin.DEVICE,
+        device=device,
+    )
+    if not wish.payees or (wish.everything and len(wish.payees) > 1):
+        raise UsageError("a payment needs a payee, and sending all funds exactly one", code="no-payee")
+    if any(is_lightning(payee.to) for payee in wish.payees):
+        if len(wish.payees) > 1 or wish.everything or wish.again:
+            raise UsageError("a Lightning invoice is paid alone, and only once", code="invoice-not-alone")
+        invoice = parse_invoice(wish.payees[0].to, network)
+        return InvoicePayment(invoice, replace(order, kind=PaymentKind.INVOICE)).planner(wallet)
+    outputs = tuple(
+        output_of(
+            script_of(payee.to, network.value, "the address"),
+            0 if wish.everything else payee.sats,
+            payee.name,
+        )
+        for payee in wish.payees
+    )
+    for output in () if wish.everything else outputs:
+        if output.sats < (limit := least_sats(output.script)):
+            raise UsageError(
+                f"{sats(output.sats)} is below the dust limit; pay {sats(limit)} or more", code="dust-output"
+            )
+    return PaymentPlanner(wallet, replace(order, outputs=outputs))
+
+
+def _check_permitted(wallet: SyncedWallet, device: str, plan: Plan) -> None:
+    """Raise Refused if the plan changes another device's payment, or if `device` has too many that are unsigned.
+
+    Otherwise a stolen phone could withdraw every payment that moves the coins to safety.
+    """
+    state = wallet.ledger.state(*(stop.payment for stop in plan.stops))
+    changed = [state.payments[stop.payment].record for stop in plan.stops]
+    changed += [plan.payment] if plan.attempt is not None or plan.role is not Role.PAY else []
+    if other := next((record for record in changed if not is_own(record, device)), None):
+        raise Refused(
+            f"payment {other.id.hex()[:12]} was started on {other.device or 'the first device'}, so this device "
+            "cannot change or cancel it; do that there, or reject it here",
+            code="not-own-payment",
+        )
+    own = (payment for payment in state.holders() if is_own(payment.record, device))
+    if plan.is_new and sum(state.status(p) in OPEN and state.best(p) is None for p in own) >= MAX_OPEN:
+        raise Refused(
+            f"{MAX_OPEN} payments from {device} are still waiting; approve or cancel those first",
+            code="too-many-payments",
+        )
+
+
+def _newest_unconfirmed(wallet: SyncedWallet, device: str) -> bytes:
+    """Return the id of the device's newest unconfirmed payment. A stopped one counts, as for `assent cancel`."""
+    state = wallet.ledger.state()
+    for payment_id in wallet.ledger.index.newest(unpaid=True):
+        payment = state.payments.get(payment_id) or wallet.ledger.index.load(payment_id)
+        if payment is None or not is_own(payment.record, device):
+            continue
+        if payment_id not in state.payments or not state.confirmations(payment):
+            return payment_id
+    raise UsageError(
+        "this device has no unconfirmed payment; see `assent payments`", code="no-unconfirmed-payment"
+    )
+
+
+def _last_paid_s(wallet: SyncedWallet, draft: _Draft) -> int:
+    """Return when the newest equal payment was started, if it is confirmed and the draft is a new payment."""
+    plan = draft.plan
+    equal = wallet.ledger.index.equal(
+        fingerprint(plan.payment.kind, plan.payment.outputs, plan.payment.reference)
+    )
+    if not plan.is_new or (payment_id := next(equal, None)) is None:
+        return 0
+    state = wallet.ledger.state(payment_id)
+    payment = state.payments[payment_id]
+    return payment.record.at_ms // 1000 if state.confirmations(payment) else 0
+
+
+@contextmanager
+def _naming(wallet: SyncedWallet, device: str, payment_id: bytes) -> Iterator[None]:
+    """Attach the payment, if it exists, to any ClusterError in the `with` block."""
+    try:
+        yield
+    except ClusterError as error:
+        if wallet.ledger.index.load(payment_id) is not None:
+            error.facts = {"payment": shown_payment(wallet, device, payment_id)}
+        raise

@@ -1,0 +1,172 @@
+"""What the wallet service tells other devices about a wallet's balance, history and payments."""
+
+from __future__ import annotations
+
+from itertools import islice
+
+from msgspec import convert
+from msgspec.structs import replace
+
+from assent._client import holdings
+from assent._client.holdings import History, HistoryEntry
+from assent._client.lightning.offers import lockup_notes
+from assent._client.payment_state.model import HOLDING, Status
+from assent._client.payments.listing import find_payment, list_payments
+from assent._client.payments.repeats import find_named
+from assent._client.payments.results import PaymentInfo, payment_info, payment_result
+from assent._client.payments.standing import check_not_failed, is_sent, still_open
+from assent._client.state import SyncedWallet
+from cluster.errors import ClusterError, one_line
+from cluster.records.payments import Origin, PaymentRecord, Role
+from cluster.requests import wallet_payloads as payloads
+from cluster.requests.phone_requests import MAX_HISTORY, Holdings, Movement
+from cluster.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
+from taproot import RECEIVE
+
+__all__ = [
+    "failed",
+    "holdings_for_older_app",
+    "is_own",
+    "overview",
+    "payments",
+    "short",
+    "shown_payment",
+    "standing",
+]
+
+_STOPPED_MS = 86_400_000
+"""How long a payment that was stopped stays in the overview."""
+
+_OLDER_STATES = {Status.SIGNED: "signed", Status.QUEUED: "asked", Status.AWAITING_APPROVAL: "asked"}
+"""The words of apps up to release 3 for a payment that is not in the history. Any other status is `failed`."""
+
+
+def is_own(payment: PaymentRecord | PaymentInfo, device: str) -> bool:
+    """Return True if a payment was entered on the device with this name."""
+    return payment.origin is Origin.DEVICE and payment.device == device
+
+
+def short(text: str) -> str:
+    """Return `text` as one line that fits a payload's short fields."""
+    return one_line(text)[:400]
+
+
+def failed(error: ClusterError) -> Failed:
+    """Return an error as a device gets it."""
+    payment = error.facts.get("payment")
+    shown = payment if isinstance(payment, PaymentShown) else None
+    return Failed(type(error).__name__, error.code, str(error)[:8_192], shown)
+
+
+def shown_payment(wallet: SyncedWallet, device: str, payment_id: bytes) -> PaymentShown:
+    """Return a stored payment as `device` may see it."""
+    state = wallet.ledger.state(payment_id)
+    return _shown(payment_info(wallet, state, state.payments[payment_id]), device)
+
+
+def payments(wallet: SyncedWallet, device: str, wish: payloads.GetPayments) -> payloads.PaymentList:
+    """Return the payment that `wish` names, or else the newest and the open ones."""
+    listed = [find_payment(wallet, wish.name)] if wish.name else list_payments(wallet, wish.limit)
+    shown = tuple(_shown(info, device) for info in listed[-MAX_LISTED:])
+    return payloads.PaymentList(shown, short(wallet.trouble))
+
+
+def standing(wallet: SyncedWallet, device: str, wish: payloads.GetStanding) -> payloads.Standing | Failed:
+    """Return how far an instruction has come, or the error that has ended it."""
+    payment_id, role = find_named(wallet.ledger, wish.payment), Role(wish.role)
+    state = wallet.ledger.state(payment_id)
+    payment = state.payments[payment_id]
+    result = payment_result(wallet, state, payment, was_broadcast=False, was_signed=False)
+    shown = _shown(result.payment, device)
+    try:
+        check_not_failed(state, payment, role, bytes.fromhex(wish.txid.zfill(64))[::-1])
+    except ClusterError as error:
+        return replace(failed(error), payment=shown)
+    unsent = None if is_sent(state, payment, role) else failed(still_open(state, payment))
+    verdicts = convert(result.verdicts, tuple[payloads.VerdictShown, ...], from_attributes=True)
+    return payloads.Standing(
+        shown, unsent, result.state, result.txid, result.sent_sats, result.fee_sats, verdicts
+    )
+
+
+def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview:
+    """Return the balance and, unless `limit` is 0, the history. Raise ChainError if the balance is unknown."""
+    funds = convert(holdings.balance(wallet), payloads.Funds, from_attributes=True)
+    fresh = holdings.freshness(wallet)
+    history = holdings.history(wallet) if limit else History((), (), frozenset(), {})
+    notes = lockup_notes(wallet) if limit else {}
+    entries = tuple(
+        _transaction(entry, history, notes.get(entry.txid, entry.label))
+        for entry in islice(reversed(history.entries), limit)
+    )
+    return payloads.Overview(
+        funds,
+        height=fresh.height or 0,
+        tip_s=fresh.tip_time or 0,
+        trouble=short(fresh.trouble),
+        payments=tuple(_shown(info, device) for info in _outside_history(wallet, limit)),
+        history=entries,
+        left_out=len(history.entries) - len(entries),
+        synced_s=fresh.synced_time or 0,
+        unfinished=tuple(
+            payloads.UnfinishedShown(entry.txid, entry.state, short(history.summaries[entry.txid]))
+            for entry in history.unfinished[-MAX_LISTED:]
+        ),
+    )
+
+
+def holdings_for_older_app(wallet: SyncedWallet, device: str) -> Holdings:
+    """Return the balance and history as apps up to release 3 read them."""
+    now = overview(wallet, device, MAX_HISTORY)
+    unsent = [
+        Movement(
+            payment.txid or "",
+            -sum(output.sats for output in payment.outputs),
+            payment.created_ms // 1000,
+            _OLDER_STATES.get(Status(payment.status), "failed"),
+            short(payment.explanation),
+        )
+        for payment in now.payments
+    ]
+    known = [Movement(entry.txid, entry.sats, entry.at_s, entry.state, entry.label) for entry in now.history]
+    return Holdings(
+        now.funds.ready_sats,
+        now.funds.waiting_sats,
+        now.height,
+        now.tip_s,
+        now.trouble,
+        next_receive=max(wallet.known.used[RECEIVE], wallet.book.next_index(RECEIVE)),
+        history=(*unsent, *known)[:MAX_HISTORY],
+    )
+
+
+def _shown(info: PaymentInfo, device: str) -> PaymentShown:
+    """Convert a payment. Its number proves that an approver saw the requesting device, so only that one gets it."""
+    visible = info if is_own(info, device) else replace(info, number=None)
+    return convert(visible, PaymentShown, from_attributes=True)
+
+
+def _transaction(entry: HistoryEntry, history: History, label: str) -> payloads.TransactionShown:
+    unconfirmed = "reverted" if entry.reverted else "signed" if entry.txid in history.unsent else "waiting"
+    return payloads.TransactionShown(
+        entry.txid,
+        entry.sats,
+        entry.fee_sats,
+        entry.height or 0,
+        entry.time,
+        "confirmed" if entry.height else unconfirmed,
+        short(label),
+        entry.payment or "",
+    )
+
+
+def _outside_history(wallet: SyncedWallet, limit: int) -> list[PaymentInfo]:
+    """Return the open and lately stopped payments that have no transaction in the history, newest first."""
+    since_ms = wallet.ledger.now_ms() - _STOPPED_MS
+
+    def is_listed(info: PaymentInfo) -> bool:
+        if info.status in HOLDING:
+            return info.status in (Status.QUEUED, Status.AWAITING_APPROVAL)
+        return info.status in (Status.WITHDRAWN, Status.FAILED) and info.created_ms > since_ms
+
+    return list(filter(is_listed, reversed(list_payments(wallet, limit))))[:limit] if limit else []

@@ -1,0 +1,193 @@
+"""A computer that has only a node runs the money commands through the first device, with the same results."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+from worlds.btcd import MINER
+from worlds.counter import Counter
+from worlds.homely import AT_NODE, PASS
+from worlds.paper_money import Pocket, a_home
+from worlds.spends import RESCUE
+
+from assent.cli.commands import run
+from assent.node import Node
+from cluster.errors import Refused, Waiting
+from cluster.messages.wallet_relay import WalletRelayReply
+from cluster.requests.phone_requests import read_phone_request, write_result
+from cluster.requests.wallet_payloads import AddressTaken, ConfirmDraft, DraftTransfer, Payee, TakeAddress
+from taproot import Network, WalletPath, script_to_address
+
+OTHER = script_to_address(RESCUE, Network.REGTEST)
+RENT = ("pay", MINER, "5_000sat")
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory):
+    return a_home(tmp_path_factory.mktemp("home"))
+
+
+class Partner:
+    """Runs commands at node0. `reply` stands for the coordinator's call to the service, and None drops a request."""
+
+    def __init__(self, pocket, patch):
+        self.pocket, self.counter, self.world, self.said = pocket, Counter(pocket), pocket.home.world, ""
+        self.reply, poll = self.honest, Node.wallet_call
+        patch.setattr(Node, "wallet_call", lambda node, call_id: self._serve() or poll(node, call_id))
+        patch.setattr(
+            "assent.cli.money.relayed.shares_a_client", lambda datadir: datadir.root.name == "node0"
+        )
+        for name in ("paying._OVERRUN_S", "paying._LOOK_EVERY_S", "connection._ACKNOWLEDGE_S"):
+            patch.setattr(f"assent._client.relayed.{name}", 0)
+
+    def honest(self, question):
+        answer = self.counter.wallet_service.answer(question)
+        self.counter.carries()
+        return WalletRelayReply("answered", answer)
+
+    def lies(self, kind, result_of):
+        """Answer each request of this kind with `result_of(request)`, signed by the first device."""
+
+        def reply(question):
+            wish = read_phone_request(question, self.world.roster)[1].wish
+            if not isinstance(wish, kind):
+                return self.honest(question)
+            result = result_of(wish)
+            if isinstance(result, WalletRelayReply):
+                return result
+            return WalletRelayReply(
+                "answered", write_result(result, question, self.world.keys["client"].identity())
+            )
+
+        self.reply = reply
+
+    def _serve(self):
+        world = self.world
+        if self.reply is None:
+            return
+        world.run(ms=100)
+        for message in world.coordinator.wallet_requests.take_new():
+            reply = self.reply(message.body.request)
+            world.perform(
+                "coord", world.coordinator.answer_wallet_request(message, reply, world.now, world.entropy())
+            )
+        world.run(ms=100)
+
+    def __call__(self, *words, fails=0, passphrase=PASS):
+        self.pocket.capsys.readouterr()
+        more = (*passphrase, "--wait", "0s") if words[0] in {"pay", "cancel"} else ()
+        code = run([*words, *AT_NODE, "--json", *more])
+        out, self.said = self.pocket.capsys.readouterr()
+        assert code == fails, (out, self.said)
+        return json.loads(out)
+
+
+@pytest.fixture
+def partner(home, monkeypatch, capsys):
+    pocket = Pocket(home, monkeypatch, capsys)
+    pocket.earn(100_000, 100_000, 100_000)
+    with home.running():
+        yield Partner(pocket, monkeypatch)
+
+
+def test_the_partner_sees_what_the_first_device_sees(partner):
+    partner.pocket(*RENT)
+    partner.pocket.fault = Waiting("for an owner")
+    partner.pocket("pay", OTHER, "150_000sat", fails=5)
+    assert partner("balance")["reserved_sats"] > 0
+    for command in ("balance", "history", "payments"):
+        assert partner(command) == partner.pocket(command)
+        assert "reading the chain here" not in partner.said
+
+
+def test_a_payment_is_made_once_and_a_script_can_tell(partner):
+    paid = partner(*RENT, "--note", "January", "--fee", "2sat/vB")
+    assert (paid["outcome"], paid["sent_sats"], paid["payment"]["device"]) == ("paid", 5_000, "node0")
+    assert [txid[::-1].hex() for txid in partner.pocket.node.pool] == [paid["txid"]]
+    repeat = partner(*RENT)
+    assert {**repeat, "verdicts": []} == partner.pocket(*RENT)
+    assert repeat["outcome"] == "already_paid"
+    for _ in range(6):
+        partner.pocket.node.confirm()
+    late = partner(*RENT, fails=11)
+    assert (late["outcome"], late["payment"]["id"]) == ("already_paid", paid["payment"]["id"])
+    assert partner(*RENT, "--key", "february")["outcome"] == "paid"
+    assert partner("pay", OTHER, "5_000sat", "--key", "february", fails=2)["error"]["code"] == "key-reused"
+
+
+def test_several_payees_or_all_funds(partner):
+    assert partner(*RENT, OTHER, "7_000sat")["sent_sats"] == 12_000
+    assert partner("pay", "--all", OTHER)["outcome"] == "paid"
+    assert partner("balance")["available_sats"] == 0
+
+
+def test_a_waiting_payment_is_pending_and_can_be_withdrawn(partner):
+    partner.pocket.fault = Waiting("for an owner")
+    assert partner(*RENT, fails=5)["outcome"] == "pending"
+    withdrawn = partner("cancel")
+    assert (withdrawn["outcome"], withdrawn["payment"]["status"]) == ("not_paid", "withdrawn")
+    assert partner("balance")["available_sats"] == 300_000
+    partner("cancel", fails=2)
+
+
+def test_a_refused_payment_is_not_paid(partner):
+    partner.pocket.fault = Refused("refused by node1")
+    refused = partner(*RENT, fails=4)
+    assert (refused["outcome"], refused["payment"]["reason"]) == ("not_paid", "refused")
+
+
+def test_a_signed_payment_is_cancelled_unless_it_is_mined(partner):
+    partner(*RENT)
+    assert partner("cancel")["payment"]["status"] == "cancelling"
+    second = partner("pay", OTHER, "7_000sat")["payment"]["id"]
+    partner.pocket.node.confirm()
+    assert partner("cancel", second, fails=11)["outcome"] == "already_paid"
+
+
+def test_nothing_starts_without_the_passphrase(partner):
+    assert partner(*RENT, passphrase=("--passphrase-file", "bad"), fails=7)["outcome"] == "not_paid"
+    assert partner(*RENT, passphrase=(), fails=2)["error"]["code"] == "passphrase-required"
+    assert partner(*RENT, "--dry-run", passphrase=())["fee_sats"] > 0
+    assert partner("payments")["payments"] == []
+
+
+@pytest.mark.parametrize(
+    ("change", "fails", "code"),
+    [
+        ({"payees": (Payee(OTHER, 5_000),)}, 8, "draft-mismatch"),
+        ({"payees": (Payee(MINER, 50_000),)}, 8, "draft-mismatch"),
+        ({"rate_kvb": 200_000}, 4, "draft-fee-too-high"),
+    ],
+)
+def test_another_draft_than_the_one_typed_is_not_confirmed(partner, change, fails, code):
+    partner.lies(DraftTransfer, lambda wish: partner.counter(replace(wish, **change), "node0"))
+    assert partner(*RENT, "--fee", "2sat/vB", fails=fails)["error"]["code"] == code
+    assert partner("payments")["payments"] == []
+
+
+def test_an_unanswered_confirmation_is_never_called_unpaid(partner):
+    partner.lies(ConfirmDraft, lambda wish: partner.counter(wish, "node0") and WalletRelayReply("timeout"))
+    assert partner(*RENT, fails=7)["outcome"] == "pending"
+    partner.reply = partner.honest
+    partner(*RENT)
+    assert len(partner("payments")["payments"]) == 1
+
+
+def test_an_address_is_new_and_derived_here(partner):
+    mine, theirs = partner("receive", "--label", "salary"), partner.pocket("receive")
+    assert mine["address"] == partner.pocket.wallet.public.address(WalletPath(0, mine["index"]))
+    assert (theirs["index"], theirs.keys()) == (mine["index"] + 1, mine.keys())
+    partner.lies(TakeAddress, lambda wish: AddressTaken(2**30))
+    assert partner("receive", fails=2)["error"]["code"] == "index-beyond-gap"
+
+
+def test_beside_an_older_coordinator_the_node_reads_the_chain_itself(partner, monkeypatch):
+    partner.reply = None
+    monkeypatch.setattr(
+        "assent._client.relayed.connection.ServiceConnection._is_connected", lambda self: True
+    )
+    assert partner(*RENT, fails=7)["error"]["code"] == "upgrade-needed"
+    assert partner("balance")["ready_sats"] == 300_000
+    assert "upgrade" in partner.said
+    partner.world.run(ms=100)
+    partner.world.coordinator.wallet_requests.take_new()

@@ -1,0 +1,60 @@
+"""The first device's wallet service on an in-memory chain, as another device of the cluster talks to it."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+
+from worlds.paper_money import Pocket
+from worlds.phones import STRANGER
+
+from assent._client.payments.authority import Authority
+from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.driver import Driver
+from assent._client.payments.requesting import CommandSigner
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import client_wallet
+from assent.events import ignore
+from assent.phone.wallet_service import PhoneWalletService
+from cluster.errors import ClusterError
+from cluster.process.party import opened
+from cluster.requests.phone_requests import PhoneRequest, Result, read_result, write_phone_request
+from cluster.storage.datadir import DataDir
+
+
+class Counter:
+    """Call it with a request to get the service's verified answer, or its error."""
+
+    def __init__(self, pocket: Pocket) -> None:
+        self.pocket, self.world = pocket, pocket.home.world
+        self.datadir = DataDir(pocket.home.datadir.root.with_name("client"), "regtest")
+        self.restart()
+
+    def restart(self) -> None:
+        self.wallet_service = PhoneWalletService(
+            ignore, self.datadir, self.world.keys["client"], self.world.roster
+        )
+
+    def question(self, wish, who="node1") -> bytes:
+        identity = self.world.seats[who].identity if who else STRANGER
+        request = PhoneRequest(self.pocket.wallet.wallet_id, os.urandom(16), wish)
+        return write_phone_request(request, identity, self.world.roster)
+
+    def answer(self, question: bytes):
+        return read_result(self.wallet_service.answer(question), question, self.world.roster, Result)[1]
+
+    def __call__(self, wish, who="node1"):
+        return self.answer(self.question(wish, who))
+
+    def carries(self) -> None:
+        """Advance every open payment once, as the running service would."""
+        with opened(self.datadir, "client") as party:
+            client = ClientSession(ignore, party, self.world.keys["client"], wallets_of_client(party))
+            with client_wallet(client, "") as wallet:
+                driver = Driver(
+                    wallet, Authority.of(client, wallet.ledger.wallet_id), CommandSigner(client, wallet, 0)
+                )
+                for payment in wallet.ledger.state().holders():
+                    with suppress(ClusterError):
+                        driver.advance(payment.id, Broadcaster(wallet))
