@@ -18,6 +18,7 @@ from assent._client.swap_proofs import with_swap_proofs
 from assent._client.sync_progress import SyncProgress
 from assent.events import Progress
 from chain.source import ChainFault, Reporter, Source, Step, Tip
+from cluster.devices.activity import ListedRequest
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError
 from cluster.process.config import read_config
@@ -71,7 +72,7 @@ class SyncedWallet:
     """A wallet with its local database of coins and payments, kept in sync with the chain.
 
     `book` is the database, and `source` is the connection to the chain backend. If the backend is unreachable,
-    `source` is None and `trouble` holds the error message.
+    `source` is None and `trouble` holds the error message. `others` has the other clients' payments, once fetched.
     """
 
     progress: Progress
@@ -88,6 +89,7 @@ class SyncedWallet:
     source: Source | None = None
     trouble: str = ""
     tip: Tip | None = None
+    others: tuple[ListedRequest, ...] = ()
 
     def sync(self) -> None:
         """Read new blocks, connecting first if needed, and update the payments.

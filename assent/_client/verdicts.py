@@ -36,6 +36,7 @@ from cluster.messages.states import StatusState
 from cluster.peers.heads import UNPROVEN
 from cluster.process.device_connection import now
 from cluster.requests.offers import NONCES_USED
+from cluster.requests.votes import Votes
 from cluster.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER
 from policy.profile.wording import place
@@ -85,13 +86,17 @@ class _HasNodes(Protocol):
         """The latest verdict and reachability of each node, by its identity key."""
 
 
-class NodeVerdict(Struct, frozen=True):
-    """A node's reachability and its verdict on a request. `decision` is None if it gave no verdict."""
+class NodeVerdict(Struct, frozen=True, omit_defaults=True):
+    """A node's reachability and its verdict on a request. `decision` is None if it gave no verdict.
+
+    With `approver`, it is a person's reply instead: `node` is their name, and `decision` is approve or refuse.
+    """
 
     node: str
     reach: str
     decision: str | None
     codes: tuple[str, ...]
+    approver: bool = False
 
 
 class Verdicts:
@@ -103,6 +108,7 @@ class Verdicts:
     def __init__(self, roster: Roster) -> None:
         self._roster = roster
         self._nodes: dict[bytes, NodeView] = {}
+        self._votes = Votes()
         self._statuses: dict[bytes, str] = {}
         self._held_up: set[str] = set()
         self._reported: set[Event] = set()
@@ -119,6 +125,7 @@ class Verdicts:
         `defer_waits` suppresses "waiting for approval" and similar events while the other nodes might still
         sign on their own.
         """
+        self._votes = view.votes
         deferred = _HOLDING if defer_waits and _may_sign_at_once(view) else ()
         request_id, changed = view.subject.request_id, self._update(view, deferred)
         events = [self._node_event(name, node, request_id) for name, node in changed]
@@ -214,6 +221,13 @@ class Verdicts:
                 () if node.verdict is None else tuple(node.verdict.codes),
             )
             for key, node in self._nodes.items()
+        )
+
+    def replies(self) -> tuple[NodeVerdict, ...]:
+        """Return the latest signed reply of each approver who has given one."""
+        return tuple(
+            NodeVerdict(name, "", "approve" if yes else "refuse", (), approver=True)
+            for name, yes in self._votes.replies().items()
         )
 
     def facts(self) -> list[dict[str, object]]:

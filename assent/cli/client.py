@@ -14,7 +14,7 @@ from cluster.process.lending import lent_keys
 from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
 
-__all__ = ["as_client", "client_datadir"]
+__all__ = ["as_client", "client_datadir", "terminal_keys"]
 
 _OLDER_NODE = (
     "this terminal is unlocked, but the running node is older than this command, so the passphrase is needed; "
@@ -30,6 +30,11 @@ def client_datadir(call: Call) -> DataDir:
     datadir = call.locate("client")
     reject_node(datadir)
     return datadir
+
+
+def terminal_keys(call: Call, party: Party) -> ConnectionKeys | None:
+    """Return the client's keys as the running node lends them to an unlocked terminal, or None if it does not."""
+    return lent_keys(party.datadir, party.part.identity, lambda: call.output.talk(_OLDER_NODE))
 
 
 @contextmanager
@@ -51,11 +56,7 @@ def as_client(
         keys: ConnectionKeys | None = None
         if call.passphrase.asks:
             party.leave()
-            keys = (
-                lent_keys(party.datadir, party.part.identity, lambda: call.output.talk(_OLDER_NODE))
-                if pays
-                else None
-            )
+            keys = terminal_keys(call, party) if pays else None
         keys = keys or party.keys(call.unlock(party.datadir))
         party.enter()
         yield ClientSession(call.output.report, party, keys, wallets_of_client(party))

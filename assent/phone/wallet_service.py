@@ -8,7 +8,9 @@ from dataclasses import dataclass, field
 
 from assent._client.addresses import hand_out_address
 from assent._client.payments.authority import Authority
+from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
 from assent.phone import reports
@@ -117,6 +119,7 @@ class PhoneWalletService:
         device: str,
         wish: DraftPayment | Pay | payloads.DraftTransfer | payloads.DraftCancel | payloads.ConfirmDraft,
     ) -> Result:
+        self._look_at_other_clients(wallet)
         match wish:
             case payloads.DraftTransfer():
                 return self._instructions.draft_payment(wallet, device, wish)
@@ -127,6 +130,13 @@ class PhoneWalletService:
         authority = Authority(self.keys.identity(), self.roster.cluster_id, wallet.ledger.wallet_id)
         accepted = self._instructions.confirm(wallet, device, wish.token, authority)
         return PaymentAccepted() if isinstance(wish, Pay) else accepted
+
+    def _look_at_other_clients(self, wallet: SyncedWallet) -> None:
+        party = wallet.ledger.party
+        if party is not None and len(self.roster.clients) > 1:
+            with wallet.ledger.locked():
+                client = ClientSession(self.progress, party, self.keys, wallets_of_client(party))
+            look_at_other_clients(client, wallet)
 
     def _take_address(self, wallet: SyncedWallet, device: str, wish: payloads.TakeAddress) -> Result:
         """Hand out an address once for each token, so that replays cannot use up the gap limit."""

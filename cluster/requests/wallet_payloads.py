@@ -123,15 +123,16 @@ class TakeAddress(Payload, frozen=True, tag="take-address"):
 
 
 class VerdictShown(Payload, frozen=True):
-    """A node's reachability and its verdict on a request. `decision` is None if it gave no verdict."""
+    """A node's reachability and its verdict on a request, or an `approver`'s reply. `decision` is None without one."""
 
     node: ShortText
     reach: ShortText
     decision: Literal["approve", "ask", "wait", "refuse"] | None
     codes: Annotated[tuple[Code, ...], Meta(max_length=MAX_CODES)]
+    approver: bool = False
 
 
-VerdictsShown = Annotated[tuple[VerdictShown, ...], Meta(max_length=MAX_NODES)]
+VerdictsShown = Annotated[tuple[VerdictShown, ...], Meta(max_length=2 * MAX_NODES)]
 
 
 class OutputShown(Payload, frozen=True):

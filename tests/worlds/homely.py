@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import zmq
+from msgspec.structs import replace
 from worlds.policed import PolicedWorld
 
 from assent.cli.commands import run
@@ -60,10 +61,7 @@ class Homely(PolicedWorld):
         node, client = self.entries["node0"], self.entries["client"]
         assert isinstance(node, NodeEntry)
         assert isinstance(client, ClientEntry)
-        nodes = (node, *made.nodes[1:])
-        return Roster(
-            made.version, made.network, made.cluster_id, made.epoch, nodes, made.coordinators, (client,), made.people
-        )  # fmt: skip
+        return replace(made, nodes=(node, *made.nodes[1:]), clients=(client, *made.clients[1:]))
 
 
 @dataclass

@@ -8,6 +8,7 @@ from enum import Enum
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
+from assent._client.payments.other_clients import taken_coins
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
 from cluster.walletdb.database import Utxo
@@ -33,11 +34,15 @@ class Use(Enum):
 
 @dataclass(frozen=True, slots=True)
 class CoinSet:
-    """A wallet's UTXOs, each under exactly one `Use`, with the state that decided it."""
+    """A wallet's UTXOs, each under exactly one `Use`, with the state that decided it.
+
+    `taken` maps the reserved coins that other clients are spending to those clients' names.
+    """
 
     wallet: SyncedWallet
     state: PaymentState
     by_use: dict[Use, list[Utxo]]
+    taken: dict[OutPoint, str]
 
     @property
     def available(self) -> dict[OutPoint, Utxo]:
@@ -50,19 +55,30 @@ class CoinSet:
 
     def holders(self) -> list[Payment]:
         """Return the payments that reserve coins, oldest first."""
-        reserving = (self.state.reserved[held.coin.outpoint] for held in self.by_use[Use.RESERVED])
+        reserving = (self.state.reserved.get(held.coin.outpoint, ()) for held in self.by_use[Use.RESERVED])
         return sorted({payment for payments in reserving for payment in payments}, key=lambda p: p.number)
 
     def explain_unavailable(self) -> str:
         """Return the sums that cannot be spent now, with what to do about each, or "" if there are none."""
         parts = []
+        taken = [held.coin for held in self.by_use[Use.RESERVED] if held.coin.outpoint in self.taken]
+        taken_sats = sum(coin.amount_sats for coin in taken)
         if holders := self.holders():
             network = self.wallet.book.wallet.network
             named = ", ".join(summarise(payment, network) for payment in holders[:_MAX_NAMED])
             more = f" and {len(holders) - _MAX_NAMED:,} more" if len(holders) > _MAX_NAMED else ""
             command = f"assent cancel {holders[0].short_id if len(holders) == 1 else 'ID'}"
             parts.append(
-                f"{sats(self.total_sats(Use.RESERVED))} is reserved by {named}{more}, until `{command}`"
+                f"{sats(self.total_sats(Use.RESERVED) - taken_sats)} is reserved by {named}{more}, until `{command}`"
+            )
+        if taken:
+            clients = ", ".join(sorted(set(self.taken.values())))
+            points = ",".join(str(coin.outpoint) for coin in taken[:_MAX_NAMED]) + ",..." * (
+                len(taken) > _MAX_NAMED
+            )
+            parts.append(
+                f"{sats(taken_sats)} is being spent by client {clients}; "
+                f"`--coins {points}` takes it anyway, and then only one of the payments can be mined"
             )
         if frozen_sats := self.total_sats(Use.FROZEN):
             parts.append(f"{sats(frozen_sats)} is frozen, until `assent label COIN --thaw`")
@@ -81,11 +97,17 @@ class CoinSet:
         return ""
 
 
-def classify(wallet: SyncedWallet, state: PaymentState, released: Collection[Payment] = ()) -> CoinSet:
+def classify(
+    wallet: SyncedWallet,
+    state: PaymentState,
+    released: Collection[Payment] = (),
+    chosen: Collection[OutPoint] = (),
+) -> CoinSet:
     """Sort the wallet's UTXOs by whether they can be spent now.
 
     The payments `released` are about to be replaced or withdrawn. Their inputs count as unspent, and their change, with
-    all that descends from it, does not count at all.
+    all that descends from it, does not count at all. No other client can reserve those inputs, or the coins that
+    the user has `chosen`.
     """
     gone = state.graph.with_descendants(
         attempt.txid
@@ -95,6 +117,11 @@ def classify(wallet: SyncedWallet, state: PaymentState, released: Collection[Pay
     )
     utxos = {held.coin.outpoint: held for held in (*_inputs(wallet, state, released), *wallet.book.coins())}
     frozen, by_use = wallet.labels.frozen(), {use: list[Utxo]() for use in Use}
+    kept = {
+        *chosen,
+        *(point for payment in released for attempt in payment.attempts for point in attempt.inputs),
+    }
+    elsewhere, taken = taken_coins(wallet), dict[OutPoint, str]()
     for outpoint, held in utxos.items():
         if outpoint.txid in gone:
             continue
@@ -102,9 +129,12 @@ def classify(wallet: SyncedWallet, state: PaymentState, released: Collection[Pay
             by_use[Use.RESERVED].append(held)
         elif frozen and str(outpoint) in frozen:
             by_use[Use.FROZEN].append(held)
+        elif elsewhere and outpoint in elsewhere and outpoint not in kept:
+            by_use[Use.RESERVED].append(held)
+            taken[outpoint] = elsewhere[outpoint]
         else:
             by_use[Use.AVAILABLE if _is_ready(state, held) else Use.UNCONFIRMED].append(held)
-    return CoinSet(wallet, state, by_use)
+    return CoinSet(wallet, state, by_use, taken)
 
 
 def _inputs(wallet: SyncedWallet, state: PaymentState, payments: Iterable[Payment]) -> Iterable[Utxo]:

@@ -19,6 +19,7 @@ from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.drafting import read_payment
 from assent._client.payments.driver import Driver
 from assent._client.payments.events import ApproversExpected, CoinsAwaited, WithdrawalPlanned
+from assent._client.payments.other_clients import SIGNED_ELSEWHERE, OtherClientFollowed, look_at_other_clients
 from assent._client.payments.plan import Plan, Planner, StalePlan, commit
 from assent._client.payments.repeats import Repeat
 from assent._client.payments.requesting import CommandSigner, collect_signatures
@@ -36,7 +37,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, Refused, UsageError
 from cluster.process.control_socket import process_at
-from cluster.records.payments import Role
+from cluster.records.payments import PaymentKind, Role
 
 __all__ = ["PaymentCommand"]
 
@@ -122,7 +123,9 @@ class PaymentCommand:
             if party is not None and not is_dry_run and repeat.match is None and repeat.replaces is None:
                 require_coordinator(party)
         self.sync()
-        if not is_dry_run:
+        if is_dry_run:
+            self._look_at_others()
+        else:
             self._find_repeat(planner)
             skip = [self.payment_id or b""]
             if self.confirm is None:
@@ -148,6 +151,8 @@ class PaymentCommand:
             except StalePlan:
                 continue
             except ChainError as error:
+                if error.code == SIGNED_ELSEWHERE:
+                    return self._follow_other_client(planner, error)
                 is_queued = error.code in _NO_COINS and (before or self._coins_in_motion())
                 if not is_queued or time.monotonic() > self._deadline + _OVERRUN_S:
                     raise
@@ -169,11 +174,44 @@ class PaymentCommand:
                 self.wallet.disconnect()
                 self.wallet.sync()
                 plan = replace(plan, revision=-1)  # check it against the blocks that have come meanwhile
+        # Asking the coordinator needs the client's key, so it comes after the confirmation.
+        if plan.attempt is not None and self._look_at_others():
+            plan = replace(plan, revision=-1)
         plan = commit(self.wallet, plan, planner, self._authority(), was_shown=self.confirm is not None)
         self.payment_id, self._was_broadcast = plan.payment.id, plan.was_broadcast
         if self.confirm is None:
             self.show(plan)
         return plan
+
+    def _look_at_others(self) -> bool:
+        party = self.wallet.ledger.party
+        is_shared = party is not None and len(party.need_roster().clients) > 1
+        return is_shared and look_at_other_clients(self.unlock(), self.wallet)
+
+    def _follow_other_client(self, planner: Planner, pending: ChainError) -> Plan:
+        """Wait until another client's equal payment is mined, and return a plan that only follows it."""
+        # A mined sweep or invoice is imported as a plain payment, and would then not be recognised.
+        is_plain = isinstance(planner, PaymentPlanner) and planner.order.kind is PaymentKind.PAY
+        if not is_plain or time.monotonic() >= self._deadline:
+            raise pending
+        self.wallet.progress(OtherClientFollowed())
+        while time.monotonic() < self._deadline:
+            time.sleep(max(0.0, min(_LOOK_EVERY_S, self._deadline - time.monotonic())))
+            self.wallet.sync()
+            try:
+                plan = planner(None)
+            except ChainError as error:
+                if error.code == SIGNED_ELSEWHERE:
+                    continue
+                raise
+            if not plan.was_broadcast:
+                raise ChainError(
+                    "the other client's payment was cancelled or displaced; to pay from here, run the command again",
+                    code="payment-conflict",
+                )
+            self.payment_id, self._was_broadcast = plan.payment.id, plan.was_broadcast
+            return plan
+        raise pending
 
     def _coins_in_motion(self) -> bool:
         """Return True if another process is driving a payment whose change should soon be spendable."""

@@ -50,7 +50,7 @@ def selector_for(
     Raise UsageError if one of the coins that the user chose cannot be spent now.
     """
     building = terms_of(wallet, terms.rate_kvb, wallet.next_change(state), terms.leaf, offline=terms.offline)
-    coins = classify(wallet, state, released)
+    coins = classify(wallet, state, released, terms.coins)
     candidates = unlocked_coins(coins, building.leaf)
     if missing := terms.coins - candidates.keys():
         advice = coins.explain_unavailable() or "see `assent coins`"

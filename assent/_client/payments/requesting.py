@@ -119,12 +119,14 @@ def _without_unproven_refusal(error: ClusterError) -> ClusterError:
 
 
 def store_verdicts(ledger: Ledger, payment: Payment, attempt: Attempt, verdicts: Verdicts) -> None:
-    """Store the nodes' verdicts for `assent payments`. A policy's delay extends the deadline, except an invoice's."""
+    """Store verdicts and replies for `assent payments`. A policy's delay extends any deadline but an invoice's."""
     summary = verdicts.summary()
     is_delayed = any(verdict.decision == "wait" and UNPROVEN not in verdict.codes for verdict in summary)
     if summary:
         is_invoice = payment.record.kind is PaymentKind.INVOICE
-        ledger.index.store_verdicts(attempt.txid, summary, is_delayed=is_delayed and not is_invoice)
+        ledger.index.store_verdicts(
+            attempt.txid, (*summary, *verdicts.replies()), is_delayed=is_delayed and not is_invoice
+        )
 
 
 def request_life_s(ledger: Ledger, attempt: Attempt) -> int:

@@ -69,7 +69,7 @@ class PaymentInfo(Struct, frozen=True):
         final: the result can no longer change. A stopped payment that is not final can still be mined.
         txid: the transaction that paid, or else the one most likely to.
         label: set by `assent label` at any time. Unlike `note`, it is not sent to the approvers.
-        approvals: the nodes' latest verdicts on the newest attempt.
+        approvals: the nodes' latest verdicts on the newest attempt, then the approvers' replies.
         request_id: the open signing request, if any. `number` is what its approvers may have to type.
         replaces: the id of the stopped payment that this one retries, if any.
     """
@@ -197,7 +197,7 @@ def payment_result(
             sats for vout, (_, sats) in enumerate(attempt.record.outputs) if is_known and vout not in own
         ),
         fee_sats=attempt.record.fee_sats,
-        verdicts=() if was_signed else attempt.verdicts,
+        verdicts=() if was_signed else tuple(said for said in attempt.verdicts if not said.approver),
         payment=info,
         outcome=outcome_of(info.status, was_broadcast=was_broadcast),
     )

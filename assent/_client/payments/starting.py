@@ -29,6 +29,7 @@ from assent._client.payments.events import (
     TermsIgnored,
 )
 from assent._client.payments.order import Order
+from assent._client.payments.other_clients import check_not_repeated
 from assent._client.payments.plan import Plan, ancestor_notices, superseding
 from assent._client.payments.repeats import Repeat, find_repeat, was_broadcast
 from assent._client.payments.selection import Selector
@@ -67,6 +68,7 @@ class PaymentPlanner:
         """Return the plan. Raise AlreadyPaid if the order repeats a paid payment, and ChainError for lack of coins."""
         revision, repeat = self.wallet.ledger.revision, self.repeat()
         if repeat.match is None:
+            check_not_repeated(self.wallet, self.order)
             return self._start(repeat, revision, earlier)
         if repeat.is_too_late:
             raise already_paid(repeat.state, repeat.match, self._advice())
@@ -82,7 +84,7 @@ class PaymentPlanner:
     def _has_coins_to_move(self, state: PaymentState) -> bool:
         if self.build is not None:
             return True
-        available = classify(self.wallet, state).available
+        available = classify(self.wallet, state, chosen=self.order.coins).available
         worth = {outpoint for outpoint, held in available.items() if held.coin.amount_sats > 2 * DUST_SATS}
         least = 2 if self.order.kind is PaymentKind.CONSOLIDATE else 1
         return len(worth & (self.order.coins or worth)) >= least

@@ -13,11 +13,10 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
 from assent.cli.call import Call
-from assent.cli.client import client_datadir
+from assent.cli.client import client_datadir, terminal_keys
 from assent.cli.prompts import confirmed_by_user
 from cluster.errors import Refused, UsageError
 from cluster.keys.seed import ConnectionKeys
-from cluster.process.lending import lent_keys
 from cluster.process.party import Party, opened
 
 __all__ = ["is_started_by_hand", "paying", "unpaid_on_usage_error"]
@@ -66,7 +65,7 @@ class _Owner:
         self._call, self._party = call, party
         self._keys: ConnectionKeys | None = None
         if call.passphrase.asks:
-            self._keys = lent_keys(party.datadir, party.part.identity)
+            self._keys = terminal_keys(call, party)
         is_typed = call.passphrase.asks and sys.stdin.isatty()
         asks_if_unlocked = may_ask and not call.output.as_json and is_started_by_hand()
         self.is_present = is_typed and (self._keys is None or asks_if_unlocked)

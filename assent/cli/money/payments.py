@@ -115,7 +115,10 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
     origin = one_line(payment.device) or _ORIGINS.get(payment.origin, payment.origin)
     yield "started", f"{date_of(payment.created_ms)}, from {origin}"
     yield from (("attempt", _attempt(output, attempt)) for attempt in payment.attempts)
-    yield from (("node", f"{verdict.node}: {_verdict(verdict)}") for verdict in payment.approvals)
+    yield from (
+        ("approver" if verdict.approver else "node", f"{verdict.node}: {_verdict(verdict)}")
+        for verdict in payment.approvals
+    )
     if payment.request_id is not None:
         number = f", verification number {payment.number}" if payment.number else ""
         yield "request", f"{payment.request_id[:16]}{number}"

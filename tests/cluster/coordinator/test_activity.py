@@ -8,6 +8,7 @@ from worlds.older_release import run_older
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
+from assent._client.verdicts import Verdicts
 from cluster.coordinator import activity
 from cluster.devices.activity import ActivitySearch, read_activity
 from cluster.devices.client_views import SigningView
@@ -197,3 +198,17 @@ def test_older_members_are_sent_no_votes() -> None:
         world.says(name, view.subject.request_id, True)
     world.run(ms=3_000)
     assert (len(world.decisions_at("node0", view)), world.decisions_at("node2", view)) == (3, {})
+
+
+def test_a_clients_verdicts_include_the_approvers_replies() -> None:
+    world = Office()
+    view, verdicts = world.ask(), Verdicts(world.roster)
+    world.says("ann", view.subject.request_id, True)
+    world.says("ben", view.subject.request_id, False)
+    world.run(ms=500)
+    verdicts.events(view)
+    assert [(said.node, said.decision, said.approver) for said in verdicts.replies()] == [
+        ("ann", "approve", True),
+        ("ben", "refuse", True),
+    ]
+    assert [set(said) for said in verdicts.facts()] == [{"node", "reach", "decision", "codes"}] * 3
