@@ -145,7 +145,7 @@ SECTIONS = {
                 "none",
                 "Web Push services to allow besides those of Chrome, Edge, Firefox and Safari.",
             ),
-            "payers": ("every node", "The names of the nodes whose phones may start payments."),
+            "payers": ("every node", "The names of the nodes, phones or not, that may start payments."),
         },
         "coordinator",
         "door:\n  address: home.example:443\n  page: https://wallet.example/\n  payers: [phone]",

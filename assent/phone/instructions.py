@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
+from msgspec import structs
+
 from assent._client.fees import Fee
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment
@@ -37,10 +39,10 @@ MAX_OPEN = 20
 
 @dataclass(frozen=True, slots=True)
 class _Draft:
-    """A plan that a device has been shown. `planner` is None once the plan is stored."""
+    """A plan that a device has been shown, and the request for it. `wish` is None once the plan is stored."""
 
     plan: Plan
-    planner: PaymentPlanner | ReplacementPlanner | None
+    wish: DraftTransfer | DraftCancel | None
 
 
 @dataclass(slots=True)
@@ -60,19 +62,17 @@ class DeviceInstructions:
             plan = planner()
             _check_permitted(wallet, device, plan)
         is_over = plan.was_broadcast or (match is not None and match.stop is not None)
-        return self._offer(wallet, device, _Draft(plan, planner), has_transaction=not is_over)
+        return self._offer(wallet, device, _Draft(plan, wish), has_transaction=not is_over)
 
     def draft_cancel(self, wallet: SyncedWallet, device: str, wish: DraftCancel) -> Drafted:
         """Plan the withdrawal or cancellation of a payment that `device` started. Nothing is stored."""
         payment_id = (
             find_named(wallet.ledger, wish.name) if wish.name else _newest_unconfirmed(wallet, device)
         )
-        fee = Fee(wish.rate_kvb or None, wish.within)
-        planner = ReplacementPlanner(wallet, payment_id, Role.CANCEL, fee, wish.on_chain)
         with _naming(wallet, device, payment_id):
-            plan = planner()
+            plan = _cancel_planner(wallet, payment_id, wish)()
             _check_permitted(wallet, device, plan)
-        return self._offer(wallet, device, _Draft(plan, planner), has_transaction=True)
+        return self._offer(wallet, device, _Draft(plan, wish), has_transaction=True)
 
     def draft_for_older_app(self, wallet: SyncedWallet, device: str, old: DraftPayment) -> PaymentDraft:
         """Plan a payment for an app up to release 3. It has no `--again`, and warns of a confirmed repeat instead."""
@@ -96,10 +96,10 @@ class DeviceInstructions:
             return Accepted(shown_payment(wallet, device, token))
         draft = self._drafts.find(wallet, device, token)
         plan = draft.plan
-        if draft.planner is not None:
+        if draft.wish is not None:
             self._drafts.discard(wallet, device, token)  # a refusal is final, or a replay could succeed later
             with _naming(wallet, device, plan.payment.id):
-                plan = _store(wallet, device, plan, replace(draft.planner, wallet=wallet), authority)
+                plan = _store(wallet, device, plan, draft.wish, authority)
             self._drafts.issue(wallet, device, _Draft(plan, None), token)
         return Accepted(shown_payment(wallet, device, plan.payment.id), plan.was_broadcast)
 
@@ -121,9 +121,18 @@ def _store(
     wallet: SyncedWallet,
     device: str,
     shown: Plan,
-    planner: PaymentPlanner | ReplacementPlanner,
+    wish: DraftTransfer | DraftCancel,
     authority: Authority,
 ) -> Plan:
+    """Plan the instruction again at the fee rate that was shown, and store it if the result is the same."""
+    if shown.attempt is not None:
+        wish = structs.replace(wish, rate_kvb=shown.attempt.rate_kvb)
+    planner = (
+        _cancel_planner(wallet, shown.payment.id, wish)
+        if isinstance(wish, DraftCancel)
+        else _planner_for(wallet, device, wish)
+    )
+
     def checked(earlier: Plan | None) -> Plan:
         plan = planner(earlier)
         _check_permitted(wallet, device, plan)
@@ -131,6 +140,12 @@ def _store(
 
     # No revision matches -1, so the plan is checked against the blocks and labels that have changed meanwhile.
     return commit(wallet, replace(shown, revision=-1), checked, authority, was_shown=True)
+
+
+def _cancel_planner(wallet: SyncedWallet, payment_id: bytes, wish: DraftCancel) -> ReplacementPlanner:
+    return ReplacementPlanner(
+        wallet, payment_id, Role.CANCEL, Fee(wish.rate_kvb or None, wish.within), wish.on_chain
+    )
 
 
 def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> PaymentPlanner:

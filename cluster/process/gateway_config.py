@@ -58,7 +58,7 @@ class GatewayConfig:
         page: the URL of the phone's web page, unless the gateway serves that page (`serves_page`).
         origins: further web origins that may connect.
         push_services: push services to allow in addition to those of the common browsers.
-        payers: the names of the phone nodes that may start payments, or None for all.
+        payers: the names of the nodes that may start payments, or None for all.
     """
 
     listen: str = DEFAULT_GATEWAY

@@ -12,6 +12,7 @@ from worlds.spends import RESCUE
 
 from assent.cli.commands import run
 from assent.node import Node
+from cluster.admin.sessions import Sessions
 from cluster.errors import Refused, Waiting
 from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.requests.phone_requests import read_phone_request, write_result
@@ -86,6 +87,7 @@ class Partner:
 def partner(home, monkeypatch, capsys):
     pocket = Pocket(home, monkeypatch, capsys)
     pocket.earn(100_000, 100_000, 100_000)
+    monkeypatch.setattr("worlds.homely.Sessions", lambda owner, *client: Sessions(owner))
     with home.running():
         yield Partner(pocket, monkeypatch)
 
@@ -149,6 +151,15 @@ def test_nothing_starts_without_the_passphrase(partner):
     assert partner(*RENT, passphrase=(), fails=2)["error"]["code"] == "passphrase-required"
     assert partner(*RENT, "--dry-run", passphrase=())["fee_sats"] > 0
     assert partner("payments")["payments"] == []
+
+
+def test_an_unlocked_terminal_needs_no_passphrase_until_it_is_locked(partner, monkeypatch):
+    node = Node(partner.pocket.home.datadir)
+    monkeypatch.setattr("assent._client.relayed.connection.stored_token", lambda datadir: b"token")
+    node.unlock(b"token", 600_000, partner.world.keys["node0"].identity().sign)
+    assert partner(*RENT, passphrase=())["outcome"] == "paid"
+    node.lock()
+    assert partner("cancel", passphrase=(), fails=2)["error"]["code"] == "passphrase-required"
 
 
 @pytest.mark.parametrize(

@@ -319,3 +319,9 @@ def test_no_address_is_handed_out_twice_and_a_replay_takes_none(counter):
     counter.wallet_service.answer(take)
     assert counter.pocket("receive")["index"] == first + 1
     assert counter(TakeAddress(counter(GetToken()).token)).index == first + 2
+
+
+def test_a_new_fee_estimate_does_not_void_a_draft(counter):
+    drafted = counter(TRANSFER)
+    counter.pocket.node.paid = 9.0
+    assert counter(ConfirmDraft(drafted.token)).payment.attempts[0].rate_kvb == 1_000

@@ -158,12 +158,13 @@ class Life:
         assert f"32000sat0.00032BTCto{FRIEND}" in "".join(self.phone.text.split())
         self.look("pay-review")
         self.phone.press("Pay with face")
-        self.phone.sees("It is signed")
         txid = self.chain.see(r"block \d+: (\w+)\n")[1]
+        self.phone.sees("It is paid")
+        self.look("paid")
         self.phone.press("Done")
         self.phone.press("History")
         self.phone.reads(f"confirmed, {txid[:4]} {txid[4:8]}")
-        ready = json.loads(self.held.devices.run("home", "balance", "--json").stdout)["ready_sats"]
+        ready = json.loads(self.held.devices.run("home", "balance", "--json").stdout)["available_sats"]
         assert f"{ready}sat" in "".join(self.phone.text.split())
         self.look("money")
         self.phone.run("document.querySelector('#back').click()")
