@@ -8,15 +8,15 @@ from collections.abc import Sequence
 
 __all__ = ["main", "run"]
 
-_PHONE_COMMANDS = ("serve-phones", "carry-payment")
+_SERVICE_COMMANDS = ("serve-wallets", "serve-phones", "carry-payment")
 
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command that the arguments name, and return its exit code."""
-    if arguments and arguments[0] in _PHONE_COMMANDS:
-        from assent.phone.commands import run as run_phone_command
+    if arguments and arguments[0] in _SERVICE_COMMANDS:
+        from assent.service.commands import run as run_service_command
 
-        return run_phone_command(arguments)
+        return run_service_command(arguments)
     from assent.cli.commands import run as run_command
 
     return run_command(arguments)

@@ -10,9 +10,10 @@ from assent._client.session import ClientSession
 from cluster.errors import AuthenticationError, PeerError
 from cluster.messages.closing import WITHDRAWN
 from cluster.process.device_connection import now
+from cluster.process.party import Party
 from cluster.records.journal import ClosedRecord
 
-__all__ = ["close_requests"]
+__all__ = ["close_requests", "record_closed"]
 
 _WAIT_S = 2.0
 
@@ -24,11 +25,16 @@ def close_requests(client: ClientSession, wallet_id: bytes, request_ids: Sequenc
     """
     if not request_ids:
         return True
-    records = [ClosedRecord(now().wall_ms, request_id, WITHDRAWN) for request_id in request_ids]
-    client.party.append_records(*records, wallet_id=wallet_id)
+    record_closed(client.party, wallet_id, request_ids)
     with suppress(AuthenticationError, PeerError), client.line() as connection:
         closing, step = connection.client.send_closes(wallet_id, request_ids, now(), os.urandom(32))
         connection.send(step)
         connection.wait(lambda: not closing.awaited, _WAIT_S)
         return closing.is_acknowledged
     return False
+
+
+def record_closed(party: Party, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:
+    """Record that these requests are withdrawn, so that no process resumes them."""
+    records = [ClosedRecord(now().wall_ms, request_id, WITHDRAWN) for request_id in request_ids]
+    party.append_records(*records, wallet_id=wallet_id)

@@ -10,16 +10,16 @@ from dataclasses import dataclass
 from assent._client.session import ClientSession
 from assent._client.signing_events import RequestResumed, RequestSent, RequestSigned, SignatureReused
 from assent._client.verdicts import RESUME, Verdicts, outcome_error, report_news
+from assent.events import Progress
 from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.errors import Waiting
 from cluster.messages.kinds import Decision, SignerPart
-from cluster.messages.states import StatusState
 from cluster.process.device_connection import ClientConnection, now
 from cluster.requests.subject import Signed, Subject
 from taproot import SignedTransaction
 
-__all__ = ["SigningResult", "ask", "obtain_signature"]
+__all__ = ["SigningResult", "ask", "obtain_signature", "record_if_ended", "submit"]
 
 _QUIET_S = 5.0
 """Seconds to delay reporting that a node waits for its owner, while the other nodes may still sign without it."""
@@ -105,16 +105,13 @@ def ask(
     """
     verdicts, quiet_until = Verdicts(client.party.need_roster()), time.monotonic() + _QUIET_S
     with client.line() as connection:
-        view = _submit(client, connection, subject, earlier, life_s)
+        view = submit(client.progress, connection, subject, earlier, life_s)
 
         def is_done() -> bool:
             events = verdicts.events(view, defer_waits=time.monotonic() < quiet_until)
             for event in events if offline else [*events, *verdicts.missing_nodes(view)]:
                 client.progress(event)
-            if view.state == StatusState.REJECTED and view.codes == ("request-unknown",):
-                view.state = (
-                    StatusState.UNSENT
-                )  # the coordinator lost the request, so resend the same message
+            view.resend_if_lost()
             # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
             is_current = connection.client.cluster.greeted
             is_enough = is_current and (until(view, verdicts) or (offline and _needs_a_round_trip(view)))
@@ -124,8 +121,7 @@ def ask(
             connection.wait(is_done, timeout_s)
         finally:
             parsers_agree = view.read_again()  # already checked, unless nobody answered
-            if view.final is None and not view.parts and view.state in ENDED:
-                connection.send(connection.client.give_up(view.subject.request_id, now(), os.urandom(32)))
+            record_if_ended(connection, view)
             if not parsers_agree and view.fault is not None:
                 raise view.fault
         heard, silence = connection.client.cluster.heard, connection.silence
@@ -136,6 +132,14 @@ def ask(
     if offline and view.open and _needs_a_round_trip(view):
         raise _round_trip_error(view, verdicts)
     raise outcome_error(view, verdicts, silence, heard=heard, resume=resume)
+
+
+def record_if_ended(connection: ClientConnection, view: SigningView) -> bool:
+    """If a request has ended without a signature, record that it must not be resumed, and return True."""
+    has_ended = view.final is None and not view.parts and view.state in ENDED
+    if has_ended:
+        connection.send(connection.client.give_up(view.subject.request_id, now(), os.urandom(32)))
+    return has_ended
 
 
 def _approvers(client: ClientSession, view: SigningView, verdicts: Verdicts) -> tuple[str, ...]:
@@ -167,8 +171,8 @@ def _needs_a_round_trip(view: SigningView) -> bool:
     return bool(view.nodes) and None not in reachable and approving < view.subject.route.approvals
 
 
-def _submit(
-    client: ClientSession,
+def submit(
+    progress: Progress,
     connection: ClientConnection,
     subject: Subject,
     earlier: ClientRequest | None,
@@ -182,9 +186,9 @@ def _submit(
     if earlier is not None:
         request_id = earlier.subject.request_id
         connection.client.signing[request_id] = SigningView(earlier)
-        client.progress(RequestResumed(request_id))
+        progress(RequestResumed(request_id))
     else:
         request_id, step = connection.client.ask_for(subject, now(), os.urandom(32), life_ms=life_s * 1000)
         connection.send(step)
-        client.progress(RequestSent(request_id))
+        progress(RequestSent(request_id))
     return connection.client.signing[request_id]

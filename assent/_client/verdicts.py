@@ -230,6 +230,10 @@ class Verdicts:
             for name, yes in self._votes.replies().items()
         )
 
+    def answers(self) -> tuple[NodeVerdict, ...]:
+        """Return the nodes' verdicts and then the approvers' replies, or nothing until the nodes' states are known."""
+        return (*self.summary(), *self.replies()) if self._nodes else ()
+
     def facts(self) -> list[dict[str, object]]:
         """Return each node's verdict and reachability as a dictionary for JSON output."""
         return [to_builtins(verdict) for verdict in self.summary()]

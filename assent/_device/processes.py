@@ -1,7 +1,8 @@
-"""Start and stop the processes of one device: its node and, if it has them, its coordinator and phone service."""
+"""Start and stop the processes of one device: its node and, if it has them, its coordinator and wallet service."""
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import subprocess
@@ -9,22 +10,38 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import ClassVar
 
 from msgspec import Struct
 
 from assent._device.program import started
-from cluster.errors import ConfigError, StateError, UsageError, WrongPassphrase
+from assent.events import Event, Level, Progress
+from cluster.errors import ClusterError, ConfigError, StateError, UsageError, WrongPassphrase
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 
-__all__ = ["DeviceExit", "in_background", "is_ready", "run_device", "stop_device"]
+__all__ = [
+    "DeviceExit",
+    "in_background",
+    "is_ready",
+    "is_service_running",
+    "log_file",
+    "run_device",
+    "stop_device",
+]
 
 STOP_S = 20.0
 """Seconds that a process has to exit after SIGTERM."""
 
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+_WAKE_SIGNALS = (signal.SIGCHLD, signal.SIGALRM)
+
+_LONGEST_RESTART_S = 300
+_TAKE_OVER_S = 5
+
+_READY = b'"ready": true'
 
 
 class DeviceExit(Struct, frozen=True):
@@ -34,26 +51,45 @@ class DeviceExit(Struct, frozen=True):
     exit_code: int
 
 
+class ServiceEnded(Event, frozen=True):
+    """The wallet service has exited, or could not start, while the device's other processes go on."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return a warning that says what still works."""
+        return (
+            f"the wallet service is not running, so open payments wait; the node still signs: {self.reason}"
+        )
+
+
 def run_device(
-    datadir: DataDir, read_passphrase: Callable[[], bytes], on_ready: Callable[[list[str]], None]
+    progress: Progress,
+    datadir: DataDir,
+    read_passphrase: Callable[[], bytes],
+    on_ready: Callable[[list[str]], None],
 ) -> DeviceExit:
-    """Run this device's node, and its coordinator and phone service if it has them, as child processes.
+    """Run this device's node, coordinator and wallet service, as far as it has them, as child processes.
 
-    All are stopped when SIGTERM or SIGINT arrives, or when any child exits. `on_ready` is called with the
-    children's roles once all are ready.
+    All are stopped when SIGTERM or SIGINT arrives, or when any child exits, except that a wallet service beside a node
+    is restarted instead. `on_ready` is called with the roles of the running children once they are ready.
 
-    Call this in the main thread. It leaves SIGTERM, SIGINT and SIGCHLD blocked.
+    Call this in the main thread. It leaves SIGTERM, SIGINT, SIGCHLD and SIGALRM blocked.
     """
     parties = _parties(datadir)
-    children = _start(parties, read_passphrase())
-    signal.signal(signal.SIGCHLD, lambda number, frame: None)  # an ignored signal would not wake `sigwait`
-    signal.pthread_sigmask(signal.SIG_BLOCK, (*_STOP_SIGNALS, signal.SIGCHLD))
+    client = parties.pop("client", None) if len(parties) > 1 else None
+    children, service = _start(progress, parties, client, read_passphrase())
+    for number in _WAKE_SIGNALS:
+        signal.signal(number, lambda number, frame: None)  # an ignored signal would not wake `sigwait`
+    signal.pthread_sigmask(signal.SIG_BLOCK, (*_STOP_SIGNALS, *_WAKE_SIGNALS))
     try:
+        service.start()
         if all(map(is_ready, children)):
-            on_ready(list(parties))
-        signal_number = _wait(children)
+            on_ready([*parties, *(["client"] if service.is_ready() else [])])
+        signal_number = _wait(children, service)
     finally:
-        exit_codes = _terminate(children)
+        exit_codes = _terminate([*children, *filter(None, [service.process])])[: len(children)]
     if signal_number != signal.SIGCHLD:
         return DeviceExit(interrupted=signal_number == signal.SIGINT, exit_code=0)
     # `assent stop` signals the children directly, and then they all exit with 0.
@@ -87,42 +123,94 @@ def stop_device(datadir: DataDir) -> list[str]:
     return list(pids)
 
 
+def is_service_running(datadir: DataDir) -> bool | None:
+    """Return True if the wallet service of this client or device is running, or None if there is no client."""
+    client = datadir if read_config(datadir).role == "client" else datadir.beside("client")
+    return bool(process_at(client.control_socket)) if client.config_file.exists() else None
+
+
 def _parties(datadir: DataDir) -> dict[str, DataDir]:
-    """Return the data directory of each of the device's processes by role, the coordinator's first."""
+    """Return the data directory of each of the device's processes by role. That of the wallet service is `client`."""
     role = read_config(datadir).role
-    if role not in {"node", "coordinator"}:
+    if role == "person":
         raise ConfigError(
-            f"{datadir.path}: this is a {role}'s data directory, and only nodes and coordinators run as processes",
+            f"{datadir.path}: this is an approver's data directory, and an approver runs no process",
             code="wrong-role",
         )
-    coordinator, client = datadir.beside("coordinator"), datadir.beside("client")
-    if role != "node" or not coordinator.config_file.exists():
+    if role != "node":
         return {role: datadir}
-    parties = {"coordinator": coordinator, "node": datadir}
-    if client.config_file.exists() and read_config(coordinator).door is not None:
-        parties["client"] = client  # the wallet service for phones
-    return parties
+    parties = {
+        "coordinator": datadir.beside("coordinator"),
+        "node": datadir,
+        "client": datadir.beside("client"),
+    }
+    return {role: party for role, party in parties.items() if party.config_file.exists()}
 
 
-def _start(parties: Mapping[str, DataDir], passphrase: bytes) -> list[subprocess.Popen[bytes]]:
+class _Service:
+    """The wallet service beside a node. When it exits, it is started again after a growing delay."""
+
+    def __init__(self, progress: Progress, client: DataDir | None, passphrase: bytes) -> None:
+        self._progress, self._client = progress, client
+        self.process: subprocess.Popen[bytes] | None = None
+        self._started_at = self._delay_s = 0.0
+        try:
+            self._seed = b"" if client is None else _secret("client", client, passphrase)[1]
+        except ClusterError as error:
+            self._client = None
+            progress(ServiceEnded(str(error)))
+
+    def start(self) -> None:
+        """Start the process. If `assent service run` has started one already, look again later."""
+        if self._client is None or self.process is not None:
+            return
+        if process_at(self._client.control_socket):
+            signal.alarm(_TAKE_OVER_S)
+            return
+        self._started_at = time.monotonic()
+        try:
+            self.process = _spawn("client", self._client, "--seed-fd", self._seed)
+        except OSError as error:
+            self._start_later(f"it could not be started ({error.strerror})")
+
+    def is_ready(self) -> bool:
+        """Wait until the process is ready and return True, or return False if it did not start."""
+        return self.process is not None and is_ready(self.process)
+
+    def notice_exit(self) -> None:
+        """If the process has exited, arrange for SIGALRM to arrive when it should be started again."""
+        if self.process is not None and (code := self.process.poll()) is not None:
+            self.process.communicate()
+            self.process = None
+            self._start_later(f"it exited with code {code}" if code else "")
+
+    def _start_later(self, failure: str) -> None:
+        has_lasted = time.monotonic() - self._started_at > _LONGEST_RESTART_S
+        self._delay_s = 1 if has_lasted else min(max(1, 2 * self._delay_s), _LONGEST_RESTART_S)
+        signal.alarm(int(self._delay_s))
+        if failure:
+            self._progress(ServiceEnded(f"{failure}, and is started again in {self._delay_s:g} s"))
+
+
+def _start(
+    progress: Progress, parties: Mapping[str, DataDir], client: DataDir | None, passphrase: bytes
+) -> tuple[list[subprocess.Popen[bytes]], _Service]:
     """Start one process for each party. All secrets are decrypted first, so a wrong passphrase starts nothing."""
-    secrets = [_secret(role, party, passphrase) for role, party in parties.items()]
-    return [
-        started([*_command(role, party), "--json", "--network", party.network], secret, option=option)
-        for (role, party), (option, secret) in zip(parties.items(), secrets, strict=True)
-    ]
+    secrets = {role: _secret(role, party, passphrase) for role, party in parties.items()}
+    service = _Service(progress, client, passphrase)
+    return [_spawn(role, party, *secrets[role]) for role, party in parties.items()], service
 
 
-def _command(role: str, party: DataDir) -> list[str]:
-    if role == "client":
-        return ["serve-phones", "--datadir", str(party.root.parent)]
-    return [role, "run", "--datadir", str(party.root)]
+def _spawn(role: str, party: DataDir, option: str, secret: bytes) -> subprocess.Popen[bytes]:
+    command = ["serve-wallets"] if role == "client" else [role, "run"]
+    where = ["--datadir", str(party.root), "--network", party.network]
+    return started([*command, *where, "--json"], secret, option=option)
 
 
 def _secret(role: str, party: DataDir, passphrase: bytes) -> tuple[str, bytes]:
     """Return the command-line option and the secret with which to start the process for `role`.
 
-    Only the node gets the passphrase. The coordinator and the phone service get just their own seeds, because
+    Only the node gets the passphrase. The coordinator and the wallet service get just their own seeds, because
     they are exposed to the network and the passphrase would also decrypt the node's seed.
     """
     if role == "node":
@@ -138,12 +226,15 @@ def _secret(role: str, party: DataDir, passphrase: bytes) -> tuple[str, bytes]:
     return "--seed-fd", exposed
 
 
-def _wait(children: Sequence[subprocess.Popen[bytes]]) -> int:
-    """Wait for a stop signal and return its number, or return SIGCHLD when a child has exited."""
+def _wait(children: Sequence[subprocess.Popen[bytes]], service: _Service) -> int:
+    """Keep the service running. Return the number of a stop signal, or SIGCHLD when one of `children` has exited."""
     while all(child.poll() is None for child in children):
-        signal_number = signal.sigwait((*_STOP_SIGNALS, signal.SIGCHLD))
+        service.notice_exit()
+        signal_number = signal.sigwait((*_STOP_SIGNALS, *_WAKE_SIGNALS))
         if signal_number in _STOP_SIGNALS:
             return signal_number
+        if signal_number == signal.SIGALRM:
+            service.start()
     return signal.SIGCHLD
 
 
@@ -162,27 +253,37 @@ def _terminate(children: Sequence[subprocess.Popen[bytes]]) -> list[int]:
 
 def is_ready(process: subprocess.Popen[bytes]) -> bool:
     """Wait for a child's one line of stdout, and return True if that line reports it ready."""
-    return process.stdout is not None and b'"ready": true' in process.stdout.readline()
+    return _READY in _first_line(process)
 
 
-def in_background(datadir: DataDir, passphrase: bytes) -> None:
-    """Start `assent run` detached from this terminal, logging to `run.log`, and wait until it is ready.
+def _first_line(process: subprocess.Popen[bytes]) -> bytes:
+    return b"" if process.stdout is None else process.stdout.readline()
+
+
+def log_file(datadir: DataDir) -> Path:
+    """Return the file to which processes in the background log."""
+    return datadir.root / "run.log"
+
+
+def in_background(datadir: DataDir, passphrase: bytes) -> list[str]:
+    """Start `assent run` detached from this terminal, logging to `run.log`, and return the roles once they are ready.
 
     Raises:
         StateError: it exited before it was ready.
     """
-    log = datadir.root / "run.log"
+    log = log_file(datadir)
     offset = log.stat().st_size if log.exists() else 0
     descriptor = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     with os.fdopen(descriptor, "ab") as errors:
         arguments = ["run", "--json", "--datadir", str(datadir.root), "--network", datadir.network]
         process = started(arguments, passphrase, errors, stays=True)
-    if not is_ready(process):
+    if _READY not in (report := _first_line(process)):
         process.wait()
         raise StateError(
             f"this device's processes did not start: {_first_error(log, offset)} (full log: {log})",
             code="start-failed",
         )
+    return list(json.loads(report)["parties"])
 
 
 def _first_error(log: Path, offset: int) -> str:

@@ -1,42 +1,100 @@
-"""`assent run` and `assent stop`: start and stop all of this device's processes."""
+"""`assent run`, `assent service run` and `assent stop`: start and stop this device's processes."""
 
 from __future__ import annotations
 
 import click
 
-from assent._device.processes import run_device, stop_device
+from assent._device.processes import in_background, is_service_running, log_file, run_device, stop_device
 from assent.cli.call import Call, common, passphrase_options
+from cluster.errors import ConfigError, StateError
+from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 
-__all__ = ["device_run", "stop"]
+__all__ = ["device_run", "service", "stop"]
+
+_with_background = click.option(
+    "--background",
+    is_flag=True,
+    help="Return to the shell once everything is ready, and log to run.log in the data directory.",
+)
 
 
 @click.command("run")
 @common
 @passphrase_options
-def device_run(call: Call) -> None:
-    """Run this device's node, and its coordinator if it has one, until Ctrl-C or SIGTERM.
+@_with_background
+def device_run(call: Call, *, background: bool) -> None:
+    """Run this device's node, coordinator and wallet service until Ctrl-C or SIGTERM.
 
-    The node and the coordinator run as separate processes. This keeps the node's key share out of the
-    coordinator, which accepts network connections.
+    A device runs those of the three that it has. The wallet service finishes open payments: it collects late
+    approvals, broadcasts, and rebroadcasts until they confirm. Each runs as a separate process, so that only the
+    node has the passphrase and the key share.
 
     \b
     Examples:
       assent run
+      assent run --background
       assent run --passphrase-file /run/credentials/passphrase
     """
-    datadir = call.locate()
+    _run(call, call.locate(), background=background)
 
+
+@click.group()
+def service() -> None:
+    """Run the wallet service, which finishes payments."""
+
+
+@service.command("run")
+@common
+@passphrase_options
+@_with_background
+def service_run(call: Call, *, background: bool) -> None:
+    """Run only the wallet service, until Ctrl-C or SIGTERM.
+
+    It requests, broadcasts and follows the payments that you have started, and the refunds of expired swaps. It has
+    the client's key, but neither the passphrase nor a key share. `assent run` includes it.
+
+    \b
+    Examples:
+      assent service run --background
+    """
+    datadir = call.locate("client")
+    if read_config(datadir).role != "client":
+        raise ConfigError(
+            f"{datadir.path}: this device has no client; run the wallet service on the device that pays",
+            code="wrong-role",
+        )
+    if is_service_running(datadir):
+        raise StateError(
+            "the wallet service is already running; `assent stop` stops it", code="datadir-in-use"
+        )
+    _run(call, datadir, background=background)
+
+
+def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
     def report_ready(roles: list[str]) -> None:
-        call.output.talk(f"running on this device: {', '.join(roles)}")
-        call.output.talk("leave it running so that this device can sign; Ctrl-C or `assent stop` stops it")
+        call.output.talk(f"running on this device: {_named(roles)}")
+        if background:
+            call.output.talk(f"it logs to {log_file(datadir)}; `assent stop` stops it")
+        else:
+            purpose = "payments finish by themselves" if roles == ["client"] else "this device can sign"
+            call.output.talk(f"leave it running so that {purpose}; Ctrl-C or `assent stop` stops it")
         call.output.give({"ready": True, "parties": roles, "network": datadir.network}, "")
 
-    ended = run_device(datadir, lambda: _passphrase(call, datadir), report_ready)
+    if background:
+        passphrase, seed = call.open_seed(datadir)
+        seed.wipe()
+        report_ready(in_background(datadir, passphrase))
+        return
+    ended = run_device(call.output.report, datadir, lambda: _passphrase(call, datadir), report_ready)
     if ended.interrupted:
         raise KeyboardInterrupt
     if ended.exit_code:
         raise click.exceptions.Exit(ended.exit_code)
+
+
+def _named(roles: list[str]) -> str:
+    return ", ".join("wallet service" if role == "client" else role for role in roles)
 
 
 def _passphrase(call: Call, datadir: DataDir) -> bytes:
@@ -58,4 +116,4 @@ def stop(call: Call) -> None:
       assent stop
     """
     roles = stop_device(call.locate())
-    call.output.give({"stopped": roles}, f"stopped: {', '.join(roles)}")
+    call.output.give({"stopped": roles}, f"stopped: {_named(roles)}")

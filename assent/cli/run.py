@@ -12,7 +12,7 @@ import click
 
 from assent._device.hardened_keys import load_keys
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
-from assent.cli.log import Log
+from assent.log import Log
 from cluster.machine.step import ApprovalPrompt, Notice
 from cluster.process.defaults import DEFAULT_GATEWAY
 from cluster.process.party import opened

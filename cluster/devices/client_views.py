@@ -151,6 +151,11 @@ class SigningView:
         for seen in self.nodes.values():
             seen.reach = "" if seen.reach == "misbehaved" else seen.reach
 
+    def resend_if_lost(self) -> None:
+        """Queue the same request message again if the coordinator says that it does not know the request."""
+        if self.state == StatusState.REJECTED and self.codes == ("request-unknown",):
+            self.state = StatusState.UNSENT
+
     def _possible_without(self, nodes: set[bytes]) -> bool:
         return self.subject.possible_without(self.subject.wallet.charter.participants(nodes))
 

@@ -1,4 +1,4 @@
-"""A client's or approver's connections to the coordinators, for the duration of one command."""
+"""A client's or approver's connections to the coordinators."""
 
 from __future__ import annotations
 
@@ -119,6 +119,11 @@ class _Connection:
     def send(self, step: Step) -> None:
         """Store the records that the state machine produced, then send its messages once connected."""
         self._driver.do(lambda now, entropy: step)
+
+    def poll(self) -> None:
+        """Handle the messages that have arrived and resend what is due, without waiting. Then release the lock."""
+        self._driver.run_once()
+        self._release_lock()
 
     def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
         """Run the event loop until `until()` is true or the timeout expires, and return `until()`.

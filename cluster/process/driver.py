@@ -223,13 +223,21 @@ class Driver:
             StorageFault: a write failed, and the process must exit.
         """
         with self._signals() as wake:
-            if not self._started:
-                self._started = True
-                self.do(self._machine.start)
+            self._start()
             while not self._stopped and not until():
                 control_ready = self._poll(wake, control)
                 self._turn(control if control_ready else None)
         return self._signal
+
+    def run_once(self) -> None:
+        """Handle the messages and timers that are due, without waiting for more."""
+        self._start()
+        self._turn(None)
+
+    def _start(self) -> None:
+        if not self._started:
+            self._started = True
+            self.do(self._machine.start)
 
     def _turn(self, control: ControlServer | None) -> None:
         """Run one iteration: handle messages, timers and owner commands, then retry unsent messages."""

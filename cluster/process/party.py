@@ -163,16 +163,16 @@ class Party:
         if self.left is None:
             return
         self.lock = self.datadir.lock(DEVICE_LOCK_TIMEOUT_S)
-        self.store = Store.open(self.datadir.database, known=self.left)
         try:
-            same = self.store.hash_at(self.left.height) == self.left.hash
-        except ValueError:
-            same = False
-        if not same:
-            raise StateError(
-                f"{self.datadir.database}: the record log was replaced while this command was running",
-                code="database-replaced",
-            )
+            self.store = Store.open(self.datadir.database, known=self.left)
+            if self.store.height < self.left.height or self.store.hash_at(self.left.height) != self.left.hash:
+                raise StateError(
+                    f"{self.datadir.database}: the record log was replaced while this command was running",
+                    code="database-replaced",
+                )
+        except BaseException:
+            self.close()
+            raise
         self.left = None
 
     def close(self) -> None:

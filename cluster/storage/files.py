@@ -51,7 +51,9 @@ def write_private(path: Path, data: bytes, *, replace: bool = True) -> None:
 def create_private(path: Path) -> None:
     """Create an empty file that only its owner can read, unless it exists. Raise StateError on failure."""
     try:
-        os.close(os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600))
+        # Closing a descriptor of an existing database would release the locks of this process's other threads.
+        if path.is_symlink() or not path.is_file():
+            os.close(os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600))
     except OSError as error:
         raise StateError(f"{path}: {_reason(error)}") from None
 

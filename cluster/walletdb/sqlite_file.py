@@ -21,9 +21,7 @@ class SqliteFile:
     def __init__(self, file: Path) -> None:
         """Open or create the file. Raise sqlite3.Error on failure."""
         self.file, self._is_writing = file, False
-        # Closing any descriptor of the file would release the locks of this process's other connections.
-        if file.is_symlink() or not file.exists():
-            create_private(file)
+        create_private(file)
         self._db = sqlite3.connect(file, timeout=_LOCK_WAIT_S, isolation_level=None)
         self._db.execute("PRAGMA trusted_schema = OFF")
         self._use_write_ahead_log()

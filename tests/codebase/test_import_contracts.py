@@ -21,7 +21,7 @@ PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster",
 FORBIDDEN = {
     "Workflows import no front end, and no front end imports another": (
         "assent/cli/pay",
-        "import assent.phone.serving",
+        "import assent.service.serving",
     ),
     "Nothing imports the shim cluster.cli": ("assent/cli/sign", "import cluster.cli"),
     "Only assent.cli imports click": ("assent/_client/state", "import click"),

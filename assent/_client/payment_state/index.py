@@ -107,6 +107,10 @@ class PaymentIndex:
             [(has_evidence, checked, txid)],
         )
 
+    def mark_unchecked(self, txids: Iterable[bytes]) -> None:
+        """Store that the chain backend may have lost these transactions, so that they are broadcast again."""
+        self._write("UPDATE payment_attempt SET checked = '' WHERE txid = ?", [(txid,) for txid in txids])
+
     def store_verdicts(self, txid: bytes, verdicts: Sequence[NodeVerdict], *, is_delayed: bool) -> None:
         """Store the latest verdicts on an attempt's request. `is_delayed` extends its deadline, and is never undone."""
         self._write(

@@ -60,13 +60,17 @@ class Driver:
         Raises:
             ClusterError: a step could not be completed. The payment's status says whether it has failed for good.
         """
+        self.seek_signature(payment_id)
+        broadcaster.broadcast(payment_id)
+
+    def seek_signature(self, payment_id: bytes) -> None:
+        """Take the steps of `advance` that come before the broadcast."""
         self._redraft(payment_id)
         self.close_requests()
         try:
             self._request(payment_id)
         finally:
             refresh(self.wallet.ledger)
-        broadcaster.broadcast(payment_id)
 
     def close_requests(self) -> None:
         """Close the requests of all stopped payments and superseded attempts."""

@@ -16,7 +16,7 @@ from assent._client.payments.drafting import as_usage_error
 from assent._client.records import reading_records
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from assent._client.verdicts import Verdicts
+from assent._client.verdicts import NodeVerdict, Verdicts
 from cluster.devices.asked import ClientRequest, stored_request
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
@@ -26,7 +26,14 @@ from cluster.peers.heads import UNPROVEN
 from cluster.records.payments import PaymentKind
 from cluster.requests.subject import Subject
 
-__all__ = ["CommandSigner", "collect_signatures", "open_request", "request_life_s", "store_verdicts"]
+__all__ = [
+    "CommandSigner",
+    "collect_signatures",
+    "open_request",
+    "request_life_s",
+    "store_verdicts",
+    "without_unproven_refusal",
+]
 
 _FIRST_VERDICTS_S = 15
 """How long the nodes get for their first verdicts, even if the caller does not want to wait."""
@@ -69,9 +76,9 @@ class CommandSigner:
                 )
         except ClusterError as error:
             if self._is_wanted(payment, attempt, catch_up=True):
-                raise _without_unproven_refusal(error) from None
+                raise without_unproven_refusal(error) from None
             return
-        store_verdicts(self.wallet.ledger, payment, attempt, verdicts)
+        store_verdicts(self.wallet.ledger, payment, attempt, verdicts.answers())
         if view.final is None:
             raise Waiting(
                 "waiting for an external co-signer: give it the PSBT from `assent psbt export`",
@@ -92,7 +99,7 @@ class CommandSigner:
         is_over = not view.open or (now_s >= self.deadline and _waits_for_people(view, verdicts))
         if is_over or now_s - self._looked_at >= _LOOK_EVERY_S:
             self._looked_at = now_s
-            store_verdicts(self.wallet.ledger, payment, attempt, verdicts)
+            store_verdicts(self.wallet.ledger, payment, attempt, verdicts.answers())
             return is_over or not self._is_wanted(payment, attempt, catch_up=False)
         return False
 
@@ -111,22 +118,21 @@ def _waits_for_people(view: SigningView, verdicts: Verdicts) -> bool:
     return len(verdicts.names(Decision.APPROVE)) < view.subject.route.approvals <= verdicts.willing()
 
 
-def _without_unproven_refusal(error: ClusterError) -> ClusterError:
+def without_unproven_refusal(error: ClusterError) -> ClusterError:
     """Keep a payment open if only the coordinator says that it was refused or withdrawn."""
     if isinstance(error, Refused) and error.code in ("refusal-unproven", "request-withdrawn"):
         return NoQuorum(str(error), code=error.code)
     return error
 
 
-def store_verdicts(ledger: Ledger, payment: Payment, attempt: Attempt, verdicts: Verdicts) -> None:
+def store_verdicts(
+    ledger: Ledger, payment: Payment, attempt: Attempt, answers: Sequence[NodeVerdict]
+) -> None:
     """Store verdicts and replies for `assent payments`. A policy's delay extends any deadline but an invoice's."""
-    summary = verdicts.summary()
-    is_delayed = any(verdict.decision == "wait" and UNPROVEN not in verdict.codes for verdict in summary)
-    if summary:
+    is_delayed = any(answer.decision == "wait" and UNPROVEN not in answer.codes for answer in answers)
+    if answers:
         is_invoice = payment.record.kind is PaymentKind.INVOICE
-        ledger.index.store_verdicts(
-            attempt.txid, (*summary, *verdicts.replies()), is_delayed=is_delayed and not is_invoice
-        )
+        ledger.index.store_verdicts(attempt.txid, answers, is_delayed=is_delayed and not is_invoice)
 
 
 def request_life_s(ledger: Ledger, attempt: Attempt) -> int:
@@ -141,7 +147,9 @@ def open_request(wallet: SyncedWallet, attempt: Attempt) -> ClientRequest | None
     if request is None or party is None or request.expires_ms <= wallet.ledger.now_ms():
         return None
     with wallet.ledger.locked(), reading_records(party):
-        return stored_request(party.store.at(request.height)[0], wallet.known.wallet)
+        asked = stored_request(party.store.at(request.height)[0], wallet.known.wallet)
+    # No instruction covers the index, so an altered one must not revive the request for another transaction.
+    return asked if asked is not None and asked.subject.psbt == attempt.record.psbt else None
 
 
 def collect_signatures(client: ClientSession, wallet: SyncedWallet, skip: Collection[bytes] = ()) -> None:

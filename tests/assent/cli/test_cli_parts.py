@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from worlds.world import World
 
 from assent._client.backups import read_backup_file
-from assent.cli.log import Log
+from assent.log import Log
 from cluster.keys.seed import Seed
 from cluster.messages.codec import encode
 from cluster.process.config import Config

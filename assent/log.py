@@ -1,4 +1,4 @@
-"""The log of a running node or coordinator: lines of `key=value` pairs on stderr."""
+"""The log of a running node, coordinator or wallet service: lines of `key=value` pairs on stderr."""
 
 from __future__ import annotations
 

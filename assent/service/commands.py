@@ -1,0 +1,96 @@
+"""The internal command with which `assent run` and `assent service run` start the wallet service. It logs to stderr."""
+
+from __future__ import annotations
+
+import json
+import signal
+import sys
+import time
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
+from pathlib import Path
+from threading import Lock
+
+from assent._device.locating import find_datadir
+from assent._device.program import handed_seed
+from assent.errors import ClusterError, ConfigError, StateError
+from assent.events import Event, Level
+from assent.log import Log
+from assent.service.serving import serve
+from cluster.process.hardening import conceal_process
+from cluster.process.ownership import ownership_fault
+
+__all__ = ["EventLog", "run"]
+
+_REPEAT_AFTER_S = 3600.0
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Run `serve-wallets`, and return the exit code.
+
+    A process of release 3 that is still running may start `serve-phones`, which does the same, or `carry-payment`.
+    """
+    try:
+        if arguments[0] == "carry-payment":
+            raise StateError(
+                "Assent was upgraded while it ran; restart it with `assent stop` and `assent run`",
+                code="restart-needed",
+            )
+        if (fault := ownership_fault()) is not None:
+            raise ConfigError(fault, code="package-conflict")
+        conceal_process()
+        _serve(_parser().parse_args(arguments[1:]))
+    except ClusterError as error:
+        print(f"assent: {error}", file=sys.stderr)
+        return error.exit_code
+    except KeyboardInterrupt:
+        return 130
+    except Exception as error:
+        # The text of an unexpected exception may hold a secret, so only its type is shown.
+        print(f"assent: bug: {type(error).__name__} in {arguments[0]}; please report it", file=sys.stderr)
+        return 1
+    return 0
+
+
+class EventLog:
+    """Logs events from any thread. An event that recurs, such as a backend's warning, is logged once an hour."""
+
+    def __init__(self) -> None:
+        self._log, self._lock = Log("service"), Lock()
+        self._logged_at: dict[str, float] = {}
+
+    def __call__(self, event: Event) -> None:
+        """Log an event, unless it is a detail or a repeat."""
+        text, now_s = event.describe().strip(), time.monotonic()
+        with self._lock:
+            self._logged_at = {t: at for t, at in self._logged_at.items() if now_s - at < _REPEAT_AFTER_S}
+            if event.level is Level.DETAIL or text in self._logged_at:
+                return
+            self._logged_at[text] = now_s
+        (self._log.warning if event.level in (Level.WARNING, Level.REFUSAL) else self._log.info)(text)
+
+
+def _parser() -> ArgumentParser:
+    parser = ArgumentParser(prog="assent serve-wallets")
+    parser.add_argument("--datadir", type=Path)
+    parser.add_argument("--network")
+    parser.add_argument("--json", action="store_true", help="Has no effect: stdout is always JSON.")
+    parser.add_argument(
+        "--seed-fd", type=int, required=True, help="Read the client's seed from this descriptor."
+    )
+    return parser
+
+
+def _serve(options: Namespace) -> None:
+    received: list[int] = []
+    signal.signal(signal.SIGTERM, lambda number, frame: received.append(number))
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())  # `assent run` blocks signals, and a restart inherits that
+    seed, datadir = handed_seed(options.seed_fd), find_datadir(options.datadir, options.network, "client")
+    serve(
+        EventLog(),
+        datadir,
+        seed,
+        on_ready=lambda: print(json.dumps({"ready": True}), flush=True),
+        is_stopped=lambda: bool(received),
+    )
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # both `assent stop` and `assent run` send one

@@ -1,0 +1,83 @@
+"""Answers the requests of phones and of other nodes' owners, which the coordinator passes to the control socket."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from concurrent.futures import Future
+
+from assent.events import Progress
+from assent.phone.wallet_service import PhoneWalletService
+from assent.service.events import ServiceTrouble
+from assent.service.tasks import TaskThread
+from cluster.errors import ClusterError, UsageError
+from cluster.keys.seed import Keys
+from cluster.process.config import read_config
+from cluster.process.control_socket import Deferred, Request
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+__all__ = ["DeviceRequests"]
+
+
+class DeviceRequests:
+    """Answers requests one at a time in a thread of its own, since an answer may need a sync with the chain."""
+
+    def __init__(self, progress: Progress, datadir: DataDir, keys: Keys) -> None:
+        self._progress, self._datadir, self._keys = progress, datadir, keys
+        self._thread = TaskThread("devices")
+        self._service: PhoneWalletService | None = None
+        self._waiting: dict[Deferred, Future[bytes]] = {}
+
+    @property
+    def is_busy(self) -> bool:
+        """True while `deliver` has work to do."""
+        return bool(self._waiting)
+
+    def accept(self, request: Request) -> Deferred:
+        """Queue a request from the control socket. Raise UsageError if it is not a device's request."""
+        try:
+            message = bytes.fromhex(str(request["errand"]))
+        except (KeyError, ValueError):
+            raise UsageError("the wallet service answers only the wallet requests of other devices") from None
+        reply = Deferred()
+        self._waiting[reply] = self._thread.submit(lambda: self._answer(message))
+        return reply
+
+    def deliver(self) -> None:
+        """Pass on the answers that are ready, and drop the queued requests that nobody waits for."""
+        for reply, future in tuple(self._waiting.items()):
+            if reply.abandoned:
+                future.cancel()
+            elif not future.done():
+                continue
+            elif isinstance(error := future.exception(), ClusterError):
+                reply.fail(error)
+            else:
+                reply.answer({"answer": future.result().hex()})
+            del self._waiting[reply]
+
+    def _answer(self, message: bytes) -> bytes:
+        try:
+            return self._opened_service().answer(message)
+        except ClusterError:
+            raise
+        except Exception as error:
+            trouble = ServiceTrouble.of("a device's request", error)
+            self._progress(trouble)
+            raise ClusterError(trouble.reason) from None
+
+    def _opened_service(self) -> PhoneWalletService:
+        """Create the service at the first request, because the client may have had no roster at the start."""
+        if self._service is None:
+            with opened(self._datadir, "client") as party:
+                roster = party.need_roster()
+            payers = _payers(self._datadir)
+            self._service = PhoneWalletService(self._progress, self._datadir, self._keys, roster, payers)
+        return self._service
+
+
+def _payers(client: DataDir) -> Collection[str] | None:
+    """Return the nodes that may pay according to the gateway on the client's device, or None if all may."""
+    coordinator = DataDir(client.root.parent, client.network).beside("coordinator")
+    gateway = read_config(coordinator).door if coordinator.config_file.exists() else None
+    return None if gateway is None else gateway.payers

@@ -1,0 +1,41 @@
+"""What the wallet service reports. No event has an amount or an address of its own."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from assent.events import Event, Level
+from cluster.errors import ClusterError
+
+__all__ = ["ServiceTrouble", "StatusChanged"]
+
+
+class StatusChanged(Event, frozen=True):
+    """A payment has a new status."""
+
+    payment: str
+    status: str
+
+    def describe(self) -> str:
+        """Return the payment's id and its status."""
+        return f"payment {self.payment}: {self.status}"
+
+
+class ServiceTrouble(Event, frozen=True):
+    """A step has failed. `subject` names the payment, the wallet or the part of the service that it is about."""
+
+    level: ClassVar[Level] = Level.WARNING
+    subject: str
+    code: str
+    reason: str
+
+    @classmethod
+    def of(cls, subject: str, error: Exception) -> ServiceTrouble:
+        """Describe an exception. The text of an unexpected one may hold a secret, so only its type is kept."""
+        if isinstance(error, ClusterError):
+            return cls(subject, error.code, str(error))
+        return cls(subject, "bug", f"unexpected {type(error).__name__}; please report it")
+
+    def describe(self) -> str:
+        """Return what failed and why."""
+        return f"{self.subject}: {self.reason} ({self.code})"

@@ -1,0 +1,200 @@
+"""The service's one connection to the coordinators, and the signing requests that it follows there."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import TypeVar
+
+from assent._client.records import wallets_of_client
+from assent._client.signing import record_if_ended, submit
+from assent._client.verdicts import NodeVerdict, Verdicts, outcome_error
+from assent.events import Progress
+from assent.service.changes import file_stamp
+from assent.service.events import ServiceTrouble
+from assent.service.tasks import TaskThread
+from cluster.devices.asked import ClientRequest
+from cluster.devices.client_views import ENDED, SigningView
+from cluster.devices.closing import Closing
+from cluster.devices.exchanges import CLOSING_LIFE_MS
+from cluster.errors import ClusterError
+from cluster.keys.seed import ConnectionKeys
+from cluster.process.device_connection import CONNECT_S, ClientConnection, now
+from cluster.process.party import opened
+from cluster.requests.subject import Subject
+from cluster.storage.datadir import DataDir
+from cluster.transport.connector import LinkState
+
+__all__ = ["OpenRequests", "RequestNews"]
+
+_Result = TypeVar("_Result")
+
+_LINGER_S = 30.0
+"""How long the connection stays open after its last request, since another often follows."""
+
+
+@dataclass(frozen=True, slots=True)
+class RequestNews:
+    """The verdicts and replies on a request so far, and the error if the request has failed."""
+
+    verdicts: tuple[NodeVerdict, ...]
+    error: ClusterError | None
+
+
+class OpenRequests:
+    """Sends and follows signing requests, and stores their signatures in the record log. Any thread may call it.
+
+    The connection has a thread of its own, so a wallet that waits for its chain backend holds up no signature. It
+    is dropped after an error or a change of config.yaml. Its requests then have no news, and must be sent again.
+    """
+
+    def __init__(self, progress: Progress, datadir: DataDir, keys: ConnectionKeys) -> None:
+        self._progress, self._datadir, self._keys = progress, datadir, keys
+        self._thread = TaskThread("coordinators")
+        self._link: _Link | None = None
+        self._polling = self._thread.submit(self._poll)
+
+    @property
+    def is_connected(self) -> bool:
+        """True while `poll` has work to do."""
+        return self._link is not None
+
+    def poll(self) -> None:
+        """Have the coordinators' messages handled. This does not wait."""
+        if self.is_connected and self._polling.done():
+            self._polling = self._thread.submit(self._poll)
+
+    def send(self, subject: Subject, earlier: ClientRequest | None, life_s: int) -> None:
+        """Store and send a new request, or resume the request `earlier`."""
+        wallet_id = subject.wallet.wallet_id
+        self._call(lambda: self._link_for(wallet_id).send(subject, earlier, life_s))
+
+    def close(self, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:
+        """Stop following requests whose closing is stored, and ask the coordinators to close them."""
+        self._call(lambda: self._link_for(wallet_id).close(wallet_id, request_ids))
+
+    def news(self, wallet_id: bytes) -> dict[bytes, RequestNews]:
+        """Return the news of each request of a wallet that is being followed, by request id."""
+        return self._call(lambda: {} if self._link is None else self._link.news(wallet_id))
+
+    def forget(self, request_ids: Collection[bytes]) -> None:
+        """Stop following requests. Those that have ended unsigned are recorded, so that nobody resumes them."""
+        self._call(lambda: None if self._link is None else self._link.forget(request_ids))
+
+    def _call(self, task: Callable[[], _Result]) -> _Result:
+        def guarded() -> _Result:
+            with self._disconnecting_on_error():
+                return task()
+
+        return self._thread.submit(guarded).result()
+
+    def _poll(self) -> None:
+        try:
+            with self._disconnecting_on_error():
+                if self._link is not None and self._link.is_obsolete():
+                    self._disconnect()
+                if self._link is not None:
+                    self._link.poll()
+        except Exception as error:
+            self._progress(ServiceTrouble.of("coordinator connection", error))
+
+    def _link_for(self, wallet_id: bytes) -> _Link:
+        if self._link is not None and not self._link.knows(wallet_id):
+            self._disconnect()
+        if self._link is None:
+            self._link = _Link(self._progress, self._datadir, self._keys)
+        return self._link
+
+    @contextmanager
+    def _disconnecting_on_error(self) -> Iterator[None]:
+        """Drop the connection if the block fails, because its state machine may be ahead of the stored records."""
+        try:
+            yield
+        except Exception:
+            self._disconnect()
+            raise
+
+    def _disconnect(self) -> None:
+        link, self._link = self._link, None
+        if link is not None:
+            link.disconnect()
+
+
+class _Link:
+    """One `ClientConnection` with its requests. The client's lock is released before each method returns."""
+
+    def __init__(self, progress: Progress, datadir: DataDir, keys: ConnectionKeys) -> None:
+        self._progress, self._datadir, self._config = progress, datadir, file_stamp(datadir.config_file)
+        with ExitStack() as stack:
+            with opened(datadir, "client") as party:
+                self._connection = stack.enter_context(
+                    ClientConnection(party, keys, wallets_of_client(party))
+                )
+            stack.callback(party.close)
+            self._resources = stack.pop_all()
+        self._client = self._connection.client
+        self._closings: dict[Closing, float] = {}
+        self._used_at = self._reached_at = time.monotonic()
+        self._is_reported_down = False
+
+    def knows(self, wallet_id: bytes) -> bool:
+        return wallet_id in self._client.book.by_id
+
+    def is_obsolete(self) -> bool:
+        now_s = time.monotonic()
+        self._closings = {c: until for c, until in self._closings.items() if c.awaited and now_s < until}
+        if self._client.signing or self._closings:
+            self._used_at = now_s
+        return now_s - self._used_at > _LINGER_S or file_stamp(self._datadir.config_file) != self._config
+
+    def poll(self) -> None:
+        self._connection.poll()
+        for view in self._client.signing.values():
+            view.resend_if_lost()
+        self._report_if_down()
+
+    def send(self, subject: Subject, earlier: ClientRequest | None, life_s: int) -> None:
+        submit(self._progress, self._connection, subject, earlier, life_s)
+        self.poll()
+
+    def close(self, wallet_id: bytes, request_ids: Sequence[bytes]) -> None:
+        closing, step = self._client.send_closes(wallet_id, request_ids, now(), os.urandom(32))
+        self._connection.send(step)
+        self._closings[closing] = time.monotonic() + CLOSING_LIFE_MS / 1000
+
+    def news(self, wallet_id: bytes) -> dict[bytes, RequestNews]:
+        views = (view for view in self._client.signing.values() if view.subject.wallet.wallet_id == wallet_id)
+        return {view.subject.request_id: self._news_of(view) for view in views}
+
+    def forget(self, request_ids: Collection[bytes]) -> None:
+        for request_id in self._client.signing.keys() & request_ids:
+            record_if_ended(self._connection, self._client.signing[request_id])
+            del self._client.signing[request_id]
+        self.poll()
+
+    def disconnect(self) -> None:
+        self._resources.close()
+
+    def _news_of(self, view: SigningView) -> RequestNews:
+        verdicts = Verdicts(self._client.roster)
+        verdicts.events(view)
+        has_failed = view.final is None and not view.parts and (view.state in ENDED or view.hopeless)
+        error = outcome_error(view, verdicts, "", heard=True, resume="") if has_failed else None
+        return RequestNews(verdicts.answers(), error)
+
+    def _report_if_down(self) -> None:
+        states = {link.state for link in self._connection.coordinators()}
+        if LinkState.CONNECTED.value in states:
+            self._reached_at, self._is_reported_down = time.monotonic(), False
+        elif not self._is_reported_down and time.monotonic() - self._reached_at > CONNECT_S:
+            self._is_reported_down = True
+            is_refused = states == {LinkState.REFUSED.value}
+            code, reason = (
+                ("unknown-device", "does not know this device; is the roster the same?")
+                if is_refused
+                else ("coordinator-unreachable", "cannot be reached; open payments wait for it")
+            )
+            self._progress(ServiceTrouble(self._connection.where, code, reason))

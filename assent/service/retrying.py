@@ -1,0 +1,45 @@
+"""Decides when a failed step is tried again, and whether its failure is news."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass, field
+
+from assent.events import Progress
+from assent.service.events import ServiceTrouble
+
+__all__ = ["Retry"]
+
+_FIRST_DELAY_S = 1.0
+
+
+@dataclass(slots=True)
+class Retry:
+    """Exponential back-off for one step, up to a delay of `longest_s`."""
+
+    longest_s: float
+    tries: int = 0
+    _delay_s: float = 0.0
+    _due_at: float = 0.0
+    _reported: set[str] = field(default_factory=set)
+
+    @property
+    def is_due(self) -> bool:
+        """True if the step may be tried now."""
+        return time.monotonic() >= self._due_at
+
+    def postpone(self) -> None:
+        """Delay the next try twice as long as the last one."""
+        self.tries += 1
+        self._delay_s = min(max(_FIRST_DELAY_S, 2 * self._delay_s), self.longest_s)
+        self._due_at = time.monotonic() + self._delay_s
+
+    def report(self, progress: Progress, trouble: ServiceTrouble) -> None:
+        """Report a failure of the step, unless one with the same code was reported before."""
+        if trouble.code not in self._reported:
+            self._reported.add(trouble.code)
+            progress(trouble)
+
+    def restart(self) -> None:
+        """Make the step due now, and start again with the shortest delay."""
+        self.tries, self._delay_s, self._due_at = 0, 0.0, 0.0

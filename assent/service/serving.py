@@ -1,0 +1,133 @@
+"""The main loop of the wallet service, which has the client's key but no key share.
+
+It serves the control socket, and starts a thread for each wallet whose payments have changed. Everything that can wait
+for the network runs in another thread. The process may be killed at any moment: the record log has all that matters.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import select
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from threading import Thread
+
+from assent.events import Progress
+from assent.service.changes import LogWatch
+from assent.service.devices import DeviceRequests
+from assent.service.events import ServiceTrouble
+from assent.service.requests import OpenRequests
+from assent.service.retrying import Retry
+from assent.service.worker import drive_wallet
+from cluster.errors import StateError
+from cluster.keys.seed import Keys, Seed
+from cluster.process.control_socket import ControlServer
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+__all__ = ["serve"]
+
+_IDLE_MS, _CONNECTED_MS, _ANSWERING_MS = 500, 100, 20
+"""How long the loop waits for the control socket, according to what else it must look at."""
+
+_LOOK_AT_ALL_S = 600.0
+"""How often every wallet is looked at, for changes that leave no record, such as a recovered swap."""
+
+_LONGEST_RETRY_S = 60.0
+
+
+def serve(
+    progress: Progress,
+    datadir: DataDir,
+    seed: Seed,
+    on_ready: Callable[[], None],
+    is_stopped: Callable[[], bool],
+) -> None:
+    """Finish the open payments of the client in `datadir`, and answer devices' requests, until `is_stopped()`.
+
+    Raises:
+        StateError: another wallet service runs for this client, or the data directory cannot be opened.
+    """
+    with _only_service(datadir):
+        with opened(datadir, "client") as party:
+            keys = party.keys(seed)
+        requests, devices = OpenRequests(progress, datadir, keys), DeviceRequests(progress, datadir, keys)
+        wallets = _Wallets(progress, datadir, keys, requests)
+        with closing(ControlServer(datadir.control_socket, devices.accept)) as server:
+            on_ready()
+            while not is_stopped():
+                wallets.start_workers()
+                requests.poll()
+                idle_ms = _CONNECTED_MS if requests.is_connected else _IDLE_MS
+                _wait(server, _ANSWERING_MS if devices.is_busy else idle_ms)
+                devices.deliver()
+                server.service()
+
+
+@contextmanager
+def _only_service(datadir: DataDir) -> Iterator[None]:
+    descriptor = os.open(
+        datadir.path / "service.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600
+    )
+    with os.fdopen(descriptor, "rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise StateError(
+                f"{datadir.path}: the wallet service is already running; `assent stop` stops it",
+                code="datadir-in-use",
+            ) from None
+        yield
+
+
+def _wait(server: ControlServer, timeout_ms: int) -> None:
+    poll = select.poll()
+    for descriptor, flags in server.pollables():
+        poll.register(descriptor, flags)
+    poll.poll(timeout_ms)
+
+
+class _Wallets:
+    """Keeps one thread running for each wallet that may have work."""
+
+    def __init__(self, progress: Progress, datadir: DataDir, keys: Keys, requests: OpenRequests) -> None:
+        self._progress, self._datadir, self._keys, self._requests = progress, datadir, keys, requests
+        self._log, self._retry = LogWatch(datadir), Retry(_LONGEST_RETRY_S)
+        self._threads: dict[bytes, Thread] = {}
+        self._changed: set[bytes] = set()
+        self._look_at_all_at = 0.0
+
+    def start_workers(self) -> None:
+        if self._retry.is_due:
+            self._read_log()
+        # A thread that is alive may be about to end without having seen the change, so the wallet stays listed.
+        self._threads = {wallet: thread for wallet, thread in self._threads.items() if thread.is_alive()}
+        for wallet_id in self._changed - self._threads.keys():
+            self._changed.remove(wallet_id)
+            self._threads[wallet_id] = Thread(target=self._work, args=(wallet_id,), daemon=True)
+            self._threads[wallet_id].start()
+
+    def _read_log(self) -> None:
+        all_of_them = time.monotonic() >= self._look_at_all_at
+        try:
+            self._changed |= self._log.changed_wallets(all_of_them=all_of_them)
+        except Exception as error:
+            self._retry.postpone()
+            self._retry.report(self._progress, ServiceTrouble.of("record log", error))
+            return
+        self._retry = Retry(_LONGEST_RETRY_S)
+        if all_of_them:
+            self._look_at_all_at = time.monotonic() + _LOOK_AT_ALL_S
+
+    def _work(self, wallet_id: bytes) -> None:
+        retry = Retry(_LONGEST_RETRY_S)
+        while True:
+            try:
+                return drive_wallet(self._progress, self._datadir, self._keys, self._requests, wallet_id)
+            except Exception as error:
+                retry.postpone()
+                retry.report(self._progress, ServiceTrouble.of(f"wallet {wallet_id.hex()[:16]}", error))
+            while not retry.is_due:
+                time.sleep(_IDLE_MS / 1000)

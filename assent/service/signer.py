@@ -1,0 +1,71 @@
+"""The driver's `Signer` in the wallet service. It never waits for the nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from assent._client.closing import record_closed
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payments.drafting import as_usage_error
+from assent._client.payments.requesting import (
+    open_request,
+    request_life_s,
+    store_verdicts,
+    without_unproven_refusal,
+)
+from assent._client.state import SyncedWallet
+from assent.service.requests import OpenRequests, RequestNews
+from cluster.requests.subject import Subject
+
+__all__ = ["ServiceSigner"]
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceSigner:
+    """Requests the signatures of one wallet's payments. A signature appears in the record log when it arrives."""
+
+    wallet: SyncedWallet
+    requests: OpenRequests
+
+    def request(self, payment: Payment, attempt: Attempt, subject: Subject) -> None:
+        """Send or resume an attempt's request, or else store its verdicts. Raise if the request has failed."""
+        ledger = self.wallet.ledger
+        request_id = self._request_id(attempt)
+        news = self.requests.news(ledger.wallet_id).get(request_id)
+        if news is None:
+            with as_usage_error():
+                subject.tasks(frozenset())  # the second parser must agree before anybody is asked
+            self.requests.send(subject, open_request(self.wallet, attempt), request_life_s(ledger, attempt))
+            return
+        store_verdicts(ledger, payment, attempt, news.verdicts)
+        if news.error is not None:
+            self.requests.forget([request_id])
+            raise without_unproven_refusal(news.error)
+
+    def close(self, request_ids: Sequence[bytes]) -> None:
+        """Record that these requests are closed, and have the coordinators told as soon as they can be reached."""
+        ledger = self.wallet.ledger
+        assert ledger.party is not None
+        record_closed(ledger.party, ledger.wallet_id, request_ids)
+        self.requests.close(ledger.wallet_id, request_ids)
+
+    def with_news(self, state: PaymentState) -> list[tuple[Payment, Attempt]]:
+        """Return the attempts for which `request` has something to do, and stop following all unwanted requests."""
+        news = self.requests.news(self.wallet.ledger.wallet_id)
+        unsigned = [(p, attempt) for p in state.holders() if (attempt := state.to_request(p)) is not None]
+        if unwanted := news.keys() - {self._request_id(attempt) for _, attempt in unsigned}:
+            self.requests.forget(unwanted)
+        return [
+            (p, attempt) for p, attempt in unsigned if _is_new(news.get(self._request_id(attempt)), attempt)
+        ]
+
+    def _request_id(self, attempt: Attempt) -> bytes:
+        """Return the id of the attempt's open, unexpired request, or empty bytes."""
+        request = attempt.request
+        return request.id if request is not None and request.expires_ms > self.wallet.ledger.now_ms() else b""
+
+
+def _is_new(news: RequestNews | None, attempt: Attempt) -> bool:
+    return news is None or news.error is not None or news.verdicts not in ((), attempt.verdicts)
