@@ -118,9 +118,9 @@ class PaymentPrepared(Event, frozen=True):
         lines = [
             refund_line(coin.amount_sats, coin.refund) for coin in spend.inputs if coin.refund is not None
         ]
-        names = {output.script: output.name for output in self.payment.outputs} if self.payment else {}
+        payees = list(self.payment.outputs) if self.payment else []
         for output in spend.outputs_to_others:
-            name = names.get(output.script_pubkey)
+            name = _take_name(payees, output.script_pubkey)
             lines.append(
                 f"pay {sats(output.amount_sats)} to {place(output)}{f' ({one_line(name)})' if name else ''}"
             )
@@ -134,6 +134,12 @@ class PaymentPrepared(Event, frozen=True):
                 f"signed by the recovery leaf {spend.leaf.name} ({spend.leaf.needed} of {spend.leaf.keys} keys)"
             )
         return "\n".join(lines)
+
+
+def _take_name(payees: list[PaymentOutput], script: bytes) -> str:
+    """Remove the first payee with this script from the list, and return its name. Several may share an address."""
+    index = next((index for index, payee in enumerate(payees) if payee.script == script), None)
+    return "" if index is None else payees.pop(index).name
 
 
 class PaymentTotals(Event, frozen=True):

@@ -79,7 +79,7 @@ class _Owner:
     def confirm(self) -> None:
         """Have the user confirm the summary that was just shown. Raise Refused if they do not."""
         if self._keys is None:
-            self._call.output.talk("Go ahead? Your passphrase confirms it, and Ctrl-C does not.")
+            self._call.output.talk("Go ahead? Enter the passphrase to confirm, or press Ctrl-C to stop.")
             self.keys()
         elif not confirmed_by_user("Go ahead? Type yes"):
             raise Refused("not confirmed, so nothing was changed", code="not-confirmed")

@@ -122,7 +122,7 @@ class _Owner:
         """Have the owner confirm the summary that was just shown. Raise Refused if they do not."""
         if self._proof is None:
             if self.is_present:
-                self._call.output.talk("Go ahead? Your passphrase confirms it, and Ctrl-C does not.")
+                self._call.output.talk("Go ahead? Enter the passphrase to confirm, or press Ctrl-C to stop.")
             self._proof = OwnerProof(signer=owner_signer(self._call, self._node))
         elif self.is_present and not confirmed_by_user("Go ahead? Type yes"):
             raise Refused("not confirmed, so nothing was changed", code="not-confirmed")
