@@ -99,8 +99,8 @@ class Life:
 
     def asked(self, *words):
         at = self.held.gives(*words)
-        thousands = at.see(r"pay [\d.]+ BTC \((\d+),000 sat\)")[1]
         words = at.see(r"match words: ([a-z ]+)\n")[1]
+        thousands = re.search(r"pay [\d.]+ BTC \((\d+),000 sat\)", at.screen)[1]
         self.phone.press(f"{thousands}\u202f000")
         self.phone.reads(words)
         return at
