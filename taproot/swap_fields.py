@@ -35,6 +35,11 @@ def is_about_swap(fields: Map) -> bool:
     return not fields.keys().isdisjoint((INVOICE, PROVIDER, INDEX, HEIGHT, TERMS))
 
 
+def may_have_swap(psbt: bytes) -> bool:
+    """Return False if a PSBT has no swap field, without parsing it."""
+    return _PROPRIETARY_PREFIX in psbt
+
+
 def with_proofs(
     psbt: bytes, wallet: PublicWallet, swaps: Mapping[int, Swap], height: int, receipts: Sequence[bytes] = ()
 ) -> bytes:

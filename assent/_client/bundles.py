@@ -15,6 +15,7 @@ from assent._client.bundle_relay import Relay
 from assent.events import Event, Progress
 from chain.source import ChainFault, ChainTx
 from cluster.errors import Misbehaviour, NoQuorum, Refused, UsageError, Waiting
+from cluster.messages.codec import open_inner
 from cluster.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
 from cluster.messages.offline import BundleAsk, BundleReply, Drilled, Outcome
 from cluster.offline.envelope import BundleEnvelope, wrap
@@ -30,6 +31,7 @@ __all__ = [
     "ExportedBundle",
     "ImportedAnswer",
     "SignedByOffline",
+    "answered_request",
     "export_bundle",
     "import_answer",
     "next_keygen_bundle",
@@ -81,7 +83,6 @@ class SignedByOffline:
     Its signatures have not been verified on this device.
     """
 
-    wallet_id: bytes
     request_id: bytes
     txid: bytes
     transaction: bytes
@@ -127,6 +128,13 @@ def export_bundle(
         write_private(relay.datadir.path / _CHALLENGE_FILE, challenge)
     request = BundleAsk(identities, request_prefix, challenge)
     return _verified_bundle(request, relay.ask(request), relay.roster)
+
+
+def answered_request(message: SignedMessage) -> bytes | None:
+    """Return the id of the signing request that an air-gapped signer's answer is about, or None."""
+    with rejecting_bad_messages("answer"):
+        request_id = open_inner(message, Kind.BUNDLE_ANSWER).header.request_id
+    return None if request_id == NO_ID else request_id
 
 
 def import_answer(
@@ -217,9 +225,7 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, roster: Roster) -> 
 
 def _signed(header: Header, transaction: bytes) -> SignedByOffline:
     try:
-        return SignedByOffline(
-            header.wallet_id, header.request_id, ChainTx.read(transaction).txid, transaction
-        )
+        return SignedByOffline(header.request_id, ChainTx.read(transaction).txid, transaction)
     except (ChainFault, ValueError):
         raise Misbehaviour(
             "the coordinator reports the request as signed, but sent no valid transaction",

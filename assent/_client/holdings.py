@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from assent._client.payment_state.labels import transaction_labels
 from assent._client.payment_state.model import Payment
+from assent._client.payment_state.swaps import unconfirmed_lockup_sats
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.coins import Use, classify
@@ -53,7 +54,7 @@ class Balance(Struct, frozen=True):
         available_sats: what a new payment can spend.
         reserved_sats: the inputs of payments that wait for their signature.
         unconfirmed_sats: coins that need a confirmation before they can be spent.
-        in_swaps_sats: locked for Lightning invoices that are neither paid nor refunded.
+        in_swaps_sats: sent for Lightning invoices that are neither paid nor refunded, confirmed or not.
     """
 
     wallet: str
@@ -143,7 +144,7 @@ def balance(wallet: SyncedWallet) -> Balance:
         reserved_sats=coins.total_sats(Use.RESERVED),
         unconfirmed_sats=coins.total_sats(Use.UNCONFIRMED),
         frozen_sats=coins.total_sats(Use.FROZEN),
-        in_swaps_sats=wallet.swaps.locked_sats(),
+        in_swaps_sats=wallet.swaps.locked_sats() + unconfirmed_lockup_sats(wallet.book, wallet.swaps),
     )
 
 

@@ -1,26 +1,71 @@
-"""Match a transaction that an air-gapped signer completed to the payment that this client started."""
+"""Connects an air-gapped signer's round trip to the payment that this client started."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.errors import stop_error
+from assent._client.payments.results import outcome_of, payment_info
 from assent._client.records import wallets_of_client
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import ignore
+from cluster.errors import ClusterError, Refused
 from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.records.payments import StopReason
 from cluster.storage.datadir import DataDir
 
-__all__ = ["find_payment"]
+__all__ = ["RequestedAttempt", "find_wanted"]
 
 
-def find_payment(datadir: DataDir, wallet_id: bytes, txid: bytes) -> tuple[KnownWallet, bytes] | None:
-    """Return the wallet and the id of the payment with this txid, or None if it was not started on this device."""
-    if read_config(datadir).role != "client" or not datadir.coins_file(wallet_id).exists():
+@dataclass(frozen=True, slots=True)
+class RequestedAttempt:
+    """The transaction of a payment that a signing request is for."""
+
+    wallet: KnownWallet
+    payment_id: bytes
+    txid: bytes
+
+
+def find_wanted(datadir: DataDir, request_prefix: str) -> RequestedAttempt | None:
+    """Return the attempt whose request's id starts with these hex digits, or None unless this client has just one.
+
+    Raises:
+        ClusterError: the attempt was stopped. Its round trip must end here, or it could be mined after all.
+    """
+    if read_config(datadir).role != "client":
         return None
     with opened(datadir, "client") as party:
-        wallets = [KnownWallet.of(entry) for entry in wallets_of_client(party).wallets.values()]
-    known = next((known for known in wallets if known.wallet.wallet_id == wallet_id), None)
-    if known is None:
+        entries = wallets_of_client(party).wallets.values()
+        wallets = [KnownWallet.of(entry) for entry in entries if entry.wallet is not None]
+    for known in wallets:
+        with open_wallet(ignore, datadir, known) as wallet:
+            requested = wallet.ledger.index.requested(request_prefix)
+            if len(requested) != 1:
+                continue
+            [(payment_id, txid)] = requested
+            state = refresh(wallet.ledger, payment_id)
+            if (error := _why_unwanted(state, txid)) is not None:
+                info = payment_info(wallet, state, state.payments[payment_id])
+                error.facts = {"payment": info, "outcome": outcome_of(info, was_broadcast=True)}
+                raise error
+            return RequestedAttempt(known, payment_id, txid)
+    return None
+
+
+def _why_unwanted(state: PaymentState, txid: bytes) -> ClusterError | None:
+    payment, attempt = state.owner(txid), state.attempt(txid)
+    assert payment is not None and attempt is not None  # noqa: PT018
+    if state.confirmations(payment) or state.graph.confirmations(txid) or attempt in state.intended(payment):
         return None
-    with open_wallet(ignore, datadir, known) as wallet:
-        payment_id = wallet.ledger.index.owner(txid)
-    return None if payment_id is None else (known, payment_id)
+    consequence = (
+        f"this request of payment {payment.short_id} is not signed or broadcast, so discard its bundles"
+    )
+    if attempt.pays and payment.stop is not None:
+        return stop_error(payment.stop, consequence)
+    assert attempt.stop is not None
+    if attempt.stop.reason is StopReason.WITHDRAW:
+        return Refused(f"a newer transaction has replaced it; {consequence}", code="request-superseded")
+    return stop_error(attempt.stop, consequence)

@@ -3,26 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
 
 from assent._client.events import SpendPrepared
+from assent._client.fees import Fee
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.given import GivenPlanner
+from assent._client.payments.order import Order, output_of
+from assent._client.payments.results import Outcome, PaymentInfo, payment_info
 from assent._client.rescue_events import ApprovalsNeeded, RescueBroadcast, RescueListening, RescueNotBroadcast
 from assent._client.rescue_sweep import RescuedWallet
-from assent._client.session import ClientSession
-from assent._client.signing import SigningResult, obtain_signature
+from assent._client.signing import SigningResult
 from assent._client.signing_events import RequestSent
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.sync_progress import SyncProgress
-from assent._client.verdicts import Verdicts, gap_limit_advice, outcome_error, report_news
+from assent._client.verdicts import NodeVerdict, Verdicts, gap_limit_advice, outcome_error, report_news
 from assent.events import Progress
 from chain.source import ChainFault, ChainTx, NoEvidence
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
-from cluster.devices.replaced import signed_before
-from cluster.errors import ConfigError, UsageError, Waiting
+from cluster.errors import ClusterError, ConfigError, UsageError
 from cluster.keys.seed import Seed
 from cluster.messages.kinds import NO_ID, Request, SignedMessage
 from cluster.process.config import read_config
 from cluster.process.party import read_own_part
 from cluster.process.rescue_connection import RescueConnection
+from cluster.records.payments import PaymentKind
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import read_once
 from cluster.roster.roster import Roster
@@ -31,41 +39,70 @@ from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["broadcast_rescue", "sign_with_coordinator", "sign_without_coordinator"]
+__all__ = [
+    "SignedRescue",
+    "finish_without_coordinator",
+    "rescue_with_coordinator",
+    "sign_without_coordinator",
+]
 
 _REQUEST_LIFE_S = 24 * 3600
 
 
-def sign_with_coordinator(
-    client: ClientSession, wallet: Wallet, psbt: bytes, timeout_s: int
-) -> SigningResult:
-    """Get a rescue (emergency sweep) signed through the coordinator, and return the finished transaction.
+@dataclass(frozen=True, slots=True)
+class SignedRescue:
+    """A signed rescue. Unless `is_broadcast`, the user must broadcast `transaction`. A node keeps no `payment`."""
 
-    Raise Waiting if an external co-signer must sign too. See `obtain_signature` for other errors.
+    wallet: str
+    txid: str
+    transaction: bytes
+    is_broadcast: bool
+    verdicts: tuple[NodeVerdict, ...]
+    payment: PaymentInfo | None
+    outcome: Outcome
+
+
+def rescue_with_coordinator(command: PaymentCommand, psbt: bytes, rate_kvb: int) -> SignedRescue:
+    """Record a rescue (emergency sweep) as a payment, or resume it, and have it signed and broadcast.
+
+    Raise Waiting if an external co-signer must sign too. See `PaymentCommand.settle` for other errors.
     """
-    approvals = ApprovalsNeeded(_node_names(wallet, client.party.need_roster()))
-    try:
-        subject = read_once(wallet, Request(psbt, "rescue", NO_ID), client.party.part.identity)
-        history = client.asked_before(subject.spend)
-        client.progress(SpendPrepared(subject.spend, tuple(signed_before(history, subject.spend))))
-        result = obtain_signature(
-            client,
-            subject,
-            timeout_s=timeout_s,
-            life_s=_REQUEST_LIFE_S,
-            history=history,
-            before_asking=lambda: client.progress(approvals),
+    wallet = command.wallet
+    plan = command.instruct(_planner(wallet, psbt, rate_kvb))
+    if plan.attempt is not None:
+        wallet.progress(
+            ApprovalsNeeded(_node_names(wallet.known.wallet, command.unlock().party.need_roster()))
         )
+    # Sync only after the signing, so that a slow or hostile chain backend cannot hold that up.
+    result, raw, fault = command.settle_signed(plan)
+    verdicts = result.verdicts
+    if wallet.source is None:
+        wallet.sync()
+        result, raw, fault = command.settle_signed(plan)
+    if fault is not None:
+        wallet.progress(RescueNotBroadcast(str(fault), is_uncertain=fault.code == "broadcast-uncertain"))
+    elif not result.payment.confirmations:
+        wallet.progress(RescueBroadcast())
+    return SignedRescue(
+        result.wallet, result.txid, raw, fault is None, verdicts, result.payment, result.outcome
+    )
+
+
+def _planner(wallet: SyncedWallet, psbt: bytes, rate_kvb: int | None) -> GivenPlanner:
+    try:
+        spend = read_once(wallet.known.wallet, Request(psbt, "rescue", NO_ID), NO_ID).spend
     except BadRequest as error:
         raise UsageError(
             f"the rescue transaction is invalid: {error}{gap_limit_advice(error.code)}", code="invalid-psbt"
         ) from None
-    if result.final is None:
-        raise Waiting(
-            "an external co-signer must sign too; write the PSBT with --out, and request it with `assent sign`",
-            code="cosigner-needed",
-        )
-    return result
+    order = Order(
+        PaymentKind.RESCUE,
+        tuple(output_of(output.script_pubkey, 0) for output in spend.outputs),
+        Fee(spend.fee_sats * 1000 // spend.signed_vsize if rate_kvb is None else rate_kvb),
+        coins=frozenset(coin.outpoint for coin in spend.inputs),
+        note="rescue",
+    )
+    return GivenPlanner(wallet, order, lambda _: psbt)
 
 
 def sign_without_coordinator(
@@ -111,8 +148,30 @@ def sign_without_coordinator(
     return SigningResult.of(view, verdicts)
 
 
-def broadcast_rescue(datadir: DataDir, wallet: Wallet, transaction: bytes, progress: Progress) -> bool:
-    """Broadcast and record a signed rescue sweep. Return False if that fails and the user must broadcast it."""
+def finish_without_coordinator(
+    datadir: DataDir, wallet: Wallet, signed: SigningResult, rate_kvb: int | None, progress: Progress
+) -> SignedRescue:
+    """Broadcast a rescue that was signed without a coordinator. A client also records it as a payment."""
+    final = signed.final
+    assert final is not None
+    is_broadcast, info = _broadcast(datadir, wallet, final.tx, progress), None
+    if read_config(datadir).role == "client":
+        # Nothing may keep the signed transaction from the user. Once mined, it is imported as a payment anyway.
+        with (
+            suppress(ClusterError),
+            open_wallet(progress, datadir, KnownWallet(wallet, wallet.next_indexes)) as own,
+        ):
+            payment_id = _planner(own, signed.subject.psbt, rate_kvb).record_signed(final.tx).payment.id
+            own.ledger.index.store_evidence(final.txid, "", has_evidence=is_broadcast)
+            state = refresh(own.ledger, payment_id)
+            info = payment_info(own, state, state.payments[payment_id])
+    outcome = Outcome.PAID if is_broadcast else Outcome.PENDING
+    verdicts = signed.verdicts.summary()
+    return SignedRescue(wallet.charter.name, final.txid_hex, final.tx, is_broadcast, verdicts, info, outcome)
+
+
+def _broadcast(datadir: DataDir, wallet: Wallet, transaction: bytes, progress: Progress) -> bool:
+    """Broadcast and store a signed rescue sweep. Return False if that fails and the user must broadcast it."""
     config = read_config(datadir)
     try:
         backend = connect_backends(

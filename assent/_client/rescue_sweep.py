@@ -7,9 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from assent._client.backups import export_backup
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Attempt
+from assent._client.payments.coins import classify
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.rescue_events import ChainScanned, CoinsDeferred, CoinsLeftOut
-from assent._client.state import KnownWallet, synced_wallet
+from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
 from cluster.admin.replies import NodeWallet
@@ -28,6 +31,7 @@ from cluster.errors import StateError, UsageError
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
+from cluster.records.payments import PaymentKind
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import Backup, read_backup
@@ -94,12 +98,18 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
 
 
 def list_coins(
-    datadir: DataDir, wallet: Wallet, scan_file: Path | None, typed: Sequence[str], progress: Progress
+    datadir: DataDir,
+    wallet: Wallet,
+    scan_file: Path | None,
+    typed: Sequence[str],
+    rate_kvb: int,
+    progress: Progress,
 ) -> Sequence[Listed]:
     """Return the coins to consider for an emergency sweep.
 
     The user can supply them as `scan_file` (output of Bitcoin Core's `scantxoutset`) and as command-line values
-    in `typed`. If the user supplies neither, the coins are fetched from the chain backend.
+    in `typed`. If the user supplies neither, the coins are fetched from the chain backend. They depend on
+    `rate_kvb` only while an earlier rescue is unconfirmed.
     """
     scan = (
         Scan((), None)
@@ -114,7 +124,7 @@ def list_coins(
         raise UsageError(
             f"{scan_file}: Bitcoin Core found no coin of this wallet{height}", code="wallet-empty"
         )
-    return _coins_on_chain(datadir, wallet, progress)
+    return _coins_on_chain(datadir, wallet, rate_kvb, progress)
 
 
 def build_sweep(
@@ -152,7 +162,7 @@ def build_sweep(
     return Sweep(psbt, len(inputs), len(spendable) - len(inputs), left_out, len(own) - len(spendable))
 
 
-def _coins_on_chain(datadir: DataDir, wallet: Wallet, progress: Progress) -> list[Listed]:
+def _coins_on_chain(datadir: DataDir, wallet: Wallet, rate_kvb: int, progress: Progress) -> list[Listed]:
     with synced_wallet(progress, datadir, KnownWallet(wallet, wallet.next_indexes)) as synced:
         if synced.tip is None:
             raise UsageError(
@@ -161,15 +171,46 @@ def _coins_on_chain(datadir: DataDir, wallet: Wallet, progress: Progress) -> lis
                 code="coins-needed",
             )
         progress(ChainScanned(synced.tip.height))
+        state = synced.ledger.state()
+        coins = _unspent(synced, state)
+        has_more = any(not coin.ripe_at and coin.amount_sats > cost_sats(wallet, rate_kvb) for coin in coins)
+        earlier = _broadcast_rescue(state)
+        if earlier is None or (has_more and rate_kvb <= earlier.record.rate_kvb):
+            return coins
+        # The command repeats that rescue, or raises its fee.
+        inputs = filter(None, map(synced.book.coin, sorted(earlier.inputs)))
         return [
-            Listed(
-                utxo.coin.outpoint,
-                wallet.public.script(utxo.coin.path),
-                utxo.coin.amount_sats,
-                utxo.height + MATURITY if utxo.minted and not utxo.ripe else 0,
-            )
-            for utxo in synced.book.coins()
+            Listed(coin.outpoint, wallet.public.script(coin.path), coin.amount_sats, 0) for coin in inputs
         ]
+
+
+def _unspent(wallet: SyncedWallet, state: PaymentState) -> list[Listed]:
+    """Return all UTXOs, frozen or reserved or not, as if no payment existed that has not left this device."""
+    released = [
+        payment
+        for payment in state.holders()
+        if not any(
+            attempt.was_broadcast if payment.record.kind is PaymentKind.RESCUE else attempt.was_offered
+            for attempt in payment.attempts
+        )
+    ]
+    return [
+        Listed(
+            utxo.coin.outpoint,
+            wallet.book.wallet.script(utxo.coin.path),
+            utxo.coin.amount_sats,
+            utxo.height + MATURITY if utxo.minted and not utxo.ripe else 0,
+        )
+        for utxos in classify(wallet, state, released).by_use.values()
+        for utxo in utxos
+    ]
+
+
+def _broadcast_rescue(state: PaymentState) -> Attempt | None:
+    """Return the newest rescue transaction that was broadcast and is unconfirmed, or None."""
+    rescues = (payment for payment in state.holders() if payment.record.kind is PaymentKind.RESCUE)
+    sent = [attempt for payment in rescues for attempt in state.exposed(payment) if attempt.was_broadcast]
+    return sent[-1] if sent else None
 
 
 def _unspendable(own: Sequence[Coin], listed: Sequence[Listed], input_fee_sats: int) -> dict[str, str]:

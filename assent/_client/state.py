@@ -11,6 +11,7 @@ from assent._client.backend_advice import explain_fault
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
 from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.swaps import restore_swaps
 from assent._client.payment_state.upkeep import refresh
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
@@ -92,7 +93,7 @@ class SyncedWallet:
     others: tuple[ListedRequest, ...] = ()
 
     def sync(self) -> None:
-        """Read new blocks, connecting first if needed, and update the payments.
+        """Read new blocks, connecting first if needed, and update the swaps and the payments.
 
         If the backend fails, set `trouble` and keep what is stored.
         """
@@ -107,7 +108,15 @@ class SyncedWallet:
         except ChainFault as fault:
             self.disconnect()
             self.trouble = self.explain(fault)
+        self._follow_swaps()
         refresh(self.ledger)
+
+    def _follow_swaps(self) -> None:
+        restore_swaps(
+            self.book, self.ledger.index, self.swaps, self.known.wallet, is_synced=self.source is not None
+        )
+        if self.source is not None and self.tip is not None:
+            self.swaps.follow_open(self.source, self.tip.height)
 
     def _read_used_addresses(self) -> None:
         """Learn of the addresses that other commands have handed out or used since the wallet was opened."""
@@ -198,15 +207,16 @@ def open_wallet(
         if party is None and config.role == "client":
             party = stack.enter_context(opened(datadir, "client"))
         book = stack.enter_context(WalletDb.opened(datadir, known.wallet))
+        ledger = Ledger(book, known.wallet.wallet_id, party, progress)
         wallet = SyncedWallet(
             progress,
             config.socks,
             known,
             book,
-            Ledger(book, known.wallet.wallet_id, party, progress),
+            ledger,
             PaymentLocks(datadir.path),
             Labels(book),
-            Swaps(book),
+            ledger.swaps,
             lambda: connect_backends(
                 datadir.headers_file, config.network, config.chain, config.socks, reporter
             ),

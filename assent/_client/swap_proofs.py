@@ -79,7 +79,7 @@ def _check_payable(offer: StoredSwap, lock_sats: int | None, swaps: Swaps) -> No
             f"a swap for the same invoice as {offer.id} is already funded, and the provider could claim both",
             code="invoice-already-funded",
         )
-    if not offer.provider:
+    if not offer.provider and not offer.offered_at:
         raise Refused(
             f"cannot fund swap {offer.id}: it was restored from a backup or the nodes, so it can only be refunded",
             code="swap-refund-only",

@@ -168,10 +168,11 @@ def _pay_on_chain(call: Call, command: PaymentCommand, order: Order, *, dry_run:
 
 
 def _pay_invoice(call: Call, command: PaymentCommand, payment: InvoicePayment, *, dry_run: bool) -> None:
-    planner = payment.planner(command.wallet)
-    command.prepare(planner, is_dry_run=dry_run)
     if dry_run:
+        planner = payment.planner(command.wallet)
+        command.prepare(planner, is_dry_run=True)
         print_preview(call.output, preview_plan(command.unlock(), command.wallet, planner()))
         return
-    swap = pay_invoice(command, payment)
-    call.output.give(swap_facts(swap), f"paid; the receipt (preimage): {swap.details.preimage}")
+    paid = pay_invoice(command, payment)
+    facts = {**swap_facts(paid.swap), "payment": paid.payment, "outcome": paid.outcome}
+    call.output.give(facts, f"paid; the receipt (preimage): {paid.swap.details.preimage}")

@@ -6,12 +6,16 @@ from pathlib import Path
 
 import click
 
-from assent._client.rescue import broadcast_rescue, sign_with_coordinator, sign_without_coordinator
+from assent._client.rescue import (
+    SignedRescue,
+    finish_without_coordinator,
+    rescue_with_coordinator,
+    sign_without_coordinator,
+)
 from assent._client.rescue_sweep import Sweep, build_sweep, list_coins, wallet_to_rescue
-from assent._client.signing import SigningResult
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client
+from assent.cli.money.paying import paying
 from assent.cli.output import Output
 from assent.cli.psbt_files import PsbtFile
 from assent.cli.sign import write_for_cosigner
@@ -99,7 +103,10 @@ def rescue(
     This works even while the wallet is frozen. Every node asks its owner for approval. The chain backend finds
     the coins and broadcasts the transaction. If you have no backend, list the coins with --coins or --coin.
 
-    Normally, run this on a client. If no coordinator is available, add --listen and run it on a client or on a
+    Normally, run this on a client. The rescue is then a payment: `assent payments` shows it, `assent run` finishes it,
+    and repeating the command resumes it, or with another --fee-rate replaces it.
+
+    If no coordinator is available, add --listen and run it on a client or on a
     running node's device. Then start each node with `assent node run --rescue NAME=tcp://HOST:PORT`, giving the
     name and address of the listening device.
 
@@ -114,31 +121,32 @@ def rescue(
     """
     datadir, timeout_s, progress = call.locate("client"), duration_s(timeout, "--timeout"), call.output.report
     _check_options(read_config(datadir).role, scan_file is not None or bool(coins), listen, out, psbt_file)
-    rescued, sweep = wallet_to_rescue(datadir, wallet), None
+    rescued, sweep, rate_kvb = wallet_to_rescue(datadir, wallet), None, None
     if psbt_file is not None:
         source = _read_cosigner_reply(psbt_file)
     else:
         rate_kvb = _parse_rate(fee_rate)
-        listed = list_coins(datadir, rescued.wallet, scan_file, coins, progress)
+        listed = list_coins(datadir, rescued.wallet, scan_file, coins, rate_kvb, progress)
         sweep = build_sweep(rescued, listed, to, rate_kvb, most, progress)
         if out is not None:
             write_public(out, sweep.psbt, replace=False)
             call.output.give({"wallet": rescued.name, "psbt": str(out), **_sweep_facts(sweep)}, str(out))
             return
         source = PsbtFile(Path("rescue.psbt"), sweep.psbt, "binary")
-    if listen:
-        result = sign_without_coordinator(
-            datadir, call.unlock, rescued, source.psbt, listen, timeout_s, progress
-        )
-    else:
-        with as_client(call) as client:
-            result = sign_with_coordinator(client, rescued.wallet, source.psbt, timeout_s)
+        if not listen:
+            with paying(
+                call, rescued.name, wait_s=timeout_s, confirms=False, needs_passphrase=True
+            ) as command:
+                _print_result(call.output, rescue_with_coordinator(command, sweep.psbt, rate_kvb), sweep)
+            return
+    result = sign_without_coordinator(datadir, call.unlock, rescued, source.psbt, listen, timeout_s, progress)
     if result.final is None:
         write_for_cosigner(call, result, source, None, Unusual.of(result.subject.spend, ()))
         return
-    is_broadcast = broadcast_rescue(datadir, rescued.wallet, result.final.tx, progress)
-    sweep = sweep or Sweep(source.psbt, len(result.subject.spend.inputs), 0, {}, 0)
-    _print_result(call.output, result, sweep, is_broadcast=is_broadcast)
+    signed = finish_without_coordinator(datadir, rescued.wallet, result, rate_kvb, progress)
+    _print_result(
+        call.output, signed, sweep or Sweep(source.psbt, len(result.subject.spend.inputs), 0, {}, 0)
+    )
 
 
 def _check_options(role: str, has_coins: bool, listen: str, out: Path | None, psbt_file: Path | None) -> None:
@@ -175,10 +183,8 @@ def _sweep_facts(sweep: Sweep) -> dict[str, object]:
     return {"coins": sweep.swept, "left": sweep.deferred, "left_out": sweep.left_out, "stay": sweep.stranded}
 
 
-def _print_result(output: Output, result: SigningResult, sweep: Sweep, *, is_broadcast: bool) -> None:
-    final = result.final
-    assert final is not None
-    if not is_broadcast:
+def _print_result(output: Output, signed: SignedRescue, sweep: Sweep) -> None:
+    if not signed.is_broadcast:
         output.talk("Signed. Broadcast this transaction with any wallet or block explorer:", Level.WARNING)
     if sweep.deferred:
         output.talk(
@@ -192,12 +198,14 @@ def _print_result(output: Output, result: SigningResult, sweep: Sweep, *, is_bro
         )
     output.give(
         {
-            "wallet": result.subject.wallet.charter.name,
+            "wallet": signed.wallet,
             "state": "final",
-            "txid": final.txid_hex,
-            "transaction": final.tx.hex(),
+            "txid": signed.txid,
+            "transaction": signed.transaction.hex(),
             **_sweep_facts(sweep),
-            "verdicts": result.verdicts.facts(),
+            "verdicts": signed.verdicts,
+            "payment": signed.payment,
+            "outcome": signed.outcome,
         },
-        final.tx.hex(),
+        signed.transaction.hex(),
     )

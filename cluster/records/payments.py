@@ -55,6 +55,7 @@ class StopReason(StrEnum):
     EXPIRED = "expired"
     CONFLICT = "conflict"
     DUPLICATE = "duplicate"
+    REFUNDED = "refunded"  # an invoice's coins came back; this follows from the chain, and is never stored
 
 
 class PaymentOutput(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -123,9 +124,12 @@ class StopRecord(Body, frozen=True):
 class SettledRecord(Body, frozen=True):
     """A payment's result became final: paid by `txid` in block `height`, or unpaid if `txid` is empty.
 
-    This keeps the result known if the wallet database is lost and the chain backend has pruned that block.
+    This keeps the result known if the wallet database is lost and the chain backend has pruned that block. For an
+    invoice, `txid` is its lockup, which ended with `preimage` or else `is_refunded`.
     """
 
     payment: Bytes16
     txid: bytes
     height: Count
+    preimage: bytes = b""
+    is_refunded: bool = False

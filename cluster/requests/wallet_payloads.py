@@ -157,6 +157,16 @@ class AttemptShown(Payload, frozen=True):
     stopped: Code | None
 
 
+class InvoiceShown(Payload, frozen=True):
+    """How far the payment of a Lightning invoice has come."""
+
+    stage: Code
+    payment_hash: HexText
+    swap: HexText | None
+    refund_height: Count | None
+    preimage: HexText | None
+
+
 class PaymentShown(Payload, frozen=True):
     """A payment as the first device reports it, with the fields of `assent payments --json`.
 
@@ -184,6 +194,7 @@ class PaymentShown(Payload, frozen=True):
     approvals: VerdictsShown
     request_id: Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")] | None
     number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
+    invoice: InvoiceShown | None = None
 
 
 PaymentsShown = Annotated[tuple[PaymentShown, ...], Meta(max_length=MAX_LISTED)]

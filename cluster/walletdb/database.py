@@ -248,6 +248,14 @@ class WalletDb(SqliteFile):
             for txid, height, at_s, received, spent, fee, reverted in rows
         ]
 
+    def own_unconfirmed(self) -> list[ChainTx]:
+        """Return the unconfirmed transactions that spend this wallet's coins and were not replaced."""
+        query = (
+            "SELECT raw FROM tx WHERE height IS NULL AND raw <> x'' AND txid NOT IN uncounted"
+            " AND EXISTS (SELECT 1 FROM spend WHERE by = tx.txid)"
+        )
+        return [ChainTx.read(raw) for (raw,) in self.rows(query)]
+
     def raw(self, txid: bytes) -> bytes | None:
         """Return a serialised wallet transaction, or None if the txid is unknown."""
         row = self._db.execute("SELECT raw FROM tx WHERE txid = ?", (txid,)).fetchone()

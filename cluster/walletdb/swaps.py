@@ -6,13 +6,14 @@ import sqlite3
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
+from hashlib import sha256
 
 from chain.source import ChainFault, ChainTx, Source
 from cluster.errors import UsageError
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.provider import Report
-from cluster.walletdb.states import OnChain, SwapState
-from taproot import CHANGE, Invoice, OutPoint, Swap, read_spend
+from cluster.walletdb.states import SwapState
+from taproot import Invoice, OutPoint, Swap
 from taproot.invoices import NotProven
 from taproot.swap_fields import MOST_RECEIPTS
 from taproot.swaps import lockup_of, preimage_in, read_swap, write_swap
@@ -27,8 +28,26 @@ CREATE TABLE IF NOT EXISTS swap_coin
 CREATE TABLE IF NOT EXISTS swap_report (script BLOB PRIMARY KEY, id TEXT, status TEXT DEFAULT '',
     reason TEXT DEFAULT '', error TEXT DEFAULT '', asked_s INTEGER DEFAULT 0) STRICT;
 CREATE TABLE IF NOT EXISTS swap_scan (script BLOB PRIMARY KEY, server TEXT) STRICT;
+CREATE TABLE IF NOT EXISTS swap_ended (script BLOB PRIMARY KEY) STRICT;
+CREATE TABLE IF NOT EXISTS swap_refund (txid BLOB PRIMARY KEY) STRICT;
+CREATE TABLE IF NOT EXISTS swap_deferred (script BLOB PRIMARY KEY, height INTEGER) STRICT;
+CREATE TABLE IF NOT EXISTS swap_awaited (hash BLOB PRIMARY KEY) STRICT;
 """
-"""The SQL schema for swaps. `swap_coin` holds lockup outputs that a pruned node reported without their transaction."""
+"""The SQL schema for swaps. `swap_coin` holds lockup outputs that a pruned node reported without their transaction.
+
+`swap_ended` lists the swaps without a preimage that are no longer followed.
+"""
+
+_OPEN = """
+SELECT * FROM swap WHERE script IN (SELECT script FROM swap_locked)
+    OR preimage = x'' AND script NOT IN (SELECT script FROM swap_ended) ORDER BY rowid
+"""
+
+_LATE_BLOCKS = 4_032
+"""For how many blocks after its timeout an unfunded offer is still followed."""
+
+_REFUND_DEPTH = 6
+"""The confirmations after which a refund is assumed to stay in the chain."""
 
 _LOCKED_TABLE = "CREATE TABLE IF NOT EXISTS swap_locked (script BLOB PRIMARY KEY, sats INTEGER) STRICT"
 """An index of the swaps that have unspent lockups, so that the balance need not read the finished ones."""
@@ -39,11 +58,10 @@ _SLACK = 144
 
 @dataclass(frozen=True, slots=True)
 class StoredSwap:
-    """A submarine swap in the wallet database. `sats` is its on-chain amount, and `refund` its refund PSBT, if
-    any.
+    """A submarine swap in the wallet database. `sats` is its on-chain amount.
 
-    `offered_at` is the block height of the offer. It is 0, and `provider` is empty, for a swap restored from
-    backup.
+    `provider` is empty for a restored swap. `offered_at` is the block height of the offer, or 0 if the swap was
+    restored from anything but this client's own payment.
     """
 
     script: bytes
@@ -52,7 +70,6 @@ class StoredSwap:
     provider: str
     offered_at: int
     preimage: bytes
-    refund: bytes
 
     @property
     def id(self) -> str:
@@ -80,8 +97,43 @@ class Swaps:
             db.execute("INSERT INTO swap_locked VALUES (?, ?)", (offered.script, locked_sats))
 
     def locked_sats(self) -> int:
-        """Return the sum of all swaps' confirmed, unspent lockups, as of each swap's last `follow`."""
-        return self._database.scalar("SELECT coalesce(sum(sats), 0) FROM swap_locked")
+        """Return the sum of the unpaid swaps' confirmed, unspent lockups, as of each swap's last `follow`."""
+        return self._database.scalar(
+            "SELECT coalesce(sum(l.sats), 0) FROM swap_locked l CROSS JOIN swap USING (script) WHERE preimage = x''"
+        )
+
+    def timed_out(self, height: int) -> list[StoredSwap]:
+        """Return the swaps to refund at this height: locked, past their timeout, and neither paid nor claimed."""
+        locked = self._select(
+            "SELECT swap.* FROM swap_locked CROSS JOIN swap USING (script)"
+            " WHERE read >= ?1 AND script NOT IN (SELECT script FROM swap_deferred WHERE height = ?1)",
+            height,
+        )
+        return [
+            offered
+            for offered in locked
+            if offered.swap.timeout <= height
+            and not (offered.preimage or self.claims_without_receipt(offered))
+        ]
+
+    def defer_refund(self, offered: StoredSwap, height: int) -> None:
+        """Leave a swap out of `timed_out` while the chain is at this height."""
+        with self._database.writing() as db:
+            db.execute("REPLACE INTO swap_deferred VALUES (?, ?)", (offered.script, height))
+
+    def is_awaited(self, invoice: Invoice) -> bool:
+        """Return True if a command began to pay this invoice, and none has shown its receipt yet."""
+        return bool(self._database.rows("SELECT 1 FROM swap_awaited WHERE hash = ?", invoice.payment_hash))
+
+    def store_awaited(self, invoice: Invoice, *, is_awaited: bool) -> None:
+        """Store the answer of `is_awaited`."""
+        statement = (
+            "REPLACE INTO swap_awaited VALUES (?)"
+            if is_awaited
+            else "DELETE FROM swap_awaited WHERE hash = ?"
+        )
+        with self._database.writing() as db:
+            db.execute(statement, (invoice.payment_hash,))
 
     def keep(
         self, swap: Swap, sats: int, provider: str = "", offered_at: int = 0, provider_id: str = ""
@@ -162,7 +214,7 @@ class Swaps:
 
     def _select(self, query: str, *values: object) -> list[StoredSwap]:
         return [
-            StoredSwap(row[0], read_swap(row[2]), *row[3:8]) for row in self._database.rows(query, *values)
+            StoredSwap(row[0], read_swap(row[2]), *row[3:7]) for row in self._database.rows(query, *values)
         ]
 
     def report(self, offered: StoredSwap) -> Report:
@@ -179,6 +231,32 @@ class Swaps:
             )
 
     # Tracking swaps on the chain.
+
+    def follow_open(self, source: Source, tip: int) -> None:
+        """Scan the new blocks for the swaps that have not ended. A swap whose scan fails stays as it was."""
+        is_read = (
+            "SELECT 1 FROM swap JOIN swap_scan USING (script)"
+            " WHERE script = ? AND read = ? AND block = ? AND server = ?"
+        )
+        for offered in self._select(_OPEN):
+            with suppress(ChainFault):
+                if self._database.rows(is_read, offered.script, tip, source.hash_at(tip), source.scanner):
+                    continue
+                if self.has_ended(offered):
+                    with self._database.writing() as db:
+                        db.execute("REPLACE INTO swap_ended VALUES (?)", (offered.script,))
+                else:
+                    self.follow(offered, source, tip)
+
+    def has_ended(self, offered: StoredSwap) -> bool:
+        """Return True if a swap has no coins left, and is paid, refunded for good, or long past its timeout."""
+        state = self.state(offered)
+        if state is SwapState.OFFERED:
+            return self.read_to(offered) > offered.swap.timeout + _LATE_BLOCKS
+        if state is SwapState.REFUNDED:
+            height = self.refunded_at(offered)
+            return height is not None and self._database.height - height + 1 >= _REFUND_DEPTH
+        return state is SwapState.PAID and not self.locked(offered)
 
     def follow(self, offered: StoredSwap, source: Source, tip: int) -> StoredSwap:
         """Scan up to block `tip` for a swap's funding, claim or refund. Return it updated, or raise ChainFault."""
@@ -229,6 +307,7 @@ class Swaps:
         """Have the next `follow` of each swap scan all its blocks again, keeping what earlier scans found."""
         with self._database.writing() as db:
             db.execute("REPLACE INTO swap_scan SELECT script, '' FROM swap")
+            db.execute("DELETE FROM swap_ended")
 
     def _read_claims_again(self, offered: StoredSwap, source: Source, heights: range) -> None:
         """Download the provider's claim transactions again if the backend first sent them without the preimage."""
@@ -245,16 +324,20 @@ class Swaps:
 
     def receive_claim(self, offered: StoredSwap, seen: ChainTx) -> bool:
         """Store the swap's preimage if this transaction reveals it, and return True if it does."""
-        preimage = seen.raw and preimage_in(seen.raw, offered.swap)
-        if preimage:
-            with self._database.writing() as db:
-                db.execute("UPDATE swap SET preimage = ? WHERE script = ?", (preimage, offered.script))
-        return bool(preimage)
+        return self.store_preimage(offered, (seen.raw and preimage_in(seen.raw, offered.swap)) or b"")
 
-    def store_refund(self, offered: StoredSwap, psbt: bytes) -> None:
-        """Store the refund PSBT, so that repeating the command requests the same transaction."""
+    def store_preimage(self, offered: StoredSwap, preimage: bytes) -> bool:
+        """Store `preimage` if it is the preimage of the swap's payment hash, and return True if it is."""
+        if not preimage or sha256(preimage).digest() != offered.swap.invoice.payment_hash:
+            return False
         with self._database.writing() as db:
-            db.execute("UPDATE swap SET refund = ? WHERE script = ?", (psbt, offered.script))
+            db.execute("UPDATE swap SET preimage = ? WHERE script = ?", (preimage, offered.script))
+        return True
+
+    def store_refund(self, txid: bytes) -> None:
+        """Store that this client asked for the transaction `txid` as a refund."""
+        with self._database.writing() as db:
+            db.execute("REPLACE INTO swap_refund VALUES (?)", (txid,))
 
     def spent(self, offered: StoredSwap) -> set[OutPoint]:
         """Return the outpoints spent by the confirmed transactions that fund, claim or refund the swap."""
@@ -291,10 +374,14 @@ class Swaps:
             return []
         return [seen.txid for seen in self._spends(offered) if not self._is_refund(offered, seen)]
 
-    def has_reorged_refund(self, offered: StoredSwap) -> bool:
-        """Return True if a reorg undid the swap's refund, so that the provider could claim the coins again."""
-        refunds = (seen for seen in self._spends(offered) if self._is_refund(offered, seen))
-        return any(self._database.state(seen.txid) is not OnChain.CONFIRMED for seen in refunds)
+    def refunded_at(self, offered: StoredSwap) -> int | None:
+        """Return the height of the swap's last refund, or None unless it is refunded in the current chain."""
+        if self.state(offered) is not SwapState.REFUNDED:
+            return None
+        query, lockups = "SELECT max(height) FROM tx WHERE txid = ?", self.lockups(offered).keys()
+        refunds = (seen for seen in self._spends(offered) if not lockups.isdisjoint(seen.spends))
+        heights = [self._database.rows(query, seen.txid)[0][0] for seen in refunds]
+        return None if None in heights else int(max(heights))
 
     def _spends(self, offered: StoredSwap) -> list[ChainTx]:
         coins = self.coins(offered).keys()
@@ -313,11 +400,7 @@ class Swaps:
         if 2 * sum(sats for _, sats in seen.pays) > taken_sats:
             return True
         # Our own refund may have paid most of a small swap as its fee.
-        next_change = self._database.next_index(CHANGE)
-        return (
-            bool(offered.refund)
-            and read_spend(offered.refund, self._database.wallet, next_change=next_change).txid == seen.txid
-        )
+        return bool(self._database.rows("SELECT 1 FROM swap_refund WHERE txid = ?", seen.txid))
 
     def read_to(self, offered: StoredSwap) -> int:
         """Return the height up to which the swap was scanned."""

@@ -4,7 +4,6 @@ import json
 import os
 import time
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 from money.test_from_a_phone import Counter
@@ -56,6 +55,12 @@ def fresh():
 
 def shop(text):
     return preimage(read_invoice(text).words)
+
+
+def later(patch, seconds):
+    """Move the client's clock forward."""
+    now = time.time
+    patch.setattr(time, "time", lambda: now() + seconds)
 
 
 def mined(pocket, more=0):
@@ -350,7 +355,7 @@ def test_a_lockup_that_may_be_in_a_mempool_is_not_given_up_when_its_invoice_expi
 ):
     text = fresh()
     pocket.without_evidence("pay", text, "--provider", provider.url, passes_on=True)
-    monkeypatch.setattr("assent._client.broadcast.time", SimpleNamespace(time=lambda: time.time() + 86_401))
+    later(monkeypatch, 86_401)
     pocket("pay", text, fails=9)
     assert "invoice has expired" in pocket.said
     assert "can still be mined" in pocket.said

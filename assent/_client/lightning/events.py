@@ -2,9 +2,55 @@
 
 from __future__ import annotations
 
-from assent.events import Event
+from typing import ClassVar
 
-__all__ = ["ProviderReported", "ReceiptAwaited"]
+from assent.events import Event, Level
+from cluster.errors import one_line
+
+__all__ = ["InvoiceEndsSoon", "ProviderReported", "ReceiptAwaited", "RefundDeferred", "RefundRequested"]
+
+
+class InvoiceEndsSoon(Event, frozen=True):
+    """An invoice expires before the blocks that its fee was meant for. `within` is the new target of an estimate."""
+
+    level: ClassVar[Level] = Level.WARNING
+    minutes: int
+    within: int | None
+
+    def describe(self) -> str:
+        """Return a warning that the coins may stay locked until the swap's timeout."""
+        blocks = "the next block" if self.within == 1 else f"{self.within} blocks"
+        fee = "" if self.within is None else f", so the fee is estimated for {blocks}"
+        return (
+            f"the invoice expires in {self.minutes} minutes{fee}; if no block confirms the lockup in time, "
+            "the coins stay locked until the swap's timeout, so prefer an invoice that is valid for a few hours"
+        )
+
+
+class RefundRequested(Event, frozen=True):
+    """A swap has timed out, and a payment that refunds it was started."""
+
+    swap_id: str
+    payment: str
+
+    def describe(self) -> str:
+        """Return a line with the ids of the swap and of the payment."""
+        return f"swap {self.swap_id} has timed out; payment {self.payment} takes its coins back"
+
+
+class RefundDeferred(Event, frozen=True):
+    """A swap has timed out, but its refund cannot be requested unattended now."""
+
+    level: ClassVar[Level] = Level.WARNING
+    swap_id: str
+    reason: str
+
+    def describe(self) -> str:
+        """Return a warning with the reason, and the command that requests the refund."""
+        return (
+            f"swap {self.swap_id} has timed out, but its refund waits for the next block: {one_line(self.reason)}; "
+            f"`assent swap refund {self.swap_id} --fee RATE` requests it now"
+        )
 
 
 class ReceiptAwaited(Event, frozen=True):

@@ -22,23 +22,15 @@ from taproot.invoices import NotProven
 
 __all__ = ["check_payable", "check_same_invoice", "lockup_notes", "offer_for", "sync_swaps"]
 
-_LATE_BLOCKS = 4_032
-"""For how many blocks after its timeout an unfunded offer is still synced. `assent swap show` always syncs it."""
-
 _MIN_VALIDITY_S = 600
 """A provider pays only after one confirmation, so the nodes refuse an invoice that expires sooner than this."""
 
 
 def sync_swaps(wallet: SyncedWallet) -> list[StoredSwap]:
     """Update the wallet's open swaps from the chain, and return all of its swaps, oldest first."""
-
-    def is_open(offer: StoredSwap) -> bool:
-        swaps, state = wallet.swaps, wallet.swaps.state(offer)
-        if state is SwapState.OFFERED:
-            return swaps.read_to(offer) <= offer.swap.timeout + _LATE_BLOCKS
-        return state is SwapState.LOCKED or bool(swaps.locked(offer)) or swaps.has_reorged_refund(offer)
-
-    return [wallet.sync_swap(offer) if is_open(offer) else offer for offer in wallet.swaps.all()]
+    return [
+        offer if wallet.swaps.has_ended(offer) else wallet.sync_swap(offer) for offer in wallet.swaps.all()
+    ]
 
 
 def lockup_notes(wallet: SyncedWallet) -> dict[str, str]:
@@ -97,7 +89,6 @@ def offer_for(wallet: SyncedWallet, invoice: Invoice, provider: str) -> StoredSw
     """
     check_payable(wallet, invoice)
     wallet.online()
-    sync_swaps(wallet)  # the swap proof for the nodes includes the preimages of earlier swaps
     provider, height = provider or wallet.swaps.last_provider(), wallet.book.height
     if not provider:
         raise UsageError(

@@ -7,21 +7,22 @@ from dataclasses import dataclass, replace
 
 from assent._client.fees import Fee
 from assent._client.lightning.events import ProviderReported, ReceiptAwaited
-from assent._client.lightning.offers import check_payable, check_same_invoice, offer_for
-from assent._client.lightning.refund import refund_coins
+from assent._client.lightning.offers import check_payable, check_same_invoice
+from assent._client.lightning.planning import InvoicePlanner
+from assent._client.lightning.refund import refund_due
 from assent._client.lightning.status import POLL_S, next_step, provider_status, refresh_reports
 from assent._client.lightning.swaps import SwapInfo, swap_info
+from assent._client.payment_state.model import InvoiceStage
 from assent._client.payments.command import PaymentCommand
-from assent._client.payments.order import Order, output_of
-from assent._client.payments.starting import PaymentPlanner
-from assent._client.session import ClientSession
+from assent._client.payments.order import Order
+from assent._client.payments.results import Outcome, PaymentInfo
 from assent._client.state import SyncedWallet
-from cluster.errors import PeerError, Waiting
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, Waiting
 from cluster.walletdb.states import SwapState
 from cluster.walletdb.swaps import StoredSwap
 from taproot import Invoice
 
-__all__ = ["InvoicePayment", "pay_invoice"]
+__all__ = ["InvoicePayment", "PaidInvoice", "pay_invoice"]
 
 _LOOK_EVERY_S = 3.0
 
@@ -34,65 +35,130 @@ class InvoicePayment:
     order: Order
     provider: str = ""
 
-    def planner(self, wallet: SyncedWallet) -> PaymentPlanner:
+    def planner(self, wallet: SyncedWallet) -> InvoicePlanner:
         """Return the planner of the lockup. It gets and stores a verified offer if it needs a new transaction."""
-
-        def with_lockup(order: Order) -> Order:
-            offer = offer_for(wallet, self.invoice, self.provider)
-            return replace(order, outputs=(output_of(offer.script, offer.sats),))
-
-        order = replace(
-            self.order, reference=self.invoice.payment_hash, expires_ms=self.invoice.expires_s * 1000
-        )
-        return PaymentPlanner(wallet, order, complete=with_lockup)
+        invoice = self.invoice
+        order = replace(self.order, reference=invoice.payment_hash, expires_ms=invoice.expires_s * 1000)
+        return InvoicePlanner(wallet, order, invoice=invoice, provider=self.provider)
 
 
-def pay_invoice(command: PaymentCommand, payment: InvoicePayment) -> SwapInfo:
+@dataclass(frozen=True, slots=True)
+class PaidInvoice:
+    """A paid invoice. `payment` is None if this client has no record of the lockup as an invoice's."""
+
+    swap: SwapInfo
+    payment: PaymentInfo | None
+    outcome: Outcome
+
+
+def pay_invoice(command: PaymentCommand, payment: InvoicePayment) -> PaidInvoice:
     """Pay a Lightning invoice by sending on-chain coins to a swap provider. Calling again resumes the payment.
 
     Wait for the invoice's preimage, which proves that the provider paid.
 
     Raises:
+        Refused: the invoice was paid earlier, and no call is still waiting for its receipt.
         Waiting: the coins were sent, but the preimage has not appeared yet.
         PeerError: the provider never paid, and the coins are being refunded.
     """
-    wallet, invoice = command.wallet, payment.invoice
-    deadline, swaps = time.monotonic() + command.wait_s, wallet.swaps
-    stored = swaps.of(invoice)
-    if any(offer.preimage for offer in stored):
-        check_payable(wallet, invoice)
-    funded = [offer for offer in map(wallet.sync_swap, stored) if swaps.state(offer) is not SwapState.OFFERED]
+    wallet, invoice, planner = command.wallet, payment.invoice, payment.planner(command.wallet)
+    was_paid, deadline = _is_delivered(wallet, invoice), time.monotonic() + command.wait_s
+    command.prepare(planner)
+    offer, outcome = _funded(command, planner), Outcome.ALREADY_PAID
+    if offer is None:
+        offer, outcome = _fund(command, planner)
+    try:
+        check_same_invoice(offer, invoice)
+        if was_paid and not _is_by_key(command, payment.order):
+            check_payable(wallet, invoice)
+        offer = _await_receipt(command, offer, payment.order.fee, deadline)
+    except ClusterError as error:
+        error.facts = {**_outcome_of_error(command, offer, error), **error.facts}
+        raise
+    wallet.swaps.store_awaited(invoice, is_awaited=False)
+    return PaidInvoice(swap_info(wallet, offer), command.info(), outcome)
+
+
+def _is_delivered(wallet: SyncedWallet, invoice: Invoice) -> bool:
+    """Return True if the invoice is paid, unless an earlier call ended before it could show the receipt."""
+    return any(offer.preimage for offer in wallet.swaps.of(invoice)) and not wallet.swaps.is_awaited(invoice)
+
+
+def _is_by_key(command: PaymentCommand, order: Order) -> bool:
+    return order.key is not None and command.wallet.ledger.index.with_key(order.key) is not None
+
+
+def _funded(command: PaymentCommand, planner: InvoicePlanner) -> StoredSwap | None:
+    """Return the invoice's swap whose lockup is in a block, whoever made it, or None."""
+    wallet, swaps, info = command.wallet, command.wallet.swaps, command.info()
+    if _is_by_key(command, planner.order):
+        command.check_not_stopped()  # a key means this payment for ever, even if another has funded the invoice
+    elif info is not None and (
+        info.invoice is None or info.invoice.payment_hash != planner.order.reference.hex()
+    ):
+        return None  # the order replaces a payment that was made after all, which the planner reports
+    offers = [wallet.sync_swap(offer) for offer in swaps.of(planner.invoice)]
+    # A pruned backend may no longer show the swap of a lockup that the records have as confirmed.
+    own_id = info.invoice.swap if info is not None and info.invoice is not None and info.confirmations else ""
+    funded = [offer for offer in offers if swaps.state(offer) is not SwapState.OFFERED or offer.id == own_id]
     # One preimage unlocks every swap of the invoice, so a claim of any of them outweighs a refund of another.
-    funded.sort(key=lambda offer: not (offer.preimage or swaps.claims_without_receipt(offer)))
-    offer = funded[0] if funded else _fund(command, payment)
-    check_same_invoice(offer, invoice)
-    return swap_info(wallet, _await_receipt(command.unlock(), wallet, offer, payment.order.fee, deadline))
+    funded.sort(
+        key=lambda offer: (
+            not (offer.preimage or swaps.claims_without_receipt(offer)),
+            not swaps.locked(offer),
+        )
+    )
+    return next(iter(funded), None)
 
 
-def _fund(command: PaymentCommand, payment: InvoicePayment) -> StoredSwap:
-    """Sign and broadcast the transaction that funds a swap for the invoice, and return that swap."""
-    plan = command.instruct(payment.planner(command.wallet))
-    [offer] = command.wallet.swaps.at(plan.payment.outputs[0].script)
-    check_same_invoice(offer, payment.invoice)
-    command.settle(plan, until_confirmed=False)
-    return offer
+def _fund(command: PaymentCommand, planner: InvoicePlanner) -> tuple[StoredSwap, Outcome]:
+    """Sign and broadcast the lockup. Return its swap, and the call's outcome if the provider then pays."""
+    wallet, invoice = command.wallet, planner.invoice
+    plan = command.instruct(planner)
+    wallet.swaps.store_awaited(invoice, is_awaited=True)
+    try:
+        command.settle(plan, until_confirmed=False)
+    except AlreadyPaid as paid:  # the payment that this one replaces was mined after all
+        raise Refused(str(paid), code="invoice-already-paid") from None
+    [offer] = wallet.swaps.at(plan.payment.outputs[0].script)
+    return offer, Outcome.ALREADY_PAID if plan.was_broadcast else Outcome.PAID
 
 
-def _await_receipt(
-    client: ClientSession, wallet: SyncedWallet, offer: StoredSwap, fee: Fee, deadline: float
-) -> StoredSwap:
+def _outcome_of_error(command: PaymentCommand, offer: StoredSwap, error: ClusterError) -> dict[str, Outcome]:
+    """Return a failed call's `outcome` if the swap decides it, since the lockup need not be the command's own."""
+    [offer] = command.wallet.swaps.at(offer.script)
+    if error.code == "payment-hash-reused" or _is_refunded(command, offer):
+        return {"outcome": Outcome.NOT_PAID}
+    if command.wallet.swaps.state(offer) is SwapState.OFFERED:
+        return {}
+    return {"outcome": Outcome.ALREADY_PAID if offer.preimage else Outcome.PENDING}
+
+
+def _is_refunded(command: PaymentCommand, offer: StoredSwap) -> bool:
+    state = command.wallet.swaps.state(offer)
+    info = command.info() if state is SwapState.OFFERED else None
+    stage = None if info is None or info.invoice is None else info.invoice.stage
+    return state is SwapState.REFUNDED or stage is InvoiceStage.REFUNDED
+
+
+def _await_receipt(command: PaymentCommand, offer: StoredSwap, fee: Fee, deadline: float) -> StoredSwap:
     """Wait for proof that the swap provider paid the Lightning invoice, and return the updated swap.
 
     The proof is the invoice's preimage, which the provider reveals on chain when it claims the coins. The
     provider's own status reports are displayed, but never accepted as proof.
     """
+    wallet = command.wallet
+    if not offer.preimage:
+        wallet.swaps.store_awaited(offer.swap.invoice, is_awaited=True)
     if wallet.swaps.state(offer) is SwapState.OFFERED:
-        client.progress(ReceiptAwaited(offer.id))
+        wallet.progress(ReceiptAwaited(offer.id))
     max_age_s, last_status = 0, ""
     while not (offer := wallet.sync_swap(offer)).preimage:
         if wallet.swaps.claims_without_receipt(offer):
             raise Waiting(f"swap {offer.id}: {next_step(wallet, offer)}", code="claimed-without-receipt")
-        _refund_if_due(client, wallet, offer, fee, max(60, deadline - time.monotonic()))
+        _refund_if_due(command, offer, fee, max(60, deadline - time.monotonic()))
+        if wallet.swaps.state(offer) is SwapState.OFFERED:
+            command.check_not_stopped()
         refresh_reports(wallet, [offer], max_age_s=max_age_s)
         max_age_s, status = POLL_S, provider_status(wallet, offer)
         has_failed = wallet.swaps.report(offer).reports_failure
@@ -100,7 +166,7 @@ def _await_receipt(
         if time.monotonic() >= deadline:
             raise _no_receipt(offer, report)
         if status and status != last_status:
-            client.progress(report)
+            wallet.progress(report)
         last_status = status
         time.sleep(_LOOK_EVERY_S)
         wallet.sync()
@@ -118,21 +184,19 @@ def _no_receipt(offer: StoredSwap, report: ProviderReported) -> Waiting:
     )
 
 
-def _refund_if_due(
-    client: ClientSession, wallet: SyncedWallet, offer: StoredSwap, fee: Fee, wait_s: float
-) -> None:
+def _refund_if_due(command: PaymentCommand, offer: StoredSwap, fee: Fee, wait_s: float) -> None:
     """Refund the swap if its timeout has passed. Raise PeerError if it was refunded, now or earlier."""
-    if wallet.swaps.state(offer) is SwapState.REFUNDED:
+    wallet = command.wallet
+    if _is_refunded(command, offer):
         raise PeerError(
             "the provider did not claim the coins, and they are back in the wallet; "
             "to pay again, ask for a new invoice",
             code="swap-refunded",
         )
-    is_due = wallet.source is not None and wallet.book.height >= offer.swap.timeout
-    if is_due and (locked := wallet.swaps.locked(offer)):
-        refund = refund_coins(client, wallet, offer, locked, fee, wait_s)
+    if wallet.source is not None and wallet.book.height >= offer.swap.timeout and wallet.swaps.locked(offer):
+        refund = refund_due(PaymentCommand(wallet, command.unlock, wait_s=wait_s), offer, fee)
         raise PeerError(
             f"the provider did not claim the coins in time; do not pay again until `assent swap show {offer.id}` "
-            f"shows refunded; the refund's txid is {refund.txid_hex}",
+            f"shows refunded; the refund's txid is {refund.txid}",
             code="swap-refund-pending",
         )

@@ -9,7 +9,6 @@ from assent._client.payment_state.model import Payment
 from chain.source import ChainTx
 from cluster.records.log import Body
 from cluster.records.payments import AttemptRecord, Origin, PaymentKind, PaymentOutput, PaymentRecord, Role
-from cluster.walletdb.database import WalletDb
 from curve import tagged_hash
 
 __all__ = ["forget_other_chains", "import_spends"]
@@ -30,9 +29,7 @@ def import_spends(ledger: Ledger) -> None:
         for txid, at_s, fee_sats in spends[start : start + _BATCH]:
             if fee_sats is not None and ledger.index.owner(txid) is None:
                 with suppress(ValueError):  # a pruned backend gave no raw transaction
-                    records += _records(
-                        ledger.book, ChainTx.read(ledger.book.raw(txid) or b""), at_s, fee_sats
-                    )
+                    records += _records(ledger, ChainTx.read(ledger.book.raw(txid) or b""), at_s, fee_sats)
         if records:
             ledger.append(records)
         with ledger.book.writing() as db:
@@ -44,17 +41,26 @@ def import_spends(ledger: Ledger) -> None:
             )
 
 
-def _records(book: WalletDb, tx: ChainTx, at_s: int, fee_sats: int) -> list[Body]:
-    change = book.own_change(tx.txid)
+def _invoice_funded(ledger: Ledger, outputs: tuple[PaymentOutput, ...]) -> bytes:
+    """Return the payment hash if `outputs` are just the lockup of a known swap, and otherwise empty bytes."""
+    offers = ledger.swaps.at(outputs[0].script) if len(outputs) == 1 else []
+    invoices = (offer.swap.invoice for offer in offers)
+    return next((invoice.payment_hash for invoice in invoices if outputs[0].sats >= invoice.amount_sats), b"")
+
+
+def _records(ledger: Ledger, tx: ChainTx, at_s: int, fee_sats: int) -> list[Body]:
+    change = ledger.book.own_change(tx.txid)
     outputs = tuple(PaymentOutput(*output) for vout, output in enumerate(tx.pays) if vout not in change)
     at_ms, rate_kvb = at_s * 1000, max(0, fee_sats) * 1000 // tx.vsize
+    payment_hash = _invoice_funded(ledger, outputs)
+    kind = PaymentKind.PAY if outputs else PaymentKind.CONSOLIDATE
     payment = PaymentRecord(
         at_ms,
         id=tagged_hash("assent/payment/imported", tx.txid)[:16],
         key="",
-        kind=PaymentKind.PAY if outputs else PaymentKind.CONSOLIDATE,
+        kind=PaymentKind.INVOICE if payment_hash else kind,
         outputs=outputs,
-        reference=b"",
+        reference=payment_hash,
         note="",
         origin=Origin.CHAIN,
         device="",

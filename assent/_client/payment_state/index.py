@@ -91,6 +91,16 @@ class PaymentIndex:
             ids += self._ids("SELECT id FROM payment_record WHERE id BETWEEN ? AND ? LIMIT 5", *bounds)
         return list(dict.fromkeys(ids))
 
+    def requested(self, prefix: str) -> list[tuple[bytes, bytes]]:
+        """Return the payment's id and the txid of up to two attempts with a request whose id starts with `prefix`."""
+        if not _HEX.fullmatch(prefix):
+            return []
+        query = (
+            "SELECT DISTINCT a.payment, a.txid FROM payment_request r CROSS JOIN payment_attempt a USING (psbt_hash)"
+            " WHERE r.id BETWEEN ? AND ? LIMIT 2"
+        )
+        return self._book.rows(query, *(bytes.fromhex(prefix.ljust(64, digit)) for digit in "0f"))
+
     def restored(self) -> list[bytes]:
         """Return the ids of the payments that were read from the record log when these tables were rebuilt."""
         return self._ids("SELECT id FROM payment_record WHERE is_restored ORDER BY number")

@@ -17,6 +17,7 @@ from cluster.process.party import Party
 from cluster.records.journal import note
 from cluster.records.log import Body, Head
 from cluster.walletdb.database import WalletDb
+from cluster.walletdb.swaps import Swaps
 
 __all__ = ["Ledger", "UsedIndexes"]
 
@@ -51,7 +52,7 @@ class Ledger:
 
     def __init__(self, book: WalletDb, wallet_id: bytes, party: Party | None, progress: Progress) -> None:
         self.book, self.wallet_id, self.party = book, wallet_id, party
-        self.index = PaymentIndex(book)
+        self.index, self.swaps = PaymentIndex(book), Swaps(book)
         self.tip: int | None = None
         self._progress, self._depth = progress, 0
 
@@ -61,7 +62,7 @@ class Ledger:
 
     def state(self, *also: bytes) -> PaymentState:
         """Return the indexed state of the unfinished payments, and of those with the ids `also`. This takes no lock."""
-        return load_state(self.book, self.index, self.tip, self.now_ms(), also)
+        return load_state(self.book, self.index, self.swaps, self.tip, self.now_ms(), also)
 
     @property
     def revision(self) -> int:

@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from assent._client.payment_state.graph import Tx, TxGraph
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, Payment
+from assent._client.payment_state.swaps import load_lockups
 from chain.source import ChainTx
 from cluster.records.payments import PaymentKind
 from cluster.walletdb.database import WalletDb
+from cluster.walletdb.swaps import Swaps
 from taproot import OutPoint
 
 __all__ = ["load_state"]
 
 
 def load_state(
-    book: WalletDb, index: PaymentIndex, tip: int | None, now_ms: int, also: Iterable[bytes]
+    book: WalletDb, index: PaymentIndex, swaps: Swaps, tip: int | None, now_ms: int, also: Iterable[bytes]
 ) -> PaymentState:
     """Return the state of the unfinished payments, and of those with the ids `also`.
 
@@ -25,7 +28,7 @@ def load_state(
     """
     with book.reading():
         height = book.height
-        loader = _Loader(book, index, is_current=tip is not None and height >= tip)
+        loader = _Loader(book, index, swaps, is_current=tip is not None and height >= tip)
         loader.add_recent(height - FINAL_DEPTH)
         loader.add_payments([*index.unclosed(), *also])
     payments = {payment.id: payment for payment in sorted(loader.payments.values(), key=lambda p: p.number)}
@@ -35,8 +38,8 @@ def load_state(
 class _Loader:
     """Collects payments, and follows their attempts to parents, conflicting transactions and other payments."""
 
-    def __init__(self, book: WalletDb, index: PaymentIndex, *, is_current: bool) -> None:
-        self._book, self._index, self.is_current = book, index, is_current
+    def __init__(self, book: WalletDb, index: PaymentIndex, swaps: Swaps, *, is_current: bool) -> None:
+        self._book, self._index, self._swaps, self.is_current = book, index, swaps, is_current
         self.payments: dict[bytes, Payment] = {}
         self.txs: dict[bytes, Tx] = {}
         self._queued_payments: list[bytes] = []
@@ -72,6 +75,8 @@ class _Loader:
         payment = None if payment_id in self.payments else self._index.load(payment_id)
         if payment is None:
             return
+        if lockups := load_lockups(self._swaps, payment):
+            payment = replace(payment, lockups=lockups)
         self.payments[payment_id] = payment
         self._queued_payments.append(payment.record.replaces)
         for attempt in payment.attempts:
@@ -97,6 +102,8 @@ class _Loader:
             tx = ChainTx.read(raw)
             if self._index.owner(tx.txid) is None:
                 self.txs[tx.txid] = Tx(frozenset(tx.spends), height)
+            else:
+                self._queued_txs.append(tx.txid)
 
     def _add_stored(self, txid: bytes) -> None:
         if txid not in self.txs:

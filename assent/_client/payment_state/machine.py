@@ -7,11 +7,23 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from assent._client.payment_state.graph import TxGraph
-from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, OPEN, Attempt, Payment, Status
+from assent._client.payment_state.invoices import invoice_stage, is_swap_final, lockup_failure
+from assent._client.payment_state.model import (
+    FINAL_DEPTH,
+    HOLDING,
+    OPEN,
+    Attempt,
+    InvoiceStage,
+    Payment,
+    Status,
+)
 from cluster.records.payments import PaymentKind, StopReason, StopRecord
 from taproot import OutPoint
 
 __all__ = ["PaymentState"]
+
+_REFUND_GRACE_BLOCKS = 144
+"""A refund may be signed long before its timeout. It does not expire until this many blocks after that."""
 
 _NO_RIVAL = (
     "its coins no longer exist: their transaction was replaced or left the chain, or they were spent in a block "
@@ -35,7 +47,7 @@ class PaymentState:
     def status(self, payment: Payment) -> Status:
         """Return a payment's status."""
         if self.confirmations(payment):
-            return Status.CONFIRMED
+            return Status.FAILED if self.stage(payment) is InvoiceStage.REFUNDED else Status.CONFIRMED
         if payment.stop is not None:
             return self._stopped_status(payment, payment.stop.reason)
         if (signed := self.best(payment)) is not None:
@@ -53,10 +65,29 @@ class PaymentState:
         """Return the confirmations of the attempt that paid a payment, or 0 if none is in a block."""
         return max((self.graph.confirmations(attempt.txid) for attempt in payment.paying), default=0)
 
+    def stage(self, payment: Payment) -> InvoiceStage | None:
+        """Return how far the payment of an invoice has come, or None for any other payment."""
+        if payment.record.kind is not PaymentKind.INVOICE:
+            return None
+        if self.confirmations(payment):
+            return invoice_stage(payment, self.graph.height)
+        if payment.stop is not None or not any(attempt.was_broadcast for attempt in self.wanted(payment)):
+            return InvoiceStage.UNFUNDED
+        is_paid = any(lockup.preimage for lockup in payment.lockups)
+        return InvoiceStage.PAID if is_paid else InvoiceStage.LOCKUP_BROADCAST
+
+    def has_paid(self, payment: Payment) -> bool:
+        """Return True if a payment's coins have left in a block, and no final refund has brought them back."""
+        is_back = self.stage(payment) is InvoiceStage.REFUNDED and self.is_final(payment)
+        return bool(self.confirmations(payment)) and not is_back
+
     def is_final(self, payment: Payment) -> bool:
         """Return True if a payment's result, paid or unpaid, can no longer change."""
         if confirmations := self.confirmations(payment):
-            return confirmations >= FINAL_DEPTH
+            is_invoice = payment.record.kind is PaymentKind.INVOICE
+            return confirmations >= FINAL_DEPTH and (
+                not is_invoice or is_swap_final(payment, self.graph.height)
+            )
         if payment.settled is not None and not payment.settled.txid:
             return True
         return payment.stop is not None and all(
@@ -113,8 +144,17 @@ class PaymentState:
 
     def guards(self, payment: Payment) -> list[Attempt]:
         """Return the attempts with which a new attempt must conflict, so that the payees are paid at most once."""
-        unfinished = (member for member in self.line(payment) if not self.is_final(member))
-        attempts = (attempt for member in unfinished for attempt in member.paying)
+        return self._minable(self.line(payment))
+
+    def lockup_guards(self, payment_hash: bytes) -> list[Attempt]:
+        """Return the earlier lockups of an invoice with which a new one must conflict, whichever payment made them."""
+        invoices = (p for p in self.payments.values() if p.record.kind is PaymentKind.INVOICE)
+        return self._minable([payment for payment in invoices if payment.record.reference == payment_hash])
+
+    def _minable(self, payments: list[Payment]) -> list[Attempt]:
+        attempts = (
+            attempt for payment in payments if not self.is_final(payment) for attempt in payment.paying
+        )
         return [attempt for attempt in attempts if not self.graph.is_dead(attempt.txid)]
 
     def will_exist(self, txid: bytes) -> bool:
@@ -176,7 +216,26 @@ class PaymentState:
         """Return the attempt that the network should have, or None."""
         if self.status(payment) not in HOLDING or self.due_stop(payment) is not None:
             return None
-        return self.best(payment)
+        signed = self.best(payment)
+        if signed is None or self.is_outranked(payment):
+            return None
+        is_early = payment.record.kind is PaymentKind.REFUND and self.graph.height < signed.locktime
+        return None if is_early else signed
+
+    def is_outranked(self, payment: Payment) -> bool:
+        """Return True if a later rescue, which is still open, spends a coin of the payment's signed attempt."""
+        signed = self.best(payment)
+        return signed is not None and any(
+            self.graph.conflicting(signed.txid, attempt.inputs)
+            for rescue in self._rescues
+            if rescue.number > payment.number
+            for attempt in self.wanted(rescue)
+        )
+
+    @cached_property
+    def _rescues(self) -> list[Payment]:
+        rescues = (payment for payment in self.payments.values() if payment.record.kind is PaymentKind.RESCUE)
+        return [payment for payment in rescues if self.status(payment) in OPEN]
 
     def to_close(self) -> list[bytes]:
         """Return the ids of the open requests whose signature is no longer wanted."""
@@ -197,6 +256,8 @@ class PaymentState:
         for attempt in self.wanted(payment) if status in HOLDING and self.graph.is_current else ():
             if not attempt.raw and self.now_ms >= attempt.deadline_ms:
                 return StopRecord(self.now_ms, payment.id, attempt.txid, StopReason.EXPIRED, "")
+            if failure := lockup_failure(payment, [attempt], self.graph.height, self.now_ms):
+                return StopRecord(self.now_ms, payment.id, attempt.txid, *failure)
         return None
 
     def _failure(self, payment: Payment) -> tuple[StopReason, str] | None:
@@ -206,14 +267,22 @@ class PaymentState:
             return (StopReason.CONFLICT, "") if last is None else (last.reason, last.detail)
         if not self.graph.is_current:
             return None
-        if any(map(self.confirmations, self.line(payment)[1:])):
+        if any(map(self.has_paid, self.line(payment)[1:])):
             return StopReason.DUPLICATE, ""
         if not wanted and not self._may_redraft(payment, intended[-1]):
             return StopReason.CONFLICT, "" if self.graph.rivals(intended[-1].txid) else _NO_RIVAL
-        is_late = all(self.now_ms >= attempt.deadline_ms for attempt in intended)
+        if failure := lockup_failure(payment, wanted or intended[-1:], self.graph.height, self.now_ms):
+            return failure
+        is_late = all(self._is_late(payment, attempt) for attempt in intended)
         if is_late and not any(attempt.was_broadcast for attempt in wanted):
             return StopReason.EXPIRED, ""
         return None
+
+    def _is_late(self, payment: Payment, attempt: Attempt) -> bool:
+        is_signed_refund = payment.record.kind is PaymentKind.REFUND and attempt.raw
+        if is_signed_refund and self.graph.height < attempt.locktime + _REFUND_GRACE_BLOCKS:
+            return False
+        return self.now_ms >= attempt.deadline_ms
 
     def _may_redraft(self, payment: Payment, displaced: Attempt) -> bool:
         """Return True if only this client's own payments displaced the attempt, and other coins may replace it."""

@@ -29,6 +29,8 @@ __all__ = [
     "OPEN",
     "SWEEPING",
     "Attempt",
+    "InvoiceStage",
+    "Lockup",
     "OpenRequest",
     "Payment",
     "Status",
@@ -67,6 +69,44 @@ OPEN = frozenset({Status.BROADCAST, Status.SIGNED, Status.AWAITING_APPROVAL, Sta
 
 HOLDING = OPEN | {Status.CANCELLING}
 """The statuses in which a payment reserves its coins, and in which the driver has work to do."""
+
+
+class InvoiceStage(StrEnum):
+    """How far the payment of a Lightning invoice has come. The values appear in output that scripts parse.
+
+    CLAIMED means that the provider took the coins, but the chain backend did not show the preimage.
+    """
+
+    UNFUNDED = "unfunded"
+    LOCKUP_BROADCAST = "lockup_broadcast"
+    LOCKED = "locked"
+    CLAIMED = "claimed"
+    PAID = "paid"
+    REFUND_DUE = "refund_due"
+    REFUNDED = "refunded"
+
+
+@dataclass(frozen=True, slots=True)
+class Lockup:
+    """What is known of a swap that a payment funds.
+
+    Attributes:
+        timeout: the height from which the coins can be refunded.
+        expires_ms: when the invoice expires.
+        is_abandoned: the provider says that the swap has failed.
+        funded_by: the txids of the confirmed lockups of this invoice, in any swap and by anybody.
+        is_claimed: a provider took the invoice's coins, and no preimage was seen.
+        refunded_at: the height of the refund, or None.
+    """
+
+    swap_id: str
+    timeout: int
+    expires_ms: int
+    is_abandoned: bool = False
+    funded_by: frozenset[bytes] = frozenset()
+    preimage: bytes = b""
+    is_claimed: bool = False
+    refunded_at: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +161,11 @@ class Attempt:
         return self.record.role is not Role.CANCEL
 
     @property
+    def locktime(self) -> int:
+        """The signed transaction's nLockTime, or 0 while it is unsigned."""
+        return int.from_bytes(self.raw[-4:], "little")
+
+    @property
     def deadline_ms(self) -> int:
         """The time after which the transaction is no longer requested, or broadcast for the first time."""
         extended_ms = self.record.at_ms + LONG_LIFE_MS if self.is_delayed else 0
@@ -136,6 +181,7 @@ class Payment:
     attempts: tuple[Attempt, ...] = ()
     stop: StopRecord | None = None
     settled: SettledRecord | None = None
+    lockups: tuple[Lockup, ...] = ()
 
     @property
     def id(self) -> bytes:

@@ -11,6 +11,7 @@ from cluster.messages.kinds import Kind, Request
 from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord, read
 from cluster.records.log import Record
 from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord, StopReason, StopRecord
+from taproot.swap_fields import may_have_swap
 
 __all__ = ["INDEXED_KINDS", "TABLES", "clear", "index_record"]
 
@@ -47,7 +48,12 @@ CREATE TRIGGER IF NOT EXISTS note_new_spend AFTER INSERT ON spend
 """
 """A queue of the transactions that spend the wallet's coins and have not been compared with the records yet."""
 
-TABLES = _TABLES + _NEW_SPENDS
+_SWAP_PSBTS = (
+    "CREATE TABLE IF NOT EXISTS swap_psbt (height INTEGER PRIMARY KEY, psbt BLOB, is_own INTEGER) STRICT;"
+)
+"""A queue of the PSBTs whose swaps have not been compared with the stored ones yet."""
+
+TABLES = _TABLES + _NEW_SPENDS + _SWAP_PSBTS
 """The SQL schema. Only broadcast evidence and verdicts are not rebuilt from the record log; the driver fetches them."""
 
 _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final"})
@@ -79,6 +85,7 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
             )
         case AttemptRecord():
             _index_attempt(db, entry, record.body)
+            _queue_swaps(db, height, entry.psbt, is_own=True)
         case StopRecord():
             _index_stop(db, entry, record.body)
         case SettledRecord():
@@ -146,6 +153,15 @@ def _index_request(db: Connection, entry: RequestRecord, height: int) -> None:
         "INSERT OR IGNORE INTO payment_request VALUES (?, ?, ?, ?, 1)",
         (message.header.request_id, _hash(message.body.psbt), height, message.header.expires_at_ms),
     )
+    if not db.execute(
+        "SELECT 1 FROM payment_attempt WHERE psbt_hash = ?", (_hash(message.body.psbt),)
+    ).fetchone():
+        _queue_swaps(db, height, message.body.psbt, is_own=False)
+
+
+def _queue_swaps(db: Connection, height: int, psbt: bytes, *, is_own: bool) -> None:
+    if may_have_swap(psbt):
+        db.execute("REPLACE INTO swap_psbt VALUES (?, ?, ?)", (height, psbt, is_own))
 
 
 def _index_signature(db: Connection, entry: FinalRecord, *, is_restored: bool) -> None:

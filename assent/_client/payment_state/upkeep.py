@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from assent._client.payment_state.importing import forget_other_chains, import_spends
+from assent._client.payment_state.invoices import preimage_of
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.model import InvoiceStage, Payment
 from chain.source import ChainTx
 from cluster.records.payments import PaymentKind, SettledRecord
 from taproot import Network, OutPoint
@@ -63,5 +64,8 @@ def _close_final(ledger: Ledger, state: PaymentState) -> None:
 def _settled(state: PaymentState, payment: Payment) -> SettledRecord:
     for attempt in payment.paying:
         if (height := state.graph.txs[attempt.txid].height) is not None:
-            return SettledRecord(state.now_ms, payment.id, attempt.txid, height)
+            is_refunded = state.stage(payment) is InvoiceStage.REFUNDED
+            return SettledRecord(
+                state.now_ms, payment.id, attempt.txid, height, preimage_of(payment), is_refunded
+            )
     return SettledRecord(state.now_ms, payment.id, b"", state.graph.height)

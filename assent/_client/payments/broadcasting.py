@@ -16,7 +16,7 @@ from assent._client.state import SyncedWallet, backend_unreachable
 from chain.source import ChainFault, NoEvidence, NotTaken
 from cluster.errors import ChainError
 from cluster.messages.types import MAX_NOTE_CHARS
-from cluster.records.payments import StopReason, StopRecord
+from cluster.records.payments import PaymentKind, StopReason, StopRecord
 
 __all__ = ["Broadcaster"]
 
@@ -141,7 +141,9 @@ class Broadcaster:
             current = state.best(state.payments[payment_id])
             if current is None or current.txid != attempt.txid or current.has_evidence:
                 return None
-            if isinstance(fault, NotTaken) and not attempt.was_offered:
+            # One backend must not be able to stop a rescue, whose transaction the user can broadcast elsewhere.
+            is_rescue = state.payments[payment_id].record.kind is PaymentKind.RESCUE
+            if isinstance(fault, NotTaken) and not attempt.was_offered and not is_rescue:
                 detail = str(fault)[:MAX_NOTE_CHARS]
                 ledger.append(
                     [StopRecord(state.now_ms, payment_id, attempt.txid, StopReason.REJECTED, detail)]

@@ -18,6 +18,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.drafting import read_payment
 from assent._client.payments.driver import Driver
+from assent._client.payments.errors import stop_error
 from assent._client.payments.events import ApproversExpected, CoinsAwaited, WithdrawalPlanned
 from assent._client.payments.other_clients import SIGNED_ELSEWHERE, OtherClientFollowed, look_at_other_clients
 from assent._client.payments.plan import Plan, Planner, StalePlan, commit
@@ -32,7 +33,7 @@ from assent._client.payments.results import (
     payment_result,
 )
 from assent._client.payments.starting import PaymentPlanner
-from assent._client.payments.wording import summarise
+from assent._client.payments.wording import shown_txid, summarise
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, Refused, UsageError
@@ -87,7 +88,7 @@ class PaymentCommand:
             if isinstance(error, AlreadyPaid):
                 outcome: Outcome | None = Outcome.ALREADY_PAID
             elif info is not None:
-                outcome = outcome_of(info.status, was_broadcast=self._was_broadcast is not False)
+                outcome = outcome_of(info, was_broadcast=self._was_broadcast is not False)
             else:
                 outcome = None if needs_payment else Outcome.NOT_PAID
             error.facts = {"payment": info, "outcome": outcome, **error.facts}
@@ -272,6 +273,10 @@ class PaymentCommand:
                 return payment_result(
                     wallet, state, payment, was_broadcast=plan.was_broadcast, was_signed=was_signed
                 )
+            if not is_sent and wallet.source is None and payment.has_given_inputs and _is_signed(state, plan):
+                raise backend_unreachable(
+                    wallet.trouble
+                )  # its caller prints the transaction instead of waiting
             if not is_sent and is_late and (is_driven or self._has_watched_enough(state, payment)):
                 is_offline = wallet.source is None
                 raise self._with_advice(
@@ -284,6 +289,38 @@ class PaymentCommand:
                 self._await_block()
             else:
                 time.sleep(_QUEUE_EVERY_S)
+
+    def settle_signed(self, plan: Plan) -> tuple[PaymentResult, bytes, ChainError | None]:
+        """Drive a refund or a rescue, whose signed transaction the user can also broadcast by other means.
+
+        Return the result, that transaction, and the error if it could not be broadcast. Raise as `settle` does if the
+        plan's attempt is unsigned or stopped.
+        """
+        wallet, fault = self.wallet, None
+        was_signed = _is_signed(wallet.ledger.state(plan.payment.id), plan)
+        try:
+            self.settle(plan, until_confirmed=False)
+        except ChainError as error:
+            fault = error
+        state = wallet.ledger.state(plan.payment.id)
+        payment = state.payments[plan.payment.id]
+        standing.check_not_failed(
+            state, payment, plan.role, plan.transaction.txid if plan.transaction else b""
+        )
+        if fault is not None and not _is_signed(state, plan):
+            raise fault
+        result = payment_result(
+            wallet, state, payment, was_broadcast=plan.was_broadcast, was_signed=was_signed
+        )
+        attempt = next(attempt for attempt in payment.attempts if shown_txid(attempt.txid) == result.txid)
+        return result, attempt.raw or wallet.book.raw(attempt.txid) or b"", fault
+
+    def check_not_stopped(self) -> None:
+        """Raise the error of the command's payment if it has been stopped, and is not in a block."""
+        state = self.wallet.ledger.state(self.payment_id or b"")
+        payment = state.payments.get(self.payment_id or b"")
+        if payment is not None and payment.stop is not None and not state.confirmations(payment):
+            raise stop_error(payment.stop, "nothing was paid so far")
 
     def _advance(self, plan: Plan, *, force: bool) -> bool:
         """Run the driver once, and return True. Return False if another process is driving the payment."""

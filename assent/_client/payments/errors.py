@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
-from assent._client.payments.wording import date_of, explain_stop, shown_txid
-from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, Refused
+from assent._client.payment_state.model import InvoiceStage, Payment
+from assent._client.payments.wording import date_of, explain_stage, explain_stop, shown_txid
+from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused
 from cluster.records.payments import StopReason, StopRecord
 
 __all__ = ["already_paid", "paying_txid", "stop_error"]
@@ -19,8 +19,17 @@ def paying_txid(state: PaymentState, payment: Payment) -> bytes:
     return b"" if attempt is None else attempt.txid
 
 
-def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: str = "") -> AlreadyPaid:
-    """Return the error for an instruction that came after its payment was made. It names the date and the txid."""
+def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: str = "") -> ClusterError:
+    """Return the error for an instruction that came after its payment was made. It names the date and the txid.
+
+    That is AlreadyPaid, except for an invoice whose lockup is confirmed but whose preimage is not known.
+    """
+    if (stage := state.stage(payment)) not in (None, InvoiceStage.PAID):
+        return Refused(
+            f"{lead}the lockup of payment {payment.short_id} is confirmed, and {explain_stage(payment, stage)}; "
+            f"{advice}",
+            code="invoice-already-funded",
+        )
     return AlreadyPaid(
         f"{lead}this was already paid on {date_of(payment.record.at_ms)}, as payment {payment.short_id} in "
         f"{shown_txid(paying_txid(state, payment))}; {advice}"
@@ -41,3 +50,5 @@ def stop_error(stop: StopRecord, consequence: str) -> ClusterError:
             return ChainError(text, code="transaction-rejected")
         case StopReason.CONFLICT | StopReason.DUPLICATE:
             return ChainError(text, code="payment-conflict")
+        case StopReason.REFUNDED:
+            return PeerError(text, code="swap-refunded")

@@ -60,6 +60,17 @@ class PaymentWithdrawn(Event, frozen=True):
         return f"this withdraws the unsigned {self.summary}, which reserves these coins"
 
 
+class PaymentOutranked(Event, frozen=True):
+    """A rescue spends coins of a signed payment."""
+
+    level: ClassVar[Level] = Level.WARNING
+    summary: str
+
+    def describe(self) -> str:
+        """Return a warning that names the payment."""
+        return f"this conflicts with the signed {self.summary}, which is no longer broadcast but can still be mined"
+
+
 class WithdrawalPlanned(Event, frozen=True):
     """A payment is about to be withdrawn or, with `on_chain`, cancelled by a transaction."""
 

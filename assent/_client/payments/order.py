@@ -8,7 +8,14 @@ from assent._client.fees import Fee
 from assent._client.payment_state.model import fingerprint
 from cluster.errors import UsageError
 from cluster.messages.types import MAX_NOTE_CHARS
-from cluster.records.payments import MAX_KEY_CHARS, MAX_NAME_CHARS, Origin, PaymentKind, PaymentOutput
+from cluster.records.payments import (
+    MAX_KEY_CHARS,
+    MAX_NAME_CHARS,
+    Origin,
+    PaymentKind,
+    PaymentOutput,
+    PaymentRecord,
+)
 from taproot import MAX_INPUTS, OutPoint
 
 __all__ = ["Order", "output_of"]
@@ -60,6 +67,26 @@ class Order:
     def fingerprint(self) -> bytes:
         """The hash that this order shares with equal payments."""
         return fingerprint(self.kind, self.outputs, self.reference)
+
+    def record(
+        self, payment_id: bytes, at_ms: int, rate_kvb: int, deadline_ms: int, replaces: bytes = b""
+    ) -> PaymentRecord:
+        """Return the record of a new payment for this order. `replaces` is the id of the payment that it retries."""
+        return PaymentRecord(
+            at_ms,
+            id=payment_id,
+            key=self.key or "",
+            kind=self.kind,
+            outputs=self.outputs,
+            reference=self.reference,
+            note=self.note,
+            origin=self.origin,
+            device=self.device,
+            rate_kvb=rate_kvb,
+            again=self.again,
+            replaces=replaces,
+            deadline_ms=deadline_ms,
+        )
 
 
 def output_of(script: bytes, sats: int, name: str = "") -> PaymentOutput:

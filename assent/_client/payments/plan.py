@@ -2,25 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, replace
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
-from assent._client.payments.events import AncestorsUsed
+from assent._client.payments.events import AncestorsUsed, PaymentWithdrawn
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.selection import ancestors_of, fee_shortfall
-from assent._client.payments.wording import shown_txid
+from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import StateError
 from cluster.records.log import Body
 from cluster.records.payments import AttemptRecord, PaymentRecord, Role, StopReason, StopRecord
-from taproot import OutPoint
+from taproot import Network, OutPoint
 
-__all__ = ["Plan", "Planner", "StalePlan", "ancestor_notices", "commit", "following", "superseding"]
+__all__ = [
+    "Plan",
+    "Planner",
+    "StalePlan",
+    "ancestor_notices",
+    "commit",
+    "displaced_by",
+    "following",
+    "superseding",
+    "withdrawing",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +123,26 @@ def superseding(state: PaymentState, payment: Payment) -> tuple[StopRecord, ...]
     """Return the stops that withdraw a payment's unsigned attempts, so that a late signature is never broadcast."""
     unsigned = [attempt for attempt in state.intended(payment) if not attempt.raw]
     return tuple(StopRecord(state.now_ms, payment.id, a.txid, StopReason.WITHDRAW, "") for a in unsigned)
+
+
+def displaced_by(state: PaymentState, coins: Collection[OutPoint], own: Collection[Payment]) -> list[Payment]:
+    """Return the payments that give way when the user chooses `coins`: unsigned ones, and failed cancellations."""
+    holders = {
+        payment for outpoint in coins for payment in state.reserved.get(outpoint, ()) if payment not in own
+    }
+    return [
+        payment
+        for payment in sorted(holders, key=lambda payment: payment.number)
+        if (state.best(payment) is None if payment.stop is None else not state.wanted(payment))
+    ]
+
+
+def withdrawing(plan: Plan, state: PaymentState, displaced: Collection[Payment], network: Network) -> Plan:
+    """Return `plan` with a stop and a notice for each of the `displaced` payments that is not stopped yet."""
+    unsigned = [payment for payment in displaced if payment.stop is None]
+    stops = (StopRecord(state.now_ms, p.id, b"", StopReason.WITHDRAW, "") for p in unsigned)
+    notices = (PaymentWithdrawn(summarise(p, network)) for p in unsigned)
+    return replace(plan, stops=(*plan.stops, *stops), notices=(*plan.notices, *notices))
 
 
 def ancestor_notices(state: PaymentState, attempt: AttemptRecord) -> tuple[Event, ...]:

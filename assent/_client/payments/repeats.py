@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import OPEN, Payment, Status
+from assent._client.payment_state.model import OPEN, Payment
 from assent._client.payments.order import Order
 from cluster.errors import UsageError
 from cluster.records.payments import PaymentKind
@@ -15,7 +15,7 @@ from policy.profile.wording import shown
 
 __all__ = ["Repeat", "find_named", "find_repeat", "was_broadcast"]
 
-_MOVING = (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE, PaymentKind.RESCUE, PaymentKind.REFUND)
+_MOVING = (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE)
 """The kinds of payment that move whatever coins there are, so that a repeat may have new ones to move."""
 
 
@@ -37,18 +37,18 @@ def find_repeat(ledger: Ledger, order: Order, has_coins_to_move: Callable[[Payme
     """Apply the repeat rules to an order. Raise UsageError if its key or `replaces` contradicts the records."""
     if order.key is not None and (keyed := ledger.index.with_key(order.key)) is not None:
         return _by_key(ledger.state(keyed), keyed, order)
-    if order.replaces is not None:
-        return _retry(ledger, order, find_named(ledger, order.replaces))
-    # A new key asks for a new payment, but nothing can pay an invoice twice.
-    is_new = order.key is not None and order.kind is not PaymentKind.INVOICE
+    # A new key asks for a new payment, and so does `replaces`, but nothing can pay an invoice twice.
+    is_new = (order.key is not None or order.replaces is not None) and order.kind is not PaymentKind.INVOICE
     for state, payment in _loaded(ledger, () if is_new else ledger.index.equal(order.fingerprint)):
         if state.status(payment) in OPEN or state.confirmations(payment):
             has_more = order.kind in _MOVING and state.confirmations(payment) and has_coins_to_move(state)
             if not has_more and (repeat := _without_key(state, payment, order)) is not None:
                 return repeat
             break
+    if order.replaces is not None:
+        return _retry(ledger, order, find_named(ledger, order.replaces))
     for state, payment in _loaded(ledger, ledger.index.stopped(order.fingerprint)):
-        if not any(map(state.confirmations, state.line(payment))):
+        if not any(map(state.has_paid, state.line(payment))):
             return Repeat(state, replaces=payment)
     return Repeat(ledger.state())
 
@@ -86,9 +86,9 @@ def _retry(ledger: Ledger, order: Order, named_id: bytes) -> Repeat:
     is_repeat = len(ids) > 1 and order.key is None and last.fingerprint == order.fingerprint
     if is_repeat and (state.status(last) in OPEN or state.confirmations(last)):
         return Repeat(state, last, is_too_late=state.is_final(last))
-    if (paid := next(filter(state.confirmations, state.line(last)), None)) is not None:
+    if (paid := next(filter(state.has_paid, state.line(last)), None)) is not None:
         return Repeat(state, paid, is_too_late=True)
-    if last.stop is None:
+    if state.status(last) in OPEN:
         raise UsageError(
             f"payment {last.short_id} is still open, so nothing can replace it; wait for it, or stop it with "
             f"`assent cancel {last.short_id}`",
@@ -99,7 +99,7 @@ def _retry(ledger: Ledger, order: Order, named_id: bytes) -> Repeat:
 
 def was_broadcast(state: PaymentState, payment: Payment) -> bool:
     """Return True if a payment is in a block, or if the network has accepted an attempt that can still be mined."""
-    if state.status(payment) is Status.CONFIRMED:
+    if state.confirmations(payment):
         return True
     return any(attempt.was_broadcast for attempt in state.wanted(payment) if attempt.pays)
 

@@ -6,11 +6,12 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from assent._client.payment_state.invoices import preimage_of
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import OPEN, Attempt, Payment, Status
+from assent._client.payment_state.model import OPEN, Attempt, InvoiceStage, Payment, Status
 from assent._client.payments.errors import paying_txid
-from assent._client.payments.wording import describe, explain_stop, shown_txid
+from assent._client.payments.wording import describe, explain_stage, explain_stop, shown_txid
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import NodeVerdict
 from cluster.records.payments import Origin, PaymentKind, Role, StopReason
@@ -20,6 +21,7 @@ from taproot import script_to_address
 
 __all__ = [
     "AttemptInfo",
+    "InvoiceProgress",
     "Outcome",
     "OutputInfo",
     "PaymentInfo",
@@ -61,6 +63,16 @@ class AttemptInfo(Struct, frozen=True):
     stopped: StopReason | None
 
 
+class InvoiceProgress(Struct, frozen=True):
+    """How far the payment of an invoice has come. `swap` is the swap's id, and `preimage` is the receipt."""
+
+    stage: InvoiceStage
+    payment_hash: str
+    swap: str | None
+    refund_height: int | None
+    preimage: str | None
+
+
 class PaymentInfo(Struct, frozen=True):
     """A payment and its status.
 
@@ -72,6 +84,7 @@ class PaymentInfo(Struct, frozen=True):
         approvals: the nodes' latest verdicts on the newest attempt, then the approvers' replies.
         request_id: the open signing request, if any. `number` is what its approvers may have to type.
         replaces: the id of the stopped payment that this one retries, if any.
+        invoice: set for a Lightning invoice, whose `status` describes only the lockup until it is refunded.
     """
 
     id: str
@@ -96,6 +109,7 @@ class PaymentInfo(Struct, frozen=True):
     request_id: str | None
     number: str | None
     label: str = ""
+    invoice: InvoiceProgress | None = None
 
 
 class PaymentResult(Struct, frozen=True):
@@ -114,9 +128,12 @@ class PaymentResult(Struct, frozen=True):
     outcome: Outcome
 
 
-def outcome_of(status: Status, *, was_broadcast: bool) -> Outcome:
-    """Return a call's outcome from the payment's status now, and from whether it was broadcast before the call."""
+def outcome_of(info: PaymentInfo, *, was_broadcast: bool) -> Outcome:
+    """Return a call's outcome from the payment's facts now, and from whether it was broadcast before the call."""
+    status = info.status
     if status in (Status.CONFIRMED, Status.BROADCAST):
+        if info.invoice is not None and info.invoice.stage is not InvoiceStage.PAID:
+            return Outcome.PENDING
         return Outcome.ALREADY_PAID if was_broadcast else Outcome.PAID
     return Outcome.PENDING if status in OPEN else Outcome.NOT_PAID
 
@@ -124,7 +141,8 @@ def outcome_of(status: Status, *, was_broadcast: bool) -> Outcome:
 def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> PaymentInfo:
     """Return the facts of a payment."""
     record, status, txid = payment.record, state.status(payment), paying_txid(state, payment)
-    stop = None if status is Status.CONFIRMED else payment.stop
+    stop, stage = None if state.confirmations(payment) else payment.stop, state.stage(payment)
+    reason = None if stop is None else stop.reason
     newest, unsigned = next(reversed(payment.attempts), None), state.to_request(payment)
     request = None if unsigned is None else unsigned.request
     return PaymentInfo(
@@ -132,8 +150,8 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
         key=record.key or None,
         kind=record.kind,
         status=status,
-        reason=None if stop is None else stop.reason,
-        explanation="" if stop is None else explain_stop(stop),
+        reason=StopReason.REFUNDED if stage is InvoiceStage.REFUNDED else reason,
+        explanation=explain_stage(payment, stage) if stop is None else explain_stop(stop),
         final=state.is_final(payment),
         confirmations=state.confirmations(payment),
         txid=shown_txid(txid) or None,
@@ -150,6 +168,18 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
         approvals=() if newest is None else newest.verdicts,
         request_id=None if request is None else request.id.hex(),
         number=None if request is None else request_number(request.id),
+        invoice=None if stage is None else _invoice_progress(payment, stage),
+    )
+
+
+def _invoice_progress(payment: Payment, stage: InvoiceStage) -> InvoiceProgress:
+    lockup = next(iter(payment.lockups), None)
+    return InvoiceProgress(
+        stage=stage,
+        payment_hash=payment.record.reference.hex(),
+        swap=None if lockup is None else lockup.swap_id,
+        refund_height=None if lockup is None else lockup.timeout,
+        preimage=preimage_of(payment).hex() if stage is InvoiceStage.PAID else None,
     )
 
 
@@ -199,5 +229,5 @@ def payment_result(
         fee_sats=attempt.record.fee_sats,
         verdicts=() if was_signed else tuple(said for said in attempt.verdicts if not said.approver),
         payment=info,
-        outcome=outcome_of(info.status, was_broadcast=was_broadcast),
+        outcome=outcome_of(info, was_broadcast=was_broadcast),
     )

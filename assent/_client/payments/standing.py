@@ -27,7 +27,7 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         return
     if role is not Role.CANCEL and payment.stop is not None:
         if payment.stop.reason is StopReason.DUPLICATE:
-            paid = next(filter(state.confirmations, state.line(payment)), payment)
+            paid = next(filter(state.has_paid, state.line(payment)), payment)
             raise already_paid(state, paid, "this retry was dropped")
         risk = "" if state.is_final(payment) else ", and a retry with the same payees cannot pay them twice"
         raise stop_error(payment.stop, f"nothing was paid{risk}")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from msgspec import structs
@@ -25,19 +24,18 @@ from assent._client.payments.events import (
     AttemptSuperseded,
     FundsLeft,
     PaymentResumed,
-    PaymentWithdrawn,
     TermsIgnored,
 )
 from assent._client.payments.order import Order
 from assent._client.payments.other_clients import check_not_repeated
-from assent._client.payments.plan import Plan, ancestor_notices, superseding
+from assent._client.payments.plan import Plan, ancestor_notices, displaced_by, superseding, withdrawing
 from assent._client.payments.repeats import Repeat, find_repeat, was_broadcast
 from assent._client.payments.selection import Selector
-from assent._client.payments.wording import shown_txid, summarise
+from assent._client.payments.wording import shown_txid
 from assent._client.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import ChainError
-from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role, StopReason, StopRecord
+from cluster.records.payments import AttemptRecord, PaymentKind, Role
 from taproot import OutPoint
 from taproot.build import DUST_SATS
 
@@ -46,18 +44,10 @@ __all__ = ["PaymentPlanner"]
 
 @dataclass(slots=True)
 class PaymentPlanner:
-    """The `Planner` for an order.
-
-    Attributes:
-        complete: returns the order with its outputs. It is called only if a new transaction is needed, since an
-            invoice's outputs need an offer from a swap provider.
-        build: returns the PSBT at a given fee rate, for a payment whose inputs are given rather than selected.
-    """
+    """The `Planner` for an order."""
 
     wallet: SyncedWallet
     order: Order
-    complete: Callable[[Order], Order] | None = None
-    build: Callable[[int], bytes] | None = None
     _rate_kvb: int | None = None
 
     def repeat(self) -> Repeat:
@@ -72,7 +62,20 @@ class PaymentPlanner:
             return self._start(repeat, revision, earlier)
         if repeat.is_too_late:
             raise already_paid(repeat.state, repeat.match, self._advice())
-        return self._continue(repeat.state, repeat.match, revision, earlier)
+        state, match = repeat.state, repeat.match
+        is_keyed = self.order.key == match.record.key  # the same key always means the same payment
+        is_unsigned = state.status(match) in OPEN and state.best(match) is None
+        if is_unsigned and not is_keyed and self._outdates(match):
+            return self._start(Repeat(state, replaces=match), revision, earlier)
+        return self._continue(state, match, revision, earlier)
+
+    def _completed(self, replaced: Payment | None) -> Order:
+        """Return the order with its outputs, for a new payment. An invoice's planner gets them from a provider."""
+        return self.order
+
+    def _outdates(self, payment: Payment) -> bool:
+        """Return True if the order needs other outputs than this equal payment has, as with another swap provider."""
+        return False
 
     def _advice(self) -> str:
         if self.order.replaces is not None:
@@ -82,31 +85,17 @@ class PaymentPlanner:
         return "nothing was paid now; to pay the same again, add --again or a new --key"
 
     def _has_coins_to_move(self, state: PaymentState) -> bool:
-        if self.build is not None:
-            return True
         available = classify(self.wallet, state, chosen=self.order.coins).available
         worth = {outpoint for outpoint, held in available.items() if held.coin.amount_sats > 2 * DUST_SATS}
         least = 2 if self.order.kind is PaymentKind.CONSOLIDATE else 1
         return len(worth & (self.order.coins or worth)) >= least
 
     def _start(self, repeat: Repeat, revision: int, earlier: Plan | None) -> Plan:
-        order = self.order if self.complete is None else self.complete(self.order)
-        state, terms, replaced = repeat.state, self._terms(repeat.state, None), repeat.replaces
-        payment = PaymentRecord(
-            state.now_ms,
-            id=earlier.payment.id if earlier is not None and earlier.is_new else os.urandom(16),
-            key=order.key or "",
-            kind=order.kind,
-            outputs=order.outputs,
-            reference=order.reference,
-            note=order.note,
-            origin=order.origin,
-            device=order.device,
-            rate_kvb=terms.rate_kvb,
-            again=order.again,
-            replaces=b"" if replaced is None else replaced.id,
-            deadline_ms=terms.deadline_ms,
-        )
+        state, replaced = repeat.state, repeat.replaces
+        order, terms = self._completed(replaced), self._terms(state, None)
+        payment_id = earlier.payment.id if earlier is not None and earlier.is_new else os.urandom(16)
+        replaces = b"" if replaced is None else replaced.id
+        payment = order.record(payment_id, state.now_ms, terms.rate_kvb, terms.deadline_ms, replaces)
         plan = Plan(Role.PAY, payment, revision, is_new=True)
         try:
             return self._with_attempt(plan, state, terms, replaced, earlier)
@@ -182,11 +171,11 @@ class PaymentPlanner:
         """Add a transaction to `plan` that conflicts with the attempts of `line` and of the payments it replaces."""
         wallet, payment = self.wallet, plan.payment
         own = [] if plan.is_new or line is None else [line]
-        if self.build is not None:
-            attempt = record_of(wallet, payment.id, self.build(terms.rate_kvb), terms)
-            displaced = _displaced(state, {OutPoint(*outpoint) for outpoint in attempt.inputs}, own)
-            return self._withdrawing(replace(plan, attempt=attempt), state, displaced)
-        displaced, guards = _displaced(state, terms.coins, own), [] if line is None else state.guards(line)
+        displaced, guards = displaced_by(state, terms.coins, own), [] if line is None else state.guards(line)
+        if plan.is_new and line is not None and state.status(line) in OPEN and line not in displaced:
+            displaced.append(line)
+        if payment.kind is PaymentKind.INVOICE:
+            guards += (guard for guard in state.lockup_guards(payment.reference) if guard not in guards)
         selector = selector_for(wallet, state, terms, [*own, *displaced])
         kept = None if earlier is None else earlier.attempt
         if kept is None or kept.payments != (payment.id,) or not _still_fits(selector, kept, guards):
@@ -199,27 +188,8 @@ class PaymentPlanner:
             and (left := selector.coins.explain_unavailable())
         ):
             notices.append(FundsLeft(left))
-        return self._withdrawing(replace(plan, attempt=kept, notices=tuple(notices)), state, displaced)
-
-    def _withdrawing(self, plan: Plan, state: PaymentState, displaced: list[Payment]) -> Plan:
-        unsigned, network = [p for p in displaced if p.stop is None], self.wallet.book.wallet.network
-        stops = (StopRecord(state.now_ms, p.id, b"", StopReason.WITHDRAW, "") for p in unsigned)
-        notices = (PaymentWithdrawn(summarise(p, network)) for p in unsigned)
-        return replace(plan, stops=(*plan.stops, *stops), notices=(*plan.notices, *notices))
-
-
-def _displaced(
-    state: PaymentState, coins: frozenset[OutPoint] | set[OutPoint], own: list[Payment]
-) -> list[Payment]:
-    """Return the payments that give way when the user chooses `coins`: unsigned ones, and failed cancellations."""
-    holders = {
-        payment for outpoint in coins for payment in state.reserved.get(outpoint, ()) if payment not in own
-    }
-    return [
-        payment
-        for payment in sorted(holders, key=lambda payment: payment.number)
-        if (state.best(payment) is None if payment.stop is None else not state.wanted(payment))
-    ]
+        plan = replace(plan, attempt=kept, notices=tuple(notices))
+        return withdrawing(plan, state, displaced, wallet.book.wallet.network)
 
 
 def _still_fits(selector: Selector, attempt: AttemptRecord, guards: list[Attempt]) -> bool:

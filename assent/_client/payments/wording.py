@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from assent._client.payment_state.model import SWEEPING, Payment
+from assent._client.payment_state.model import SWEEPING, InvoiceStage, Payment
 from cluster.errors import one_line
 from cluster.records.payments import PaymentKind, StopReason, StopRecord
 from policy.profile.wording import sats
 from taproot import Network, script_to_address
 
-__all__ = ["date_of", "describe", "explain_stop", "shown_txid", "summarise"]
+__all__ = ["date_of", "describe", "explain_stage", "explain_stop", "shown_txid", "summarise"]
 
 _NOUNS = {
     PaymentKind.CONSOLIDATE: "consolidation",
@@ -26,12 +26,23 @@ _STOPS = {
     StopReason.EXPIRED: "it was not signed and broadcast before its deadline",
     StopReason.CONFLICT: "another transaction spent its coins",
     StopReason.DUPLICATE: "the stopped payment that it replaces was mined after all",
+    StopReason.REFUNDED: "its swap was refunded",
+}
+
+_STAGES = {
+    InvoiceStage.LOCKUP_BROADCAST: "the provider pays the invoice once the lockup is confirmed",
+    InvoiceStage.LOCKED: "the provider has not shown that it paid the invoice; see `assent swap show {swap}`",
+    InvoiceStage.CLAIMED: "the provider took the coins, but the receipt is missing; see `assent swap show {swap}`",
+    InvoiceStage.REFUND_DUE: "the swap has timed out; `assent swap refund {swap}` takes the coins back",
+    InvoiceStage.REFUNDED: "the provider did not claim the coins, and they are back in the wallet",
 }
 
 
 def describe(payment: Payment, network: Network) -> str:
     """Return what a payment does, such as "5_000sat to Acme (bc1q...) and 2 more"."""
     record = payment.record
+    if record.kind is PaymentKind.INVOICE and record.outputs:
+        return f"{sats(record.outputs[0].sats)} for a Lightning invoice"
     if record.kind in _NOUNS or not record.outputs:
         return _NOUNS.get(record.kind, "transfer within the wallet")
     first = record.outputs[0]
@@ -50,6 +61,12 @@ def summarise(payment: Payment, network: Network) -> str:
 def explain_stop(stop: StopRecord) -> str:
     """Return why a payment or an attempt was stopped."""
     return stop.detail or _STOPS[stop.reason]
+
+
+def explain_stage(payment: Payment, stage: InvoiceStage | None) -> str:
+    """Return why an invoice whose lockup was sent does not count as paid, or "" at any other stage."""
+    swap_id = payment.lockups[0].swap_id if payment.lockups else "ID"
+    return "" if stage is None else _STAGES.get(stage, "").format(swap=swap_id)
 
 
 def shown_txid(txid: bytes) -> str:

@@ -123,7 +123,7 @@ class RelayedCommand:
             if isinstance(error, AlreadyPaid):
                 outcome: Outcome | None = Outcome.ALREADY_PAID
             elif info is not None:
-                outcome = outcome_of(info.status, was_broadcast=self._was_broadcast)
+                outcome = outcome_of(info, was_broadcast=self._was_broadcast)
             else:
                 outcome = (
                     Outcome.PENDING if self.may_be_stored else None if needs_payment else Outcome.NOT_PAID
@@ -217,7 +217,7 @@ class RelayedCommand:
             if late_s < 0 and status in HOLDING:
                 self._report(ConfirmationAwaited())
                 return None
-            outcome = outcome_of(status, was_broadcast=self._was_broadcast)
+            outcome = outcome_of(info_of(payment), was_broadcast=self._was_broadcast)
             return result_of(self.service.wallet.charter.name, standing, outcome)
         needs_people = payment.request_id and any(
             said.decision in ("ask", "wait") for said in payment.approvals

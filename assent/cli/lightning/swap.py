@@ -12,12 +12,12 @@ from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.recovery import recover_swaps
 from assent._client.lightning.refund import refund_swap
 from assent._client.lightning.swaps import SwapInfo, get_offer, list_swaps, record_claim, show_swap
-from assent._client.state import client_wallet
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.lightning.swap_view import list_entry, swap_facts, swap_lines
 from assent.cli.money.options import fee_of, wallet_option, watching
+from assent.cli.money.paying import paying
 from assent.events import Level
 from chain.source import ChainTx
 from cluster.errors import UsageError
@@ -125,11 +125,11 @@ def refund(call: Call, *, wallet: str, name: str, lockups: tuple[str, ...], fee:
     """Take back the coins of a swap (Lightning payment) that the provider never claimed.
 
     ID comes from `assent swap list`. The signed refund is printed, and also broadcast if the chain backend is
-    reachable.
+    reachable. While `assent run` is running, it requests the refund by itself once the swap has timed out.
     """
     wait_s, transactions = duration_s(wait, "--wait"), [_read_transaction(tx) for tx in lockups]
-    with as_client(call, pays=True) as client, client_wallet(client, wallet) as synced:
-        result = refund_swap(client, synced, name, transactions, fee_of(fee), wait_s)
+    with paying(call, wallet, wait_s=wait_s, confirms=False) as command:
+        result = refund_swap(command, name, transactions, fee_of(fee))
     if not result.sent:
         call.output.talk(
             f"not sent (no chain backend); broadcast it yourself from block {result.refund_height:_} on",

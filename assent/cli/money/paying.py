@@ -24,20 +24,27 @@ __all__ = ["is_started_by_hand", "paying", "unpaid_on_usage_error"]
 
 @contextmanager
 def paying(
-    call: Call, wallet: str | KnownWallet, *, wait_s: int, confirms: bool, replacing: bool = False
+    call: Call,
+    wallet: str | KnownWallet,
+    *,
+    wait_s: int,
+    confirms: bool,
+    replacing: bool = False,
+    needs_passphrase: bool = False,
 ) -> Iterator[PaymentCommand]:
     """Open a wallet without syncing it, and yield a command for it. Errors in the block get `payment` and `outcome`.
 
     Args:
         confirms: an unlocked terminal may ask for confirmation. Any other terminal confirms with the passphrase.
         replacing: the command bumps or cancels, so it has no outcome until it has found its payment.
+        needs_passphrase: ask for it even in an unlocked terminal.
     """
     with opened(client_datadir(call), "client") as party:
         party.need_roster()
         book = wallets_of_client(party)
         known = KnownWallet.of(wallet_of(book, wallet)) if isinstance(wallet, str) else wallet
         with open_wallet(call.output.report, party.datadir, known, party) as opened_wallet:
-            owner = _Owner(call, party, may_ask=confirms)
+            owner = _Owner(call, party, may_ask=confirms, needs_passphrase=needs_passphrase)
             command = PaymentCommand(
                 opened_wallet,
                 lambda: ClientSession(call.output.report, party, owner.keys(), book),
@@ -61,10 +68,10 @@ def unpaid_on_usage_error() -> Iterator[None]:
 class _Owner:
     """The user of a command, who confirms a summary by typing the passphrase, or `yes` in an unlocked terminal."""
 
-    def __init__(self, call: Call, party: Party, *, may_ask: bool) -> None:
+    def __init__(self, call: Call, party: Party, *, may_ask: bool, needs_passphrase: bool) -> None:
         self._call, self._party = call, party
         self._keys: ConnectionKeys | None = None
-        if call.passphrase.asks:
+        if call.passphrase.asks and not needs_passphrase:
             self._keys = terminal_keys(call, party)
         is_typed = call.passphrase.asks and sys.stdin.isatty()
         asks_if_unlocked = may_ask and not call.output.as_json and is_started_by_hand()

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 import click
 
 from assent._client import holdings
-from assent._client.payment_state.model import FINAL_DEPTH, OPEN, Status
+from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import date_of
@@ -29,6 +29,13 @@ from cluster.records.payments import Origin
 from policy.profile.wording import rate, sats
 
 __all__ = ["payment_text", "payments", "payments_text"]
+
+_UNPAID_STAGES = {
+    InvoiceStage.LOCKUP_BROADCAST: "lockup broadcast",
+    InvoiceStage.LOCKED: "lockup confirmed, no receipt yet",
+    InvoiceStage.CLAIMED: "claimed, no receipt",
+    InvoiceStage.REFUND_DUE: "refund due",
+}
 
 _ORIGINS = {Origin.TERMINAL: "the client's own terminal", Origin.CHAIN: "elsewhere; it was found in a block"}
 
@@ -112,6 +119,9 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
         yield "purpose", payment.summary
     facts = {"note": payment.note, "label": payment.label, "key": payment.key, "replaces": payment.replaces}
     yield from ((name, one_line(text)) for name, text in facts.items() if text)
+    if payment.invoice is not None:
+        swap = {"swap": payment.invoice.swap, "receipt": payment.invoice.preimage}
+        yield from ((name, text) for name, text in swap.items() if text)
     origin = one_line(payment.device) or _ORIGINS.get(payment.origin, payment.origin)
     yield "started", f"{date_of(payment.created_ms)}, from {origin}"
     yield from (("attempt", _attempt(output, attempt)) for attempt in payment.attempts)
@@ -127,6 +137,11 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
 
 
 def _status(payment: PaymentInfo) -> str:
+    stage = InvoiceStage.UNFUNDED if payment.invoice is None else payment.invoice.stage
+    if stage in (InvoiceStage.PAID, InvoiceStage.REFUNDED):
+        return stage if payment.final else f"{stage} (not final yet)"
+    if stage in _UNPAID_STAGES:
+        return _UNPAID_STAGES[stage]
     text = payment.status.replace("_", " ")
     if payment.status is Status.FAILED:
         text += f": {payment.reason}"

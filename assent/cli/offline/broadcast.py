@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from assent._client.bundles import SignedByOffline
-from assent._client.offline_payments import find_payment
+from assent._client.offline_payments import find_wanted
 from assent._client.payments.plan import following
 from assent.cli.call import Call
 from assent.cli.money.paying import paying
@@ -14,20 +14,20 @@ from assent.events import Level
 def finish_payment(call: Call, signed: SignedByOffline) -> None:
     """Finish a payment after an air-gapped signer has added the last signature.
 
-    If the payment was started on this device and is still unfinished, fetch its signatures again, verify them,
-    and broadcast it. Otherwise only print the transaction.
+    If the payment was started on this device, its driver fetches the signatures again, verifies them, and broadcasts
+    it. Otherwise only print the transaction.
     """
-    match = find_payment(call.locate("client"), signed.wallet_id, signed.txid)
-    if match is None:
+    attempt = find_wanted(call.locate("client"), signed.request_id.hex())
+    if attempt is None:
         call.output.talk(
             "signed; repeat the command that requested it, to verify it and continue", Level.APPROVAL
         )
         facts = {"state": "final", "request_id": signed.request_id.hex(), "txid": signed.txid[::-1].hex()}
         call.output.give({**facts, "transaction": signed.transaction.hex()}, signed.transaction.hex())
         return
-    known, payment_id = match
     call.output.talk("signed; broadcasting the payment", Level.APPROVAL)
-    with paying(call, known, wait_s=0, confirms=False) as command:
-        command.payment_id = payment_id
+    with paying(call, attempt.wallet, wait_s=0, confirms=False) as command:
+        command.payment_id = attempt.payment_id
+        plan = following(command.wallet, attempt.payment_id, attempt.txid)
         command.wallet.sync()
-        print_payment(call.output, command.settle(following(command.wallet, payment_id, signed.txid)))
+        print_payment(call.output, command.settle(plan))

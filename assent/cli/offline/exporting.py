@@ -68,9 +68,18 @@ def export(
     if pairing_relay.is_open(call.locate()):
         pairing_relay.export(call, giving)
         return
+    if prefix:
+        check_request_wanted(call, prefix)
     with open_relay(call) as relay:
         bundle = export_bundle(relay, [name for name in (to, *others) if name], prefix, drill=drill)
     give_bundle(call, giving, bundle)
+
+
+def check_request_wanted(call: Call, request_prefix: str) -> None:
+    """Raise if the request is for a payment that this device has stopped, so that no signature is completed."""
+    from assent._client.offline_payments import find_wanted
+
+    find_wanted(call.locate("client"), request_prefix)
 
 
 def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle) -> None:

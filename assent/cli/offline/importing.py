@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import click
 
-from assent._client.bundles import ExportedBundle, import_answer, next_keygen_bundle
+from assent._client.bundles import ExportedBundle, answered_request, import_answer, next_keygen_bundle
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
-from assent.cli.offline.exporting import give_bundle
+from assent.cli.offline.exporting import check_request_wanted, give_bundle
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, Taking, giving_options, take, taking_options
 from cluster.errors import UsageError
@@ -51,6 +51,8 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
 
 
 def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
+    if (request_id := answered_request(answer)) is not None:
+        check_request_wanted(call, request_id.hex())
     with open_relay(call) as relay:
         result = import_answer(relay, answer, call.output.report)
     if isinstance(result, ExportedBundle):
