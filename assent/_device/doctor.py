@@ -14,6 +14,7 @@ from assent._client.backend_advice import uses_private_chain
 from assent._client.backup_copies import has_copy_outside
 from assent._client.sync_progress import SyncProgress
 from assent._device.anchors import is_on_data_disk
+from assent._device.processes import ServiceState, is_service_running
 from assent.events import Progress
 from assent.node import Node
 from chain.source import ChainFault
@@ -21,6 +22,7 @@ from cluster.admin.replies import NodeStatus
 from cluster.errors import ClusterError, ConfigError
 from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
+from cluster.process.control_socket import process_at
 from cluster.storage.datadir import DataDir
 from cluster.transport.connector import LinkState
 from cluster.walletdb.backends import connect_backends
@@ -41,6 +43,7 @@ class ProblemCode(StrEnum):
     ANCHOR_MISSING = "anchor-away"
     ANCHOR_ON_DATA_DISK = "anchor-beside"
     STOPPED = "stopped"
+    SERVICE_STOPPED = "service-stopped"
     COORDINATOR_UNREACHABLE = "coordinator-away"
     WRONG_CLOCK = "clock"
     NO_POLICY = "no-policy"
@@ -73,12 +76,26 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     if config.role == "node":
         problems += _check_anchor(datadir, config)
         problems += _check_node(Node(datadir), config)
+    problems += _check_service(datadir, progress)
     problems += _check_backend(datadir, progress)
     client = datadir.beside("client")
     if client.config_file.exists():
         client.open()
         problems += _check_backend(client, progress)
     return problems
+
+
+def _check_service(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
+    """Report if the wallet service runs. It is optional for a client alone, but belongs beside a running node."""
+    is_running = is_service_running(datadir)
+    if is_running is False and process_at(datadir.control_socket):
+        yield Problem(
+            ProblemCode.SERVICE_STOPPED,
+            "the wallet service is not running, so payments advance only while a command runs",
+            "look for the cause in the log of `assent run`, or start it with `assent service run --background`",
+        )
+    elif is_running is not None:
+        progress(ServiceState(is_running))
 
 
 def _check_anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:

@@ -24,6 +24,7 @@ from cluster.storage.datadir import DataDir
 
 __all__ = [
     "DeviceExit",
+    "ServiceState",
     "in_background",
     "is_ready",
     "is_service_running",
@@ -49,6 +50,20 @@ class DeviceExit(Struct, frozen=True):
 
     interrupted: bool
     exit_code: int
+
+
+class ServiceState(Event, frozen=True):
+    """Whether the wallet service of this device's client is running."""
+
+    is_running: bool
+
+    def describe(self) -> str:
+        """Return the state, and what it means for payments."""
+        if self.is_running:
+            return "wallet service: running, so open payments finish by themselves"
+        return (
+            "wallet service: not running, so payments advance only while a command runs (assent service run)"
+        )
 
 
 class ServiceEnded(Event, frozen=True):

@@ -20,7 +20,7 @@ def doctor(call: Call) -> None:
     """Check this device for problems, and say how to fix each one.
 
     On a node, this checks the anchor file (rollback detection), connections, clock, policy and backups. On a node or a
-    client, it checks the chain backend. The exit code is 3 if there is a problem.
+    client, it checks the chain backend and the wallet service. The exit code is 3 if there is a problem.
 
     \b
     Examples:

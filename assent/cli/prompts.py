@@ -7,8 +7,8 @@ import click
 __all__ = ["AFTER_APPROVAL", "confirmed_by_user"]
 
 AFTER_APPROVAL = (
-    "once enough nodes approve, the requesting device finishes this payment; "
-    "if `assent run` is not running there, repeat the command that requested it"
+    "once enough nodes approve, the requesting device broadcasts the payment by itself, "
+    "as long as `assent run` is running there; `assent payments` shows its status"
 )
 
 

@@ -6,14 +6,15 @@ import re
 from datetime import UTC, datetime
 
 import click
-from msgspec import Struct
+from msgspec import Struct, to_builtins
 
 from assent._client.cluster_status import ClusterStatus, NodeReport, cluster_status
 from assent._client.coordinator import require_coordinator
+from assent._device.processes import ServiceState, is_service_running
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.joining.status import awaited
-from assent.cli.output import Output
+from assent.cli.output import Facts, Output
 from assent.cli.quarantine import head_lines
 from assent.events import Level
 from assent.node import Coordinator, Node
@@ -24,6 +25,7 @@ from cluster.messages.states import ChangeState, Stage, StoreState
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
+from cluster.storage.datadir import DataDir
 
 __all__ = ["status"]
 
@@ -31,7 +33,7 @@ _ALARM = re.compile(
     r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED)\b"
 )
 _WARNING = re.compile(
-    r"\b(?:HIDDEN|UNREACHABLE|records unproven|drill is due|clock is|waiting for you: [1-9])"
+    r"\b(?:HIDDEN|UNREACHABLE|records unproven|not running|drill is due|clock is|waiting for you: [1-9])"
 )
 
 
@@ -39,7 +41,7 @@ _WARNING = re.compile(
 @common
 @passphrase_options
 def status(call: Call) -> None:
-    """Show the state of this device: its wallets, policy, peers and alarms.
+    """Show the state of this device: its wallets, policy, peers, alarms and wallet service.
 
     A node or coordinator must be running. On a client, the command asks the coordinators and needs the passphrase.
 
@@ -57,16 +59,23 @@ def status(call: Call) -> None:
         case "client":
             with as_client(call, pays=True, before_unlock=require_coordinator) as client:
                 cluster, clock_warning = cluster_status(client)
-            _print(call.output, cluster, _client_lines(cluster, clock_warning))
+            _print_with_service(call.output, datadir, cluster, _client_lines(cluster, clock_warning))
         case "coordinator":
             coordinator = Coordinator(datadir).status()
             _print(call.output, coordinator, _coordinator_lines(coordinator))
         case _:
             node = Node(datadir).status()
-            _print(call.output, node, _lines(node))
+            _print_with_service(call.output, datadir, node, _lines(node))
 
 
-def _print(output: Output, facts: Struct, rows: list[str]) -> None:
+def _print_with_service(output: Output, datadir: DataDir, facts: Struct, rows: list[str]) -> None:
+    """Print a status with the state of the wallet service, which is null in JSON if the device has no client."""
+    is_running = is_service_running(datadir)
+    service = [] if is_running is None else [f"  {ServiceState(is_running).describe()}"]
+    _print(output, {**to_builtins(facts), "service_running": is_running}, [*rows, *service])
+
+
+def _print(output: Output, facts: Facts, rows: list[str]) -> None:
     output.give(facts, "\n".join(output.styled(output.amounts(row), _level(row)) for row in rows))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import signal
 import sys
 import time
@@ -93,4 +94,4 @@ def _serve(options: Namespace) -> None:
         on_ready=lambda: print(json.dumps({"ready": True}), flush=True),
         is_stopped=lambda: bool(received),
     )
-    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # both `assent stop` and `assent run` send one
+    os._exit(0)  # a normal exit would free libraries that threads waiting for the network still use

@@ -40,6 +40,13 @@ def wallet(cluster: ServedCluster, node: Btcd) -> Iterator[ServedWallet]:
     """A new wallet without coins. A service that an earlier test left running has never seen it."""
     name = f"wallet{next(_NUMBERS)}"
     cluster.configure("chain", node.where)
-    cluster.make_wallet(name, 2)
-    yield ServedWallet(cluster, name, node)
+    wallet_id = str(cluster.make_wallet(name, 2)["wallet_id"])
+    yield ServedWallet(cluster, name, wallet_id, node)
     node.mine(6)
+
+
+@pytest.fixture
+def served(cluster: ServedCluster, request: pytest.FixtureRequest) -> ServedWallet:
+    """A wallet that was made while the service ran."""
+    cluster.start_service()
+    return request.getfixturevalue("wallet")

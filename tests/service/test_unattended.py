@@ -2,25 +2,68 @@
 
 from __future__ import annotations
 
+import json
 import os
+import re
+import select
 import signal
+import socket
+import sys
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
 
 import pytest
-from worlds.served import STRANGER, ServedWallet, eventually
+from e2e.chaos_proxy import ChaosProxy
+from msgspec.structs import replace
+from worlds.btcd import Btcd
+from worlds.ports import free_port
+from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet, eventually
+
+from assent._client.fees import Fee
+from assent._client.payments.authority import Authority
+from assent._client.payments.order import Order, output_of
+from assent._client.payments.plan import Plan, commit
+from assent._client.payments.starting import PaymentPlanner
+from assent._client.state import SyncedWallet
+from assent.demo.local_cluster import CLIENT, COORDINATOR
+from assent.events import ignore
+from assent.service.requests import OpenRequests
+from assent.service.worker import drive_wallet
+from cluster.messages.codec import encode
+from cluster.process.party import opened, unseal_seed
+from cluster.records.payments import PaymentKind
+from cluster.storage.datadir import DataDir
+from cluster.walletdb.sqlite_file import SqliteFile
+from taproot import Network, address_to_script
 
 pytestmark = pytest.mark.slow
 
 
+def planner(wallet: SyncedWallet, sats: int, coin: int) -> PaymentPlanner:
+    """Return the planner of a payment to the friend, from the UTXO with this position."""
+    outputs = (output_of(address_to_script(FRIEND, Network.REGTEST), sats),)
+    coins = frozenset([sorted(utxo.coin.outpoint for utxo in wallet.book.coins())[coin]])
+    return PaymentPlanner(wallet, Order(PaymentKind.PAY, outputs, Fee(rate_kvb=2_000), coins=coins))
+
+
+def instruct(wallet: ServedWallet, sats: int, coin: int = 0) -> Plan:
+    """Store a payment and leave it to the service, as a phone's request does."""
+    with wallet.opened() as (client, synced):
+        plan = planner(synced, sats, coin)
+        return commit(synced, plan(), plan, Authority.of(client, synced.ledger.wallet_id), was_shown=False)
+
+
+def count_requests(wallet: ServedWallet) -> int:
+    with opened(wallet.cluster.client, "client") as party:
+        return sum((r.kind, r.wallet_id.hex()) == ("request", wallet.wallet_id) for r in party.records)
+
+
 def test_a_payment_approved_after_the_service_was_killed_is_mined(wallet: ServedWallet) -> None:
     cluster = wallet.cluster
-    cluster.stop_service()
-    cluster.stop("home")
     wallet.fund(1_000_000)
-    try:
-        assert cluster.run("home", "run", "--background", passphrase=True).need()["parties"] == [
-            "node",
-            "client",
-        ]
+    with cluster.running_whole_device() as parties:
+        assert parties == ["node", "client"]
         payment = wallet.ask_to_pay(40_000)
         killed = cluster.service_pid()
         os.kill(killed, signal.SIGKILL)
@@ -31,8 +74,256 @@ def test_a_payment_approved_after_the_service_was_killed_is_mined(wallet: Served
         wallet.node.mine(1)
         log = cluster.datadir("home") / "run.log"
         eventually(lambda: f"payment {payment[:12]}: confirmed" in log.read_text())
+
+
+def test_a_wallet_without_open_payments_contacts_nobody(wallet: ServedWallet) -> None:
+    cluster = wallet.cluster
+    cluster.stop_service()
+    wallet.fund(1_000_000)
+    wallet.pay(FRIEND, 39_000).need()
+    wallet.node.mine(6)
+    with wallet.opened() as (client, _), socket.create_server(("127.0.0.1", 0)) as backend:
+        cluster.configure("chain", f"127.0.0.1:{backend.getsockname()[1]}")
+        requests = OpenRequests(ignore, cluster.client, client.keys)
+        drive_wallet(ignore, cluster.client, client.keys, requests, bytes.fromhex(wallet.wallet_id))
+        assert not requests.is_connected
+        assert select.select([backend], [], [], 0)[0] == []
+
+
+def test_a_transaction_that_the_node_forgot_is_sent_again(served: ServedWallet, tmp_path: Path) -> None:
+    """btcd forgets its mempool only with its chain, so copies of the chain take turns at one address."""
+    cluster, node, port = served.cluster, served.node, free_port()
+    served.fund(1_000_000)
+    heights = range(1, node("getblockcount") + 1)
+    blocks = [node("getblock", node("getblockhash", height), 0) for height in heights]
+    txid = served.pay(FRIEND, 41_000).need()["txid"]
+
+    @contextmanager
+    def node_with_empty_mempool(name: str) -> Iterator[Btcd]:
+        with Btcd(tmp_path / name) as copy:
+            for block in blocks:
+                copy("submitblock", block)
+            yield copy
+
+    def await_rebroadcast(copy: Btcd) -> None:
+        assert eventually(lambda: copy("getrawmempool")) == [txid]
+        eventually(lambda: checked_at(served, port))
+
+    with node_with_empty_mempool("named") as named, ChaosProxy(port, named.port, dict):
+        cluster.configure("chain", f"127.0.0.1:{port}")
+        await_rebroadcast(named)
+    with node_with_empty_mempool("restarted") as restarted, node_with_empty_mempool("ahead") as ahead:
+        eventually(lambda: re.search(f":{port}.*backend-unreachable", cluster.service_log()))
+        ahead.mine(1)
+        with ChaosProxy(port, restarted.port, dict):
+            await_rebroadcast(restarted)
+        with ChaosProxy(port, ahead.port, dict):
+            await_rebroadcast(ahead)
+
+
+def checked_at(wallet: ServedWallet, port: int) -> bool:
+    """Return True if the wallet's one payment has evidence from the backend at this port, without a sync."""
+    with closing(SqliteFile(wallet.cluster.client.coins_file(bytes.fromhex(wallet.wallet_id)))) as database:
+        [(has_evidence, checked)] = database.rows("SELECT has_evidence, checked FROM payment_attempt")
+    return has_evidence and f":{port} " in checked
+
+
+def test_a_payment_survives_a_lost_database_a_dead_backend_and_a_restarted_coordinator(
+    served: ServedWallet,
+) -> None:
+    cluster = served.cluster
+    served.fund(1_000_000)
+    payment = served.ask_to_pay(42_000)
+    eventually(lambda: f"payment {payment[:12]}: awaiting_approval" in cluster.service_log())
+    database = cluster.client.coins_file(bytes.fromhex(served.wallet_id))
+    database.unlink()
+    eventually(database.exists)
+    eventually(lambda: served.run("balance").facts.get("reserved_sats") == 1_000_000)
+    cluster.configure("chain", f"127.0.0.1:{free_port()}")
+    cluster.stop(COORDINATOR, kill=True)
+    cluster.start(COORDINATOR)
+    served.approve()
+    eventually(lambda: served.statuses() == ["signed"])
+    assert served.pool() == []
+
+    cluster.configure("chain", served.node.where)
+    assert eventually(lambda: served.paid_sats(STRANGER)) == [42_000]
+
+
+def test_a_request_waits_for_a_coordinator_that_has_moved(served: ServedWallet) -> None:
+    cluster, before = served.cluster, served.cluster.client.config_file.read_text()
+    served.fund(1_000_000)
+    cluster.configure("coordinators", f'{{{COORDINATOR}: "tcp://127.0.0.1:{free_port()}"}}')
+    try:
+        instruct(served, 43_000)
+        eventually(lambda: count_requests(served))
+        assert served.pool() == []
     finally:
-        stopped = cluster.run("home", "stop")
-        cluster.start("home")
-    assert stopped.need() == {"stopped": ["node", "client"]}
-    assert not cluster.service_pid()
+        cluster.client.config_file.write_text(before)
+    assert eventually(lambda: served.paid_sats(FRIEND)) == [43_000]
+
+
+def test_a_command_waits_for_the_change_of_a_payment_that_the_service_makes(served: ServedWallet) -> None:
+    served.fund(1_000_000)
+    service = served.cluster.service_pid()
+    os.kill(service, signal.SIGSTOP)
+    try:
+        instruct(served, 56_000)
+        paying = served.begin_paying(FRIEND, 57_000)
+        eventually(lambda: "waiting for the change" in paying._errors.read_text() or paying.poll())
+    finally:
+        os.kill(service, signal.SIGCONT)
+    served.cluster.finish(paying).need()
+    assert served.paid_sats(FRIEND) == [56_000, 57_000]
+
+
+def test_a_rejection_by_too_many_owners_fails_the_payment(served: ServedWallet) -> None:
+    served.fund(1_000_000)
+    served.ask_to_pay(44_000)
+    [request] = eventually(served.asked)
+    for node in ("phone", "home"):
+        eventually(lambda node=node: request in served.asked(node))
+        served.cluster.run(node, "refuse", request, passphrase=True).need()
+    eventually(lambda: served.statuses() == ["failed"])
+    eventually(lambda: not served.asked("offline"))
+
+
+def test_lock_and_ctrl_c_stop_no_payment_and_a_repeat_pays_once(served: ServedWallet) -> None:
+    cluster = served.cluster
+    served.fund(1_000_000, 1_000_000)
+    paying = served.begin_paying(STRANGER, 45_000, wait="5m")
+    [request] = eventually(served.asked)
+    paying.send_signal(signal.SIGINT)
+    interrupted = cluster.finish(paying)
+    assert interrupted.code == 130
+    assert "the wallet service goes on" in interrupted.talk
+    cluster.run("home", "lock").need()
+    payment = served.ask_to_pay(45_000)
+    assert served.asked() == [request]
+
+    served.approve()
+    assert eventually(lambda: served.paid_sats(STRANGER)) == [45_000]
+    repeated = served.pay(STRANGER, 45_000).need()
+    assert (repeated["payment"]["id"], served.pool()) == (payment, [repeated["txid"]])
+
+
+@pytest.mark.parametrize("is_command_waiting", [False, True])
+def test_cancel_ends_a_wait_for_approval(served: ServedWallet, is_command_waiting: bool) -> None:
+    served.fund(1_000_000)
+    served.ask_to_pay(46_000)
+    paying = served.begin_paying(STRANGER, 46_000, wait="5m") if is_command_waiting else None
+    if paying is not None:
+        eventually(lambda: "asking again" in paying._errors.read_text())
+    eventually(served.asked)
+    assert served.run("cancel").need()["payment"]["status"] == "withdrawn"
+    if paying is not None:
+        done = served.cluster.finish(paying)
+        assert (done.code, done.facts["outcome"]) == (4, "not_paid")
+
+    assert served.pay(FRIEND, 47_000).need()["outcome"] == "paid", "the only coin is free again"
+    eventually(lambda: not served.asked())
+    assert served.paid_sats(STRANGER) == []
+
+
+def test_forged_and_altered_records_are_not_requested(wallet: ServedWallet) -> None:
+    """The owner starts four payments, and three of them change before any is requested."""
+    cluster = wallet.cluster
+    cluster.stop_service()
+    wallet.fund(*[1_000_000] * 4)
+    with wallet.opened() as (client, synced):
+        genuine, unsigned, changed, edited = (planner(synced, 50_000 + coin, coin)() for coin in range(4))
+        ledger, authority = synced.ledger, Authority.of(client, synced.ledger.wallet_id)
+        ledger.append([unsigned.payment, unsigned.attempt])
+        ledger.append(
+            [replace(changed.payment, note="urgent"), authority.sign(changed.payment, changed.attempt)]
+        )
+        for plan in (edited, genuine):
+            ledger.append([plan.payment, authority.sign(plan.payment, plan.attempt)])
+        with synced.book.writing() as db:
+            body = encode(replace(edited.payment, note="urgent"))
+            db.execute("UPDATE payment_record SET body = ? WHERE id = ?", (body, edited.payment.id))
+    cluster.start_service()
+
+    assert eventually(lambda: wallet.paid_sats(FRIEND)) == [50_000]
+    wallet.node.mine(1)
+    eventually(lambda: f"{genuine.payment.id.hex()[:12]}: confirmed" in cluster.service_log())
+    assert count_requests(wallet) == 1
+    assert cluster.service_log().count("instruction-missing") == 3
+    for plan in (unsigned, changed, edited):
+        wallet.run("cancel", plan.payment.id.hex()).need()
+
+
+def test_without_the_service_a_later_command_collects_a_late_signature(wallet: ServedWallet) -> None:
+    wallet.cluster.stop_service()
+    wallet.fund(1_000_000, 1_000_000)
+    wallet.ask_to_pay(48_000)
+    wallet.approve()
+    eventually(lambda: not wallet.asked("offline"))
+    assert wallet.pool() == []
+    wallet.pay(FRIEND, 49_000).need()
+    assert (wallet.paid_sats(STRANGER), wallet.paid_sats(FRIEND)) == ([48_000], [49_000])
+
+
+@pytest.mark.parametrize("coins", [8, 1])
+@pytest.mark.parametrize("has_service", [False, True])
+def test_eight_commands_at_once_pay_eight_times(wallet: ServedWallet, coins: int, has_service: bool) -> None:
+    wallet.cluster.start_service() if has_service else wallet.cluster.stop_service()
+    wallet.fund(*[1_000_000] * coins)
+    amounts = list(range(30_000, 38_000, 1_000))
+    commands = [wallet.begin_paying(FRIEND, sats) for sats in amounts]
+    results = [wallet.cluster.finish(command, 300) for command in commands]
+    assert [done.need()["outcome"] for done in results] == ["paid"] * 8
+    assert wallet.paid_sats(FRIEND) == amounts
+
+
+def test_one_service_runs_and_status_and_doctor_know(cluster: ServedCluster) -> None:
+    def is_running() -> tuple[object, bool]:
+        found = cluster.run("home", "doctor").facts["found"]
+        is_healthy = "service-stopped" not in [problem["code"] for problem in found]
+        return cluster.run("home", "status").need()["service_running"], is_healthy
+
+    cluster.stop_service()
+    assert is_running() == (False, False)
+    alone = cluster.begin("home", "service", "run")
+    assert json.loads(alone.stdout.readline())["parties"] == ["client"]
+    assert is_running() == (True, True)
+    second = cluster.run(CLIENT, "service", "run", passphrase=True)
+    assert second.facts["error"]["code"] == "datadir-in-use"
+    cluster.stop_service()
+    assert cluster.finish(alone).code == 0
+
+
+def test_a_service_that_cannot_start_leaves_the_node_running(cluster: ServedCluster) -> None:
+    cluster.stop_service()
+    cluster.client.control_socket.write_text("not a socket")
+    with cluster.running_whole_device() as parties:
+        assert parties == ["node"]
+        assert cluster.node("home").is_running()
+        cluster.client.control_socket.unlink()
+        eventually(cluster.service_pid)
+
+
+@pytest.mark.skipif(sys.platform != "linux" or os.geteuid(), reason="only root may read the service's memory")
+def test_the_service_has_neither_the_passphrase_nor_the_nodes_seed(wallet: ServedWallet) -> None:
+    """The node derives or decrypts its share with its seed."""
+    cluster = wallet.cluster
+    wallet.fund(1_000_000)
+    with cluster.running_whole_device():
+        wallet.ask_to_pay(55_000)
+        wallet.approve()
+        eventually(wallet.pool)
+        memory = memory_of(cluster.service_pid())
+    node = DataDir(cluster.datadir("home"), "regtest")
+    client_seed, node_seed = (unseal_seed(at, PASSPHRASE.encode()).expose() for at in (cluster.client, node))
+    assert client_seed in memory, "the search works"
+    assert (PASSPHRASE.encode() in memory, node_seed in memory) == (False, False)
+
+
+def memory_of(pid: int) -> bytes:
+    """Return the writable memory of a process, which includes its arguments and its environment."""
+    parts = []
+    with open(f"/proc/{pid}/mem", "rb", buffering=0) as memory:
+        for start, end in re.findall(r"(?m)^(\w+)-(\w+) rw", Path(f"/proc/{pid}/maps").read_text()):
+            with suppress(OSError):  # it was unmapped meanwhile
+                parts.append(os.pread(memory.fileno(), int(end, 16) - int(start, 16), int(start, 16)))
+    return b"".join(parts)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -14,8 +15,13 @@ from e2e.tour import REPOSITORY
 from e2e.warm import WarmCluster
 from worlds.btcd import MINER, Btcd
 
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet, client_wallet
 from assent.demo.local_cluster import CLIENT, Done
+from assent.events import ignore
 from cluster.process.control_socket import process_at
+from cluster.process.party import opened, unseal_seed
 from cluster.storage.datadir import DataDir
 
 FRIEND = MINER
@@ -68,8 +74,21 @@ class ServedCluster(WarmCluster):
         return process_at(self.client.control_socket)
 
     def start_service(self) -> None:
-        """Run `assent service run --background`."""
-        self.run(CLIENT, "service", "run", "--background", passphrase=True).need()
+        """Run `assent service run --background`, unless the service is running."""
+        if not self.service_pid():
+            self.run(CLIENT, "service", "run", "--background", passphrase=True).need()
+
+    @contextmanager
+    def running_whole_device(self) -> Iterator[list[str]]:
+        """Have `assent run --background` run the node `home` and the service, and yield the parties that started."""
+        self.stop_service()
+        self.stop("home")
+        try:
+            yield self.run("home", "run", "--background", passphrase=True).need()["parties"]
+        finally:
+            stopped = self.run("home", "stop")
+            self.start("home")
+        assert (stopped.need(), self.service_pid()) == ({"stopped": ["node", "client"]}, 0)
 
     def stop_service(self) -> None:
         if self.service_pid():
@@ -90,7 +109,21 @@ class ServedWallet:
 
     cluster: ServedCluster
     name: str
+    wallet_id: str
     node: Btcd
+
+    @contextmanager
+    def opened(self) -> Iterator[tuple[ClientSession, SyncedWallet]]:
+        """Unlock the client and sync the wallet, in this process."""
+        datadir = self.cluster.client
+        with opened(datadir, "client") as party:
+            keys = party.keys(unseal_seed(datadir, PASSPHRASE.encode()))
+            client = ClientSession(ignore, party, keys, wallets_of_client(party))
+            with client_wallet(client, self.name) as wallet:
+                yield client, wallet
+
+    def statuses(self) -> list[str]:
+        return [payment["status"] for payment in self.run("payments").need()["payments"]]
 
     def run(self, *words: str) -> Done:
         return self.cluster.finish(self.begin(*words))

@@ -48,6 +48,9 @@ _QUEUE_EVERY_S = 0.2
 _OVERRUN_S = 60.0
 """How long a command may wait past its deadline for another process to get first verdicts and evidence."""
 
+_FRESH_MS = 15_000
+"""How long the service gets to have a new payment signed and broadcast while a command waits for its change."""
+
 _NO_COINS = ("insufficient-funds", "earlier-attempt-pending")
 
 
@@ -223,6 +226,10 @@ class PaymentCommand:
                 continue
             needs_people = not attempt.raw and any(v.decision in ("ask", "wait") for v in attempt.verdicts)
             if (is_patient or not needs_people) and self.wallet.locks.is_driven_elsewhere(payment.id):
+                return True
+            # The service locks a payment only for a moment, and may work on it for days.
+            is_fresh = state.now_ms - attempt.record.at_ms < _FRESH_MS
+            if is_fresh and not needs_people and self._has_service():
                 return True
         return False
 

@@ -149,7 +149,8 @@ def open_request(wallet: SyncedWallet, attempt: Attempt) -> ClientRequest | None
     with wallet.ledger.locked(), reading_records(party):
         asked = stored_request(party.store.at(request.height)[0], wallet.known.wallet)
     # No instruction covers the index, so an altered one must not revive the request for another transaction.
-    return asked if asked is not None and asked.subject.psbt == attempt.record.psbt else None
+    is_same = asked and (asked.subject.request_id, asked.subject.psbt) == (request.id, attempt.record.psbt)
+    return asked if is_same else None
 
 
 def collect_signatures(client: ClientSession, wallet: SyncedWallet, skip: Collection[bytes] = ()) -> None:

@@ -190,7 +190,8 @@ def show_wallet(output: Output, wallet: PairedWallet) -> None:
     else:
         facts["backup"] = str(wallet.backup)
         output.talk(
-            "This device keeps running in the background. After a reboot, run `assent run`.\n"
+            "This device keeps running in the background, so that approved payments finish by themselves.\n"
+            "After a reboot, run `assent run --background`.\n"
             "Keep a copy of this backup away from all devices, ideally with a seed phrase.\n"
             f"It cannot spend, but it reveals the wallet's addresses:\n\n    {wallet.backup}"
         )

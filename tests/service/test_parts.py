@@ -1,0 +1,59 @@
+"""The parts of the wallet service that need no cluster."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from assent.__main__ import run
+from assent.service.commands import EventLog
+from assent.service.events import ServiceTrouble, StatusChanged
+from assent.service.retrying import Retry
+from cluster.errors import ChainError
+from cluster.storage.files import create_private
+from cluster.walletdb.sqlite_file import SqliteFile
+
+
+def test_the_delay_doubles_up_to_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock, retry, tried_at = [0], Retry(longest_s=8), []
+    monkeypatch.setattr(time, "monotonic", lambda: clock[0])
+    for clock[0] in range(32):
+        if retry.is_due:
+            tried_at.append(clock[0])
+            retry.postpone()
+    assert tried_at == [0, 1, 3, 7, 15, 23, 31]
+
+
+def test_a_step_reports_each_kind_of_failure_once_and_no_text_of_a_bug() -> None:
+    retry, reported = Retry(longest_s=8), []
+    for error in (ChainError("peer 1", code="down"), ChainError("peer 2", code="down"), ValueError("secret")):
+        retry.report(reported.append, ServiceTrouble.of("chain", error))
+    assert [trouble.code for trouble in reported] == ["down", "bug"]
+    assert "secret" not in reported[1].describe()
+
+
+def test_a_recurring_event_is_logged_once(capsys: pytest.CaptureFixture[str]) -> None:
+    log = EventLog()
+    for payment in ("a", "b", "a", "a"):
+        log(StatusChanged(payment, "signed"))
+    assert len(capsys.readouterr().err.splitlines()) == 2
+
+
+def test_the_subprocess_of_an_earlier_service_asks_for_a_restart(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["carry-payment", "ab" * 32, "1", "--seed-fd", "9"]) == 3
+    assert "`assent run`" in capsys.readouterr().err
+
+
+def test_one_thread_does_not_release_the_database_locks_of_another(tmp_path: Path) -> None:
+    file = tmp_path / "headers.sqlite3"
+    database = SqliteFile(file)
+    database.lay_out("CREATE TABLE header (height)")
+    create_private(file)
+    other = "import sqlite3, sys; db = sqlite3.connect(sys.argv[1]); db.execute('SELECT * FROM header'); db.close()"
+    subprocess.run([sys.executable, "-c", other, file], check=True)
+    assert file.with_name("headers.sqlite3-wal").exists(), "the other process took itself for the last user"
+    database.close()
