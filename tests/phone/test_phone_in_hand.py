@@ -132,7 +132,7 @@ class Life:
 
     def approves_by_its_own_passkey_only(self):
         at = self.asked("pay", FRIEND, "21_000sat")
-        self.phone.reads("home approves")
+        self.phone.reads("Approved by")
         self.look("asked")
         for script, said in (
             (FOREIGN, "does not unlock this phone's key"),
@@ -250,8 +250,8 @@ class Life:
         self.look("pay-invoice")
         self.phone.press("That is the right time")  # it has restarted, and `offline` is stopped
         self.phone.press("Pay with face")
-        self.phone.sees("It is signed")
         self.chain.see(r"block \d+: \w+\n")
+        self.phone.sees("The swap's coins are confirmed")
         self.phone.press("Done")
 
     def starts_with_its_host_off(self):
