@@ -7,8 +7,10 @@ from collections.abc import Iterator
 from enum import Enum, auto
 from typing import NamedTuple
 
+from assent._client.lightning.refund import request_due_refunds
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
+from assent._client.payment_state.swaps import has_unfinished_swaps
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
@@ -100,15 +102,18 @@ class WalletWorker:
         self._driver = Driver(wallet, Authority.of(client, wallet.ledger.wallet_id), self._signer)
         self._retries: dict[tuple[_Action, int], Retry] = {}
         self._reconnect = Retry(_LONGEST_RECONNECT_S)
+        self._refunds = Retry(_LONGEST_RETRY_S)
         self._sync_at = 0.0
         self._statuses: dict[bytes, Status] = {}
         self._load()
 
     def has_work(self) -> bool:
-        """Return True if a payment is open, or could be reopened by a reorg. Otherwise, stop following all requests."""
+        """Return True if a payment or a swap is unfinished. Otherwise, stop following all requests."""
         if log_stamp(self._datadir) != self._stamp:
             self._load()
         if any(_needs_following(self._state, payment) for payment in self._state.payments.values()):
+            return True
+        if has_unfinished_swaps(self._wallet.book, self._wallet.swaps):
             return True
         self._signer.with_news(self._state)
         return False
@@ -157,7 +162,14 @@ class WalletWorker:
             self._reconnect = Retry(_LONGEST_RECONNECT_S)
             if wallet.backend_and_tip != before:
                 self._on_new_tip(is_reconnected=not before)
+            self._record_refunds()
         self._load()
+
+    def _record_refunds(self) -> None:
+        try:
+            request_due_refunds(self._wallet, self._driver.authority)
+        except Exception as error:
+            self._refunds.report(self._wallet.progress, ServiceTrouble.of("swap refunds", error))
 
     def _on_new_tip(self, *, is_reconnected: bool) -> None:
         if is_reconnected:  # the backend may have restarted with an empty mempool

@@ -102,6 +102,14 @@ class Swaps:
             "SELECT coalesce(sum(l.sats), 0) FROM swap_locked l CROSS JOIN swap USING (script) WHERE preimage = x''"
         )
 
+    def may_need_refund(self) -> bool:
+        """Return True if an unpaid swap has coins, or if its scan is behind that of the wallet."""
+        query = (
+            "SELECT 1 FROM swap WHERE preimage = x'' AND (script IN (SELECT script FROM swap_locked)"
+            " OR read < ? AND script NOT IN (SELECT script FROM swap_ended)) LIMIT 1"
+        )
+        return bool(self._database.rows(query, max(1, self._database.height)))
+
     def timed_out(self, height: int) -> list[StoredSwap]:
         """Return the swaps to refund at this height: locked, past their timeout, and neither paid nor claimed."""
         locked = self._select(

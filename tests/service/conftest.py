@@ -24,8 +24,13 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Btcd]:
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory, node: Btcd) -> Iterator[ServedCluster]:
-    with ServedCluster.at(tmp_path_factory.mktemp("served")) as made:
+def policy() -> str:
+    return ""
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory, node: Btcd, policy: str) -> Iterator[ServedCluster]:
+    with ServedCluster.at(tmp_path_factory.mktemp("served"), policy) as made:
         made.create()
         made.accept_roster()
         made.start(COORDINATOR, *made.nodes)

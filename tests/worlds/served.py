@@ -47,9 +47,10 @@ class ServedCluster(WarmCluster):
     """The client's directory is inside that of `home`, as after `assent start`."""
 
     @classmethod
-    def at(cls, root: Path) -> ServedCluster:
+    def at(cls, root: Path, policy: str = "") -> ServedCluster:
+        """Give each node the shipped policy of its own name, or all of them `policy`."""
         names = ("home", "phone", "offline")
-        profiles = {name: (REPOSITORY / "configs" / f"{name}.yaml").read_text() for name in names}
+        profiles = {name: (REPOSITORY / "configs" / f"{policy or name}.yaml").read_text() for name in names}
         return cls(root, profiles, kdf_memory_mib=19)
 
     def datadir(self, name: str) -> Path:

@@ -13,7 +13,7 @@ from cluster.wallets.wallet import Wallet
 from taproot import Network, PsbtRefused, Spend, read_spend
 from taproot.swap_fields import may_have_swap
 
-__all__ = ["load_lockups", "restore_swaps", "unconfirmed_lockup_sats"]
+__all__ = ["has_unfinished_swaps", "load_lockups", "restore_swaps", "unconfirmed_lockup_sats"]
 
 
 def load_lockups(swaps: Swaps, payment: Payment) -> tuple[Lockup, ...]:
@@ -50,6 +50,11 @@ def unconfirmed_lockup_sats(book: WalletDb, swaps: Swaps) -> int:
         for script, sats in tx.pays
         if any(not offer.preimage for offer in swaps.at(script))
     )
+
+
+def has_unfinished_swaps(book: WalletDb, swaps: Swaps) -> bool:
+    """Return True if a swap may need a refund some day, also one that the next sync will restore."""
+    return swaps.may_need_refund() or bool(book.rows("SELECT 1 FROM swap_psbt LIMIT 1"))
 
 
 def restore_swaps(
