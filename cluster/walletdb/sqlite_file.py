@@ -55,6 +55,12 @@ class SqliteFile:
         """Run a query that returns one integer."""
         return int(self.rows(query, *values)[0][0])
 
+    def version(self) -> tuple[int, int] | None:
+        """Return a value that changes whenever any process changes a row, or None inside a transaction."""
+        if self._db.in_transaction:
+            return None
+        return self.scalar("PRAGMA data_version"), self._db.total_changes
+
     @contextmanager
     def reading(self) -> Iterator[None]:
         """Make all queries in a `with` block see the same state. It may be nested, also inside `writing`."""

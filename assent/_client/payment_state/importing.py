@@ -16,9 +16,10 @@ __all__ = ["forget_other_chains", "import_spends"]
 _BATCH = 2_000
 
 _CONFIRMED_SPENDS = """
-SELECT t.txid, t.at_s, t.fee FROM new_spend CROSS JOIN tx t USING (txid) WHERE t.height IS NOT NULL
-ORDER BY t.height, t.txid
+SELECT t.txid, t.at_s, t.fee FROM new_spend CROSS JOIN tx t USING (txid)
+WHERE t.height IS NOT NULL OR t.removed_at IS NOT NULL ORDER BY coalesce(t.height, t.removed_at), t.txid
 """
+"""Also those that a reorg has removed since. Without a payment, nothing would send them again or free their coins."""
 
 
 def import_spends(ledger: Ledger) -> None:

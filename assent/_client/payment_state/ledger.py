@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import NamedTuple
 
 from assent._client.payment_state.index import PaymentIndex
@@ -22,6 +23,9 @@ from cluster.walletdb.swaps import Swaps
 __all__ = ["Ledger", "UsedIndexes"]
 
 _REPORT_EVERY = 50_000
+_MAX_CACHED_STATES = 4
+
+_UNCONFIRMED_ATTEMPTS = "SELECT txid FROM tx CROSS JOIN payment_attempt USING (txid) WHERE height IS NULL"
 
 
 class PaymentsIndexed(Event, frozen=True):
@@ -55,6 +59,8 @@ class Ledger:
         self.index, self.swaps = PaymentIndex(book), Swaps(book)
         self.tip: int | None = None
         self._progress, self._depth = progress, 0
+        self._states: dict[frozenset[bytes], PaymentState] = {}
+        self._loaded_at: object = None
 
     def now_ms(self) -> int:
         """Return the current Unix time in milliseconds."""
@@ -62,7 +68,17 @@ class Ledger:
 
     def state(self, *also: bytes) -> PaymentState:
         """Return the indexed state of the unfinished payments, and of those with the ids `also`. This takes no lock."""
-        return load_state(self.book, self.index, self.swaps, self.tip, self.now_ms(), also)
+        version, now_ms = self.book.version(), self.now_ms()
+        if version is None or self._loaded_at != (version, self.tip):
+            self._states, self._loaded_at = {}, (version, self.tip)
+        closed = frozenset(also).difference(self.index.unclosed() if also else ())
+        if closed not in self._states:
+            if len(self._states) >= _MAX_CACHED_STATES:
+                self._states.clear()
+            self._states[closed] = load_state(self.book, self.index, self.swaps, self.tip, now_ms, closed)
+        elif self._states[closed].now_ms != now_ms:
+            self._states[closed] = replace(self._states[closed], now_ms=now_ms)
+        return self._states[closed]
 
     @property
     def revision(self) -> int:
@@ -119,6 +135,9 @@ class Ledger:
         first = indexed.height if indexed and is_ours and store.hash_at(indexed.height) == indexed.hash else 0
         with reading_records(party), self.book.writing() as db:
             if not first:
+                # If this log does not have their payments, nothing else would ever free their coins.
+                for (txid,) in self.book.rows(_UNCONFIRMED_ATTEMPTS):
+                    self.book.drop(txid)
                 clear(db)
             for height, record in enumerate(store.read(first), first):
                 if record.wallet_id == self.wallet_id and record.kind in INDEXED_KINDS:

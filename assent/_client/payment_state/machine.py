@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 
 from assent._client.payment_state.graph import TxGraph
@@ -41,11 +41,19 @@ class PaymentState:
     payments: Mapping[bytes, Payment]
     graph: TxGraph
     now_ms: int
+    # Neither depends on the time, so a copy for a later time shares them.
+    _statuses: dict[Payment, Status] = field(default_factory=dict, repr=False, compare=False)
+    _viable: dict[bytes, bool] = field(default_factory=dict, repr=False, compare=False)
 
     # Status.
 
     def status(self, payment: Payment) -> Status:
         """Return a payment's status."""
+        if payment not in self._statuses:
+            self._statuses[payment] = self._status(payment)
+        return self._statuses[payment]
+
+    def _status(self, payment: Payment) -> Status:
         if self.confirmations(payment):
             return Status.FAILED if self.stage(payment) is InvoiceStage.REFUNDED else Status.CONFIRMED
         if payment.stop is not None:
@@ -164,10 +172,13 @@ class PaymentState:
         return all(map(self._is_chosen, self.graph.pending(txid)))
 
     def _is_viable(self, attempt: Attempt) -> bool:
-        pending = self.graph.pending(attempt.txid)
-        if not pending or self.graph.rivals(attempt.txid) or self.graph.lacks_inputs(attempt.txid):
-            return False
-        return all(map(self._is_chosen, pending - {attempt.txid}))
+        txid, graph = attempt.txid, self.graph
+        if txid not in self._viable:
+            can_be_mined = (
+                bool(graph.pending(txid)) and not graph.rivals(txid) and not graph.lacks_inputs(txid)
+            )
+            self._viable[txid] = can_be_mined and all(map(self._is_chosen, graph.pending(txid) - {txid}))
+        return self._viable[txid]
 
     def _is_chosen(self, txid: bytes) -> bool:
         """Return False for an attempt that is unsigned, stopped, or outbid by a newer signed attempt."""
