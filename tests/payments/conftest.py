@@ -1,0 +1,11 @@
+import pytest
+from payments.history import History
+from payments.stand_ins import Setting
+
+
+@pytest.fixture
+def history(tmp_path, monkeypatch):
+    """An empty history, whose steps the test calls."""
+    made = History(Setting(tmp_path, monkeypatch))
+    yield made
+    made.close()

@@ -1,0 +1,152 @@
+"""A simulated coordinator with its nodes. It keeps every request and every signature for ever."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from types import SimpleNamespace
+
+from payments.bitcoin import Bitcoin
+from payments.stand_ins import Setting
+
+from assent._client.activity import WalletActivity
+from chain.source import ChainTx
+from cluster.devices.activity import ListedRequest
+from cluster.devices.asked import ClientRequest
+from cluster.devices.client_views import NodeView, SigningView
+from cluster.messages.codec import Identity, MessageSigner
+from cluster.messages.kinds import NO_ID, Decision, Kind, Request
+from cluster.messages.states import StatusState
+from cluster.process.party import Party
+from cluster.records.journal import ClosedRecord, FinalRecord, RequestRecord
+from cluster.records.log import Body
+from cluster.requests.subject import Signed, Subject
+from cluster.requests.votes import Votes
+from taproot import SignedTransaction
+
+NODES = ("approve", "ask", "withhold", "refuse", "unproven refusal", "delay", "unreachable")
+"""How a request is answered. With `withhold` and `unproven refusal` the nodes sign, and the client is not told."""
+
+_DECISIONS = {"ask": Decision.ASK, "refuse": Decision.REFUSE, "delay": Decision.WAIT}
+
+
+@dataclass
+class Coordinator:
+    """The requests that were received and those that were signed, by txid. `on_request` sees each request."""
+
+    setting: Setting
+    bitcoin: Bitcoin
+    on_request: Callable[[Subject], None]
+    nodes: str = "approve"
+    lists_activity: bool = True
+    expiries_ms: dict[bytes, int] = field(default_factory=dict)  # of the open requests, by id
+    requests: dict[bytes, Subject] = field(default_factory=dict)
+    signed: dict[bytes, tuple[ChainTx, Signed]] = field(default_factory=dict)
+
+    def sign(self, txid: bytes) -> None:
+        """Have the nodes sign a request, however late: older nodes do not hear that it was closed."""
+        if txid not in self.signed:
+            self.signed[txid] = self.setting.sign(self.requests[txid])
+            self.bitcoin.learn(self.signed[txid][0])
+
+    def activity(self, client: bytes, is_mined: Callable[[bytes], bool]) -> WalletActivity:
+        """Return the open and the signed requests of the other clients, unless the coordinator hides them."""
+        listed = []
+        for txid, subject in (
+            self.requests.items() if self.lists_activity and self.nodes in ("approve", "ask") else ()
+        ):
+            raw = self.signed[txid][0].raw if txid in self.signed else None
+            expires_ms = self.expiries_ms.get(subject.request_id, 0)
+            if (
+                subject.client != client
+                and expires_ms > self.setting.clock.now_s * 1000
+                and not (raw and is_mined(raw))
+            ):
+                listed.append(ListedRequest(subject, expires_ms, Votes(), raw))
+        return WalletActivity(tuple(listed), is_complete=True)
+
+    def receive(self, request: ClientRequest) -> None:
+        subject = request.subject
+        self.on_request(subject)
+        self.requests[subject.spend.txid], self.expiries_ms[subject.request_id] = (
+            subject,
+            request.expires_at_ms,
+        )
+        if self.nodes in ("approve", "withhold", "unproven refusal"):
+            self.sign(subject.spend.txid)
+
+
+class Connection:
+    """A client's connection to the coordinator, in place of `ClientConnection` and its protocol machine."""
+
+    silence = "the coordinator does not answer"
+
+    def __init__(self, coordinator: Coordinator, party: Party, identity: Identity) -> None:
+        self._coordinator, self._party, self._identity = coordinator, party, identity
+        self._wallet_id = coordinator.setting.wallet.wallet_id
+        self.client = self.cluster = self
+        self.greeted = self.heard = coordinator.nodes != "unreachable"
+        self.signing: dict[bytes, SigningView] = {}
+
+    def __enter__(self) -> Connection:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        pass
+
+    def ask_for(self, read: Subject, now, entropy: bytes, *, life_ms: int) -> tuple[bytes, list[Body]]:
+        nonce, expires_ms = self._coordinator.setting.random.randbytes(32), now.wall_ms + life_ms
+        subject = read.asked_with(nonce)
+        message = MessageSigner(self._identity, self._party.roster.cluster_id, bytes(16)).send(
+            Kind.REQUEST,
+            NO_ID,
+            Request(subject.psbt, subject.note, nonce, None, subject.route.name),
+            expires_at_ms=expires_ms,
+            wallet_id=self._wallet_id,
+            request_id=subject.request_id,
+        )
+        self.signing[subject.request_id] = SigningView(ClientRequest(subject, message, expires_ms))
+        return subject.request_id, [RequestRecord(now.wall_ms, message)]
+
+    def give_up(self, request_id: bytes, now, entropy: bytes) -> list[Body]:
+        return [ClosedRecord(now.wall_ms, request_id, self.signing[request_id].state)]
+
+    def send_closes(
+        self, wallet_id: bytes, request_ids: Sequence[bytes], *_: object
+    ) -> tuple[object, list[Body]]:
+        for request_id in request_ids if self.heard else ():
+            self._coordinator.expiries_ms.pop(request_id, None)
+        return SimpleNamespace(awaited=(), is_acknowledged=False), []
+
+    def send(self, records: Sequence[Body]) -> None:
+        if records:
+            self._party.append_records(*records, wallet_id=self._wallet_id)
+
+    def wait(self, until: Callable[[], bool], timeout_s: float) -> bool:
+        for view in self.signing.values() if self.heard else ():
+            if view.state == StatusState.UNSENT:
+                self._coordinator.receive(view.asked)
+            self._answer(view)
+        return until()
+
+    def _answer(self, view: SigningView) -> None:
+        coordinator, subject = self._coordinator, view.subject
+        nodes, now_ms = coordinator.nodes, coordinator.setting.clock.now_s * 1000
+        if subject.spend.txid in coordinator.signed and nodes not in ("withhold", "unproven refusal"):
+            tx, signed = coordinator.signed[subject.spend.txid]
+            indexes = subject.next_indexes
+            self.send(
+                [FinalRecord(now_ms, subject.request_id, signed.signatures, signed.signers, tx.raw, *indexes)]
+            )
+            view.state, view.final, view.asked.signed = (
+                StatusState.FINAL,
+                SignedTransaction(tx.raw, tx.txid),
+                signed,
+            )
+            return
+        view.state = StatusState.REFUSED if nodes in ("refuse", "unproven refusal") else StatusState.OPEN
+        if nodes in _DECISIONS:
+            verdict = SimpleNamespace(
+                decision=_DECISIONS[nodes], codes=(), expires_at_ms=view.asked.expires_at_ms
+            )
+            view.nodes = {node.identity: NodeView("online", verdict) for node in self._party.roster.nodes}

@@ -1,0 +1,261 @@
+"""Judges a client by what was really stored, received and mined. It calls none of the product's rules.
+
+Each failure's message starts with the invariant of docs/design/payments.md that was broken.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from payments.coordinator import Coordinator
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payments.results import PaymentInfo
+from chain.source import ChainTx
+from cluster.records.journal import FinalRecord, read
+from cluster.records.log import Record
+from cluster.records.payments import AttemptRecord, Origin, PaymentKind, PaymentRecord, Role, StopRecord
+from cluster.requests.subject import Subject
+from taproot import OutPoint
+
+FINAL = 6
+DAY_MS = 86_400_000
+OPEN = ("queued", "awaiting_approval", "signed", "broadcast")
+
+
+@dataclass(eq=False)
+class Noted:
+    """A payment as the record log has it. `final` is whether it was paid, once the product has called that final."""
+
+    record: PaymentRecord
+    attempts: dict[bytes, AttemptRecord] = field(default_factory=dict)
+    stop: str = ""
+    final: bool | None = None
+    is_delayed: bool = False
+    is_forged: bool = False
+    needs_owner: bool = False  # its latest cancellation has failed
+
+    @property
+    def paying(self) -> list[bytes]:
+        return [txid for txid, attempt in self.attempts.items() if attempt.role is not Role.CANCEL]
+
+
+class Oracle:
+    """Follows one client for the life of one record log. `reached` counts the situations that have come up."""
+
+    def __init__(self, coordinator: Coordinator, reached: set[str]) -> None:
+        self._coordinator, self._bitcoin, self._reached = coordinator, coordinator.bitcoin, reached
+        self.payments: dict[bytes, Noted] = {}
+        self.is_owner_typing = False
+        self._owners: dict[bytes, Noted] = {}
+        self._repeats = Counter[bytes]()  # by payee: the payments that the user asked for with --again
+        self._signed: set[bytes] = set()  # the txids whose signature is in the log
+        self._given_up: set[bytes] = set()
+        self._sent: set[bytes] = set()
+        self._sent_at: dict[bytes, int] = {}  # the chain's length at the latest broadcast
+        self._evidence: set[bytes] = set()
+        self._ever_broadcast: set[bytes] = set()
+        self._answers: dict[bytes, bool] = {}  # the peer's answers to the running command
+        self._reported_paid: set[tuple[str, str]] = set()
+        self._now_paid: set[tuple[str, str]] = set()  # two commands that overlap may both report `paid`
+
+    def depth(self, payment: Noted) -> int:
+        """Return the confirmations of the transaction that really paid a payment."""
+        return max(map(self._bitcoin.depth, payment.paying), default=0)
+
+    def line(self, payment: Noted) -> list[Noted]:
+        replaced = self.payments.get(payment.record.replaces)
+        return [payment, *(self.line(replaced) if replaced else ())]
+
+    def own(self) -> list[Noted]:
+        """Return the payments that this client started, oldest first."""
+        return [payment for payment in self.payments.values() if payment.record.origin is not Origin.CHAIN]
+
+    # The record log.
+
+    def stored(self, records: Sequence[Record]) -> None:
+        for record in records:
+            match entry := read(record):
+                case PaymentRecord():
+                    self._started(entry)
+                case AttemptRecord():
+                    self._drafted(self.payments[entry.payments[0]], entry)
+                case StopRecord(txid=b""):
+                    self.payments[entry.payment].stop = entry.reason
+                    self._reached.add(f"stop: {entry.reason}")
+                case StopRecord():
+                    self._given_up.add(entry.txid)
+                    payment = self.payments[entry.payment]
+                    payment.needs_owner |= entry.txid not in payment.paying and entry.reason != "withdraw"
+                case FinalRecord():
+                    self._signed.add(self._bitcoin.by_raw[entry.transaction].txid)
+
+    def _started(self, record: PaymentRecord) -> None:
+        if record.again and record.kind is PaymentKind.PAY and not record.key:
+            equal = [
+                p for p in self.own() if p.record.outputs == record.outputs and (self.depth(p) or not p.stop)
+            ]
+            for last in equal[-1:]:
+                assert not self._coordinator.signed.keys().isdisjoint(last.paying), (
+                    "I1 --again skipped an open one"
+                )
+                assert not last.record.again or self.depth(last) >= FINAL, (
+                    "I1 a repeated --again paid once more"
+                )
+                self._reached.add("paid again on purpose")
+            self._repeats[record.outputs[0].script] += bool(equal) or not record.replaces
+        self.payments.setdefault(record.id, Noted(record))
+        if record.origin is Origin.CHAIN or record.replaces:
+            self._reached.add("retry of a stopped payment" if record.replaces else "imported payment")
+
+    def _drafted(self, payment: Noted, attempt: AttemptRecord) -> None:
+        if payment.record.origin is not Origin.CHAIN:
+            kept = {outpoint for earlier in payment.attempts.values() for outpoint in earlier.inputs}
+            assert self._reserved(payment).isdisjoint({*attempt.inputs} - kept), (
+                "I6 a coin was reserved twice"
+            )
+            self._reached.add(f"attempt: {attempt.role}")
+            if not all(txid in self._bitcoin.mined for txid, _ in attempt.inputs):
+                self._reached.add("unconfirmed change spent")
+        if superseded := payment.attempts.keys() - self._signed - self._given_up - {attempt.txid}:
+            self._reached.add("unsigned attempt superseded")
+            self._given_up |= superseded
+        if attempt.txid in self._owners:  # the same transaction was drafted again, and is wanted again
+            del self._owners[attempt.txid].attempts[attempt.txid]
+            self._given_up.discard(attempt.txid)
+            self._reached.add("same transaction drafted twice")
+        payment.needs_owner = False
+        payment.is_forged &= not self.is_owner_typing
+        payment.attempts[attempt.txid], self._owners[attempt.txid] = attempt, payment
+        if attempt.transaction:
+            self._signed.add(attempt.txid)
+
+    def _reserved(self, but: Noted) -> set[tuple[bytes, int]]:
+        """Return the inputs of the other payments' wanted attempts that only spend confirmed, unspent coins."""
+        return {
+            outpoint
+            for payment in self.own()
+            if payment is not but and not payment.stop and not self.depth(payment)
+            for txid, attempt in payment.attempts.items()
+            if txid not in self._given_up
+            and self._bitcoin.unspent.issuperset(OutPoint(*o) for o in attempt.inputs)
+            for outpoint in attempt.inputs
+        }
+
+    # What leaves the client.
+
+    def requested(self, subject: Subject) -> None:
+        txid = subject.spend.txid
+        payment = self._owners.get(txid)
+        assert payment is not None, "I2 a request has no record"
+        assert not payment.is_forged, "I2 a request has no instruction from the owner"
+        assert self._is_wanted(payment, txid), "I4 a stopped payment or attempt was requested"
+        payment.is_delayed |= self._coordinator.nodes == "delay"
+        assert not self._is_late(payment), "I4 a payment was requested after its deadline"
+
+    def sent(self, tx: ChainTx) -> None:
+        payment = self._owners.get(tx.txid)
+        if payment is None:
+            self._reached.add("deposit sent again")
+            return
+        assert self._is_wanted(payment, tx.txid), "I4 a stopped payment or attempt was broadcast"
+        is_first = self._sent.isdisjoint(payment.attempts) and payment.record.origin is not Origin.CHAIN
+        assert not (is_first and self._is_late(payment)), (
+            "I4 a payment was first broadcast after its deadline"
+        )
+        self._sent.add(tx.txid)
+        self._sent_at[tx.txid] = len(self._bitcoin.made)
+        known = self._bitcoin.mined.keys() | self._bitcoin.mempool.keys()
+        for parent in ({point.txid for point in tx.spends} - known) & self._owners.keys():
+            is_excused = parent in self._answers or self._sent_at.get(parent) == len(self._bitcoin.made)
+            assert is_excused, "I7 a transaction was broadcast before its parent"
+
+    def answered(self, tx: ChainTx, has_evidence: bool) -> None:
+        self._answers[tx.txid] = has_evidence
+        if has_evidence:
+            self._evidence.add(tx.txid)
+            self._ever_broadcast.add(tx.txid)
+
+    def database_lost(self) -> None:
+        """Note that the client can no longer know which of its signed transactions it has sent."""
+        self._sent |= self._signed
+        self._ever_broadcast |= self._signed
+        self._evidence.clear()
+
+    def command_ended(self, *, has_crashed: bool) -> None:
+        """Count the peer's latest refusals against the evidence, unless the client had no time to store them."""
+        if not has_crashed:
+            self._evidence -= {txid for txid, has_evidence in self._answers.items() if not has_evidence}
+        self._answers.clear()
+        self._reported_paid |= self._now_paid
+
+    def _is_wanted(self, payment: Noted, txid: bytes) -> bool:
+        return txid not in self._given_up and not (payment.stop and txid in payment.paying)
+
+    def _is_late(self, payment: Noted) -> bool:
+        last_ms = max(attempt.at_ms for attempt in payment.attempts.values())
+        return (
+            self._coordinator.setting.clock.now_s * 1000
+            >= last_ms + (7 if payment.is_delayed else 1) * DAY_MS
+        )
+
+    # What the client says.
+
+    def check_state(self, state: PaymentState, payments: Sequence[Noted]) -> None:
+        """Compare the statuses of a client that has just synced with the facts."""
+        for noted in payments:
+            payment, depth = state.payments.get(noted.record.id), self.depth(noted)
+            assert payment is not None, "I2 a payment has been forgotten"
+            status, is_final = state.status(payment), state.is_final(payment)
+            self._reached.add(f"status: {status}")
+            assert (status == "confirmed") == bool(depth), f"I3 {status}, with {depth} confirmations"
+            assert depth or (status in OPEN) != bool(noted.stop), f"I4 {status}, with the stop '{noted.stop}'"
+            assert status != "broadcast" or state.best(payment).txid in self._evidence, (
+                "I5 there is no evidence"
+            )
+            assert is_final or (noted.final is None and depth < FINAL), "I3 a final result is no longer final"
+            if is_final and noted.final is None:
+                noted.final = bool(depth)
+                self._reached.add("final: paid" if depth else "final: not paid")
+            if depth and noted.stop:
+                self._reached.add("mined after its stop")
+
+    def check_outcome(
+        self, outcome: str | None, info: PaymentInfo | None, exit_code: int, *, is_synced: bool
+    ) -> None:
+        """Check what a paying command told its caller."""
+        self._reached.add(f"outcome: {outcome}")
+        if info is None:
+            assert outcome in ("not_paid", None), f"outcome {outcome} without a payment"
+            return
+        payment = self.payments[bytes.fromhex(info.id)]
+        if outcome in ("paid", "already_paid"):
+            txids = [txid for member in self.line(payment) for txid in member.paying]
+            # Exit 11 only says that the payment was broadcast at some time.
+            broadcast = self._ever_broadcast if exit_code == 11 else self._evidence
+            is_out = any(txid in self._bitcoin.mined or txid in broadcast for txid in txids)
+            assert is_out or not is_synced, f"I5 outcome {outcome} without evidence"
+        if outcome == "paid":
+            assert (info.id, info.txid) not in self._reported_paid, "outcome paid for the second time"
+            self._now_paid.add((info.id, info.txid))
+        if outcome in ("pending", "not_paid"):
+            assert bool(payment.stop) == (outcome == "not_paid"), f"outcome {outcome}, stop '{payment.stop}'"
+            assert not (is_synced and self.depth(payment)), f"outcome {outcome} for a confirmed payment"
+
+    # The chain.
+
+    def check_chain(self) -> None:
+        """Check that nobody was paid more often than the user asked, and that final results still hold."""
+        mined, paid = self._bitcoin.mined, Counter[bytes]()
+        for payment in self.own():
+            line = [txid for member in self.line(payment) for txid in member.paying if txid in mined]
+            assert len(line) <= 1, "I1 two attempts of a payment, or of those that it replaces, were mined"
+            if payment.record.kind is PaymentKind.PAY:
+                paid[payment.record.outputs[0].script] += sum(txid in mined for txid in payment.paying)
+        assert all(times <= 1 + self._repeats[payee] for payee, times in paid.items()), (
+            "I1 a bill was paid twice"
+        )
+        for payment in self.payments.values():
+            assert payment.final in (None, bool(self.depth(payment))), "I3 a final result has changed"
