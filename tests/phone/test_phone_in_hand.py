@@ -150,7 +150,7 @@ class Life:
         self.phone.press("Pay")
         self.phone.type("To", FRIEND[:-1])
         self.phone.press("Show the payment")
-        self.phone.reads("This address cannot be paid")
+        self.phone.reads("is not a Bitcoin address")
         self.phone.type("To", f"bitcoin:{FRIEND}?amount=0.00032")
         self.look("pay")
         self.phone.press("Show the payment")
