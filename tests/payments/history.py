@@ -1,6 +1,6 @@
 """The steps of a history: what users, approvers, miners and failing disks do to two clients of one wallet.
 
-`test_histories.py` draws the steps at random. A test can also call them one by one; every step checks the invariants.
+`test_random_histories.py` draws the steps. A test can also call them one by one; each checks the invariants.
 """
 
 from __future__ import annotations
@@ -211,12 +211,23 @@ class History:
         self.pay("parent", who=who, again=True)
         if original_wins:
             self.bump(who=who)
-        sats = sum(self.bitcoin.outputs[point][1] for point in self._unspent())
-        self._pay(who, Env(child), self._order(who, "child", max(1_000, sats - 40_000), again=True))
+        self._pay_child(who, Env(child))
         if original_wins:
             self.hostile_block(pick=1 if child == "ask" else 2)
         else:
             self.bump(who=who, pick=1)
+
+    def forget_a_parent(self, env=GOOD, *, who=0) -> None:
+        """Spend a payment's change, and have the peer forget both transactions."""
+        self.pay("parent", who=who, again=True)
+        self._pay_child(who, GOOD)
+        self.blocks(1, "forget")
+        self.serve(env, who=who)
+
+    def _pay_child(self, who: int, env: Env) -> None:
+        """Pay so much that unconfirmed change is needed."""
+        sats = sum(self.bitcoin.outputs[point][1] for point in self._unspent())
+        self._pay(who, env, self._order(who, "child", max(1_000, sats - 40_000), again=True))
 
     # Approvers, miners and time.
 

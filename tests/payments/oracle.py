@@ -34,6 +34,7 @@ class Noted:
     stop: str = ""
     final: bool | None = None
     is_delayed: bool = False
+    was_refused: bool = False
     is_forged: bool = False
     needs_owner: bool = False  # its latest cancellation has failed
 
@@ -57,6 +58,7 @@ class Oracle:
         self._sent_at: dict[bytes, int] = {}  # the chain's length at the latest broadcast
         self._evidence: set[bytes] = set()
         self._ever_broadcast: set[bytes] = set()
+        self._rejected: set[bytes] = set()
         self._answers: dict[bytes, bool] = {}  # the peer's answers to the running command
         self._reported_paid: set[tuple[str, str]] = set()
         self._now_paid: set[tuple[str, str]] = set()  # two commands that overlap may both report `paid`
@@ -83,6 +85,7 @@ class Oracle:
                 case AttemptRecord():
                     self._drafted(self.payments[entry.payments[0]], entry)
                 case StopRecord(txid=b""):
+                    self._check_cause(self.payments[entry.payment], entry.reason)
                     self.payments[entry.payment].stop = entry.reason
                     self._reached.add(f"stop: {entry.reason}")
                 case StopRecord():
@@ -132,6 +135,21 @@ class Oracle:
         if attempt.transaction:
             self._signed.add(attempt.txid)
 
+    def _check_cause(self, payment: Noted, reason: str) -> None:
+        """Check that a payment does not fail without the cause that its failure names."""
+        last, now_ms = [*payment.attempts.values()][-1:], self._coordinator.setting.clock.now_s * 1000
+        has_cause = {
+            "refused": payment.was_refused,
+            "rejected": not self._rejected.isdisjoint(payment.attempts),
+            "expired": now_ms >= payment.record.at_ms + DAY_MS,
+            "duplicate": any(map(self.depth, self.line(payment)[1:])),
+            "conflict": not any(self._has_confirmed_coins(a) and a.txid not in self._given_up for a in last),
+        }
+        assert has_cause.get(reason, True), f"I7 a payment has failed as {reason} without that cause"
+
+    def _has_confirmed_coins(self, attempt: AttemptRecord) -> bool:
+        return self._bitcoin.unspent.issuperset(OutPoint(*outpoint) for outpoint in attempt.inputs)
+
     def _reserved(self, but: Noted) -> set[tuple[bytes, int]]:
         """Return the inputs of the other payments' wanted attempts that only spend confirmed, unspent coins."""
         return {
@@ -139,8 +157,7 @@ class Oracle:
             for payment in self.own()
             if payment is not but and not payment.stop and not self.depth(payment)
             for txid, attempt in payment.attempts.items()
-            if txid not in self._given_up
-            and self._bitcoin.unspent.issuperset(OutPoint(*o) for o in attempt.inputs)
+            if txid not in self._given_up and self._has_confirmed_coins(attempt)
             for outpoint in attempt.inputs
         }
 
@@ -152,6 +169,12 @@ class Oracle:
         assert payment is not None, "I2 a request has no record"
         assert not payment.is_forged, "I2 a request has no instruction from the owner"
         assert self._is_wanted(payment, txid), "I4 a stopped payment or attempt was requested"
+        payees = [(output.script_pubkey, output.amount_sats) for output in subject.spend.outputs_to_others]
+        owed = payment.record.outputs if txid in payment.paying else ()
+        assert payees == [(o.script, o.sats or payees[0][1]) for o in owed], (
+            "I2 a request departs from its record"
+        )
+        payment.was_refused |= self._coordinator.nodes == "refuse"
         payment.is_delayed |= self._coordinator.nodes == "delay"
         assert not self._is_late(payment), "I4 a payment was requested after its deadline"
 
@@ -177,6 +200,8 @@ class Oracle:
         if has_evidence:
             self._evidence.add(tx.txid)
             self._ever_broadcast.add(tx.txid)
+        elif not self._bitcoin.peer.startswith("silent"):
+            self._rejected.add(tx.txid)
 
     def database_lost(self) -> None:
         """Note that the client can no longer know which of its signed transactions it has sent."""
@@ -215,6 +240,8 @@ class Oracle:
             assert status != "broadcast" or state.best(payment).txid in self._evidence, (
                 "I5 there is no evidence"
             )
+            is_minable = any(self._has_confirmed_coins(noted.attempts[txid]) for txid in noted.paying)
+            assert not (is_minable and status == "cancelled"), "I3 a cancelled payment can be mined"
             assert is_final or (noted.final is None and depth < FINAL), "I3 a final result is no longer final"
             if is_final and noted.final is None:
                 noted.final = bool(depth)
