@@ -302,3 +302,17 @@ def test_the_request_carries_the_note_and_the_names(pocket, monkeypatch):
         assert run(["payments", *name, "--datadir", "client"]) == 0
         text = pocket.capsys.readouterr().out
         assert ("Acme" in text, "rent\\x1b" in text, "\x1b" in text) == (True, True, False)
+
+
+def test_a_bump_does_not_lift_the_users_choice_of_coins(pocket):
+    parent = pocket(*OTHER)
+    [first] = pocket.node.pool.values()
+    pocket("bump", "--fee", "4sat/vB", *NOW)
+    change = next(coin["coin"] for coin in pocket("coins")["coins"] if not coin["confirmations"])
+    child = pocket(*PAY, "--coins", change)["payment"]
+    pocket("bump", "--fee", "9sat/vB", *NOW)
+    pocket.node.confirm(first)
+    assert (shown(pocket, parent["payment"])["status"], shown(pocket, child)["reason"]) == (
+        "confirmed",
+        "conflict",
+    )

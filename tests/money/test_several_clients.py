@@ -170,10 +170,8 @@ def test_without_the_list_it_warns_and_pays(pair: Pair) -> None:
 
 def test_a_payments_approvals_name_the_approvers(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     node = NodeVerdict("node0", "online", "approve", ())
-    monkeypatch.setattr(Verdicts, "summary", lambda _: (node,))
-    monkeypatch.setattr(
-        Verdicts, "replies", lambda _: (NodeVerdict("ann", "", "approve", (), approver=True),)
-    )
+    approver = NodeVerdict("ann", "", "approve", (), approver=True)
+    monkeypatch.setattr(Verdicts, "answers", lambda _: (node, approver))
     result = pair.pocket(*PAY)
     assert [said["node"] for said in result["verdicts"]] == ["node0"]
     assert [(said["node"], said.get("approver")) for said in result["payment"]["approvals"]] == [

@@ -39,6 +39,7 @@ _CLOCK_READERS = (
     "assent._client.payments.broadcasting",
     "assent._client.payments.command",
     "assent._client.payments.requesting",
+    "assent._client.payments.waiting",
     "assent._client.signing",
     "cluster.process.device_connection",
     "cluster.walletdb.database",

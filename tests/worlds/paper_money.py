@@ -122,7 +122,7 @@ class Pocket:
         patch.setattr("assent._client.state.connect_backends", lambda *what: self.node)
         patch.setattr("assent._client.signing.ask", self._ask)
         patch.setattr("assent._client.lightning.payment._LOOK_EVERY_S", 0.05)
-        patch.setattr("assent._client.payments.command._LOOK_EVERY_S", 0.01)
+        patch.setattr("assent._client.payments.waiting.LOOK_EVERY_S", 0.01)
 
     def _ask(
         self,

@@ -297,8 +297,8 @@ class PaymentState:
 
     def _may_redraft(self, payment: Payment, displaced: Attempt) -> bool:
         """Return True if only this client's own payments displaced the attempt, and other coins may replace it."""
-        record = displaced.record
-        if payment.has_given_inputs or record.has_chosen_coins or record.instruction is None:
+        has_chosen_coins = any(attempt.record.has_chosen_coins for attempt in self.intended(payment))
+        if payment.has_given_inputs or has_chosen_coins or displaced.record.instruction is None:
             return False
         if self.graph.lacks_inputs(displaced.txid):
             return False

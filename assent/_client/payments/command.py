@@ -9,47 +9,39 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 
 from assent._client.coordinator import require_coordinator
-from assent._client.events import BackendLost, ConfirmationAwaited, report_payment
-from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import HOLDING, Payment, Status
 from assent._client.payment_state.upkeep import refresh
-from assent._client.payments import standing
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
-from assent._client.payments.drafting import read_payment
-from assent._client.payments.driver import Driver
 from assent._client.payments.errors import stop_error
-from assent._client.payments.events import ApproversExpected, CoinsAwaited, WithdrawalPlanned
+from assent._client.payments.events import CoinsAwaited
 from assent._client.payments.other_clients import SIGNED_ELSEWHERE, OtherClientFollowed, look_at_other_clients
 from assent._client.payments.plan import Plan, Planner, StalePlan, commit
 from assent._client.payments.repeats import Repeat
-from assent._client.payments.requesting import CommandSigner, collect_signatures
+from assent._client.payments.requesting import collect_signatures
 from assent._client.payments.results import (
     Outcome,
     PaymentInfo,
     PaymentResult,
     outcome_of,
     payment_info,
-    payment_result,
 )
 from assent._client.payments.starting import PaymentPlanner
-from assent._client.payments.wording import shown_txid, summarise
+from assent._client.payments.summary import report_plan
+from assent._client.payments.waiting import (
+    LOOK_EVERY_S,
+    OVERRUN_S,
+    WATCH_EVERY_S,
+    Wait,
+    expects_change,
+    has_service,
+    next_steps,
+)
 from assent._client.session import ClientSession
-from assent._client.state import SyncedWallet, backend_unreachable
-from cluster.errors import AlreadyPaid, ChainError, ClusterError, Refused, UsageError
-from cluster.process.control_socket import process_at
-from cluster.records.payments import PaymentKind, Role
+from assent._client.state import SyncedWallet
+from cluster.errors import AlreadyPaid, ChainError, ClusterError, UsageError
+from cluster.records.payments import PaymentKind
 
 __all__ = ["PaymentCommand"]
-
-_LOOK_EVERY_S = 3.0
-_QUEUE_EVERY_S = 0.2
-
-_OVERRUN_S = 60.0
-"""How long a command may wait past its deadline for another process to get first verdicts and evidence."""
-
-_FRESH_MS = 15_000
-"""How long the service gets to have a new payment signed and broadcast while a command waits for its change."""
 
 _NO_COINS = ("insufficient-funds", "earlier-attempt-pending")
 
@@ -120,9 +112,8 @@ class PaymentCommand:
         Raise PeerError at once if this is a first attempt and this device's coordinator is stopped.
         """
         party, self._is_again = self.wallet.ledger.party, planner.order.again
-        with suppress(
-            UsageError
-        ):  # it may rest on outdated data, and is raised after the sync if it does not
+        # An error may rest on outdated data. If it does not, it is raised again after the sync.
+        with suppress(UsageError):
             repeat = self._find_repeat(planner)
             if party is not None and not is_dry_run and repeat.match is None and repeat.replaces is None:
                 require_coordinator(party)
@@ -132,8 +123,8 @@ class PaymentCommand:
         else:
             self._find_repeat(planner)
             skip = [self.payment_id or b""]
-            if self.confirm is None:
-                self._collect(skip)
+            if self.confirm is None and not has_service(self.wallet):
+                collect_signatures(self.unlock(), self.wallet, skip)
             Broadcaster(self.wallet, force=True).resend_all(skip)
 
     def _find_repeat(self, planner: PaymentPlanner) -> Repeat:
@@ -149,7 +140,7 @@ class PaymentCommand:
         """
         is_announced = False
         while True:
-            before = self._coins_in_motion()
+            before = self._expects_change()
             try:
                 return self._instruct_once(planner)
             except StalePlan:
@@ -157,34 +148,35 @@ class PaymentCommand:
             except ChainError as error:
                 if error.code == SIGNED_ELSEWHERE:
                     return self._follow_other_client(planner, error)
-                is_queued = error.code in _NO_COINS and (before or self._coins_in_motion())
-                if not is_queued or time.monotonic() > self._deadline + _OVERRUN_S:
+                is_queued = error.code in _NO_COINS and (before or self._expects_change())
+                if not is_queued or time.monotonic() > self._deadline + OVERRUN_S:
                     raise
             if not is_announced:
                 self.wallet.progress(CoinsAwaited())
                 is_announced = True
-            time.sleep(_QUEUE_EVERY_S)
+            time.sleep(WATCH_EVERY_S)
 
     def _instruct_once(self, planner: Planner) -> Plan:
         refresh(self.wallet.ledger)
         plan = planner(None)
         if self.confirm is not None:
             started = time.monotonic()
-            self.show(plan)
+            report_plan(self.wallet, plan, with_approvers=True)
             self.confirm()
             self.unlock()
             self._deadline += time.monotonic() - started
-            if time.monotonic() - started > _LOOK_EVERY_S:
+            if time.monotonic() - started > LOOK_EVERY_S:
                 self.wallet.disconnect()
                 self.wallet.sync()
                 plan = replace(plan, revision=-1)  # check it against the blocks that have come meanwhile
         # Asking the coordinator needs the client's key, so it comes after the confirmation.
         if plan.attempt is not None and self._look_at_others():
             plan = replace(plan, revision=-1)
-        plan = commit(self.wallet, plan, planner, self._authority(), was_shown=self.confirm is not None)
+        authority = Authority.of(self.unlock(), self.wallet.ledger.wallet_id)
+        plan = commit(self.wallet, plan, planner, authority, was_shown=self.confirm is not None)
         self.payment_id, self._was_broadcast = plan.payment.id, plan.was_broadcast
         if self.confirm is None:
-            self.show(plan)
+            report_plan(self.wallet, plan, with_approvers=False)
         return plan
 
     def _look_at_others(self) -> bool:
@@ -200,7 +192,7 @@ class PaymentCommand:
             raise pending
         self.wallet.progress(OtherClientFollowed())
         while time.monotonic() < self._deadline:
-            time.sleep(max(0.0, min(_LOOK_EVERY_S, self._deadline - time.monotonic())))
+            time.sleep(max(0.0, min(LOOK_EVERY_S, self._deadline - time.monotonic())))
             self.wallet.sync()
             try:
                 plan = planner(None)
@@ -217,110 +209,22 @@ class PaymentCommand:
             return plan
         raise pending
 
-    def _coins_in_motion(self) -> bool:
-        """Return True if another process is driving a payment whose change should soon be spendable."""
-        state, is_patient = self.wallet.ledger.state(), time.monotonic() < self._deadline
-        for payment in state.holders():
-            attempt = next(reversed(state.wanted(payment)), None)
-            if attempt is None or attempt.has_evidence or attempt.record.change_index is None:
-                continue
-            needs_people = not attempt.raw and any(v.decision in ("ask", "wait") for v in attempt.verdicts)
-            if (is_patient or not needs_people) and self.wallet.locks.is_driven_elsewhere(payment.id):
-                return True
-            # The service locks a payment only for a moment, and may work on it for days.
-            is_fresh = state.now_ms - attempt.record.at_ms < _FRESH_MS
-            if is_fresh and not needs_people and self._has_service():
-                return True
-        return False
-
-    def show(self, plan: Plan) -> None:
-        """Report a plan's payees, amounts and fee, what else it does, and which nodes must approve it."""
-        progress, record = self.wallet.progress, plan.transaction
-        subject = read_payment(self.wallet, record.psbt, record.leaf) if record and record.psbt else None
-        summary = summarise(Payment(plan.payment), self.wallet.book.wallet.network)
-        if record is None and plan.stops:
-            progress(WithdrawalPlanned(summary))
-        if subject is not None:
-            if plan.role is Role.CANCEL:
-                progress(WithdrawalPlanned(summary, on_chain=True))
-            report_payment(progress, subject.spend, None if plan.role is Role.CANCEL else plan.payment)
-        for notice in plan.notices:
-            progress(notice)
-        party = self.wallet.ledger.party
-        if (
-            subject is not None
-            and party is not None
-            and plan.attempt is not None
-            and self.confirm is not None
-        ):
-            members, roster = subject.wallet.charter.members, party.need_roster()
-            nodes = tuple(roster.name_of(members[index].identity) for index in sorted(subject.route.nodes))
-            progress(ApproversExpected(nodes, subject.route.approvals))
+    def _expects_change(self) -> bool:
+        return expects_change(self.wallet, is_patient=time.monotonic() < self._deadline)
 
     def settle(self, plan: Plan, *, until_confirmed: bool = True) -> PaymentResult:
-        """Drive a stored plan until its transaction is broadcast and then, while time is left, until it confirms.
-
-        Raises:
-            AlreadyPaid: a cancellation came too late.
-            ClusterError: the plan's attempt has failed, or is not signed and broadcast yet.
-        """
-        wallet, payment_id, is_first, is_announced = self.wallet, plan.payment.id, True, False
-        was_signed = _is_signed(wallet.ledger.state(payment_id), plan)
-        while True:
-            is_driven = self._advance(plan, force=is_first)
-            is_first &= not is_driven
-            state = refresh(wallet.ledger, payment_id)
-            payment = state.payments[payment_id]
-            standing.check_not_failed(
-                state, payment, plan.role, plan.transaction.txid if plan.transaction else b""
-            )
-            is_sent = standing.is_sent(state, payment, plan.role)
-            is_late = time.monotonic() >= self._deadline
-            if is_sent and (is_late or not until_confirmed or state.status(payment) not in HOLDING):
-                return payment_result(
-                    wallet, state, payment, was_broadcast=plan.was_broadcast, was_signed=was_signed
-                )
-            if not is_sent and wallet.source is None and payment.has_given_inputs and _is_signed(state, plan):
-                raise backend_unreachable(
-                    wallet.trouble
-                )  # its caller prints the transaction instead of waiting
-            if not is_sent and is_late and (is_driven or self._has_watched_enough(state, payment)):
-                is_offline = wallet.source is None
-                raise self._with_advice(
-                    backend_unreachable(wallet.trouble) if is_offline else standing.still_open(state, payment)
-                )
-            if is_sent and not is_announced:
-                wallet.progress(ConfirmationAwaited())
-                is_announced = True
-            if is_driven or is_sent:
-                self._await_block()
-            else:
-                time.sleep(_QUEUE_EVERY_S)
+        """Drive a stored plan while the command waits; see `Wait.settle`."""
+        return self._wait(plan).settle(until_confirmed=until_confirmed)
 
     def settle_signed(self, plan: Plan) -> tuple[PaymentResult, bytes, ChainError | None]:
-        """Drive a refund or a rescue, whose signed transaction the user can also broadcast by other means.
+        """Drive a refund or a rescue; see `Wait.settle_signed`."""
+        return self._wait(plan).settle_signed()
 
-        Return the result, that transaction, and the error if it could not be broadcast. Raise as `settle` does if the
-        plan's attempt is unsigned or stopped.
-        """
-        wallet, fault = self.wallet, None
-        was_signed = _is_signed(wallet.ledger.state(plan.payment.id), plan)
-        try:
-            self.settle(plan, until_confirmed=False)
-        except ChainError as error:
-            fault = error
-        state = wallet.ledger.state(plan.payment.id)
-        payment = state.payments[plan.payment.id]
-        standing.check_not_failed(
-            state, payment, plan.role, plan.transaction.txid if plan.transaction else b""
+    def _wait(self, plan: Plan) -> Wait:
+        # At a terminal, the key that collects other payments' signatures was not available before the summary.
+        return Wait(
+            self.wallet, self.unlock(), plan, self._deadline, self._is_again, self.confirm is not None
         )
-        if fault is not None and not _is_signed(state, plan):
-            raise fault
-        result = payment_result(
-            wallet, state, payment, was_broadcast=plan.was_broadcast, was_signed=was_signed
-        )
-        attempt = next(attempt for attempt in payment.attempts if shown_txid(attempt.txid) == result.txid)
-        return result, attempt.raw or wallet.book.raw(attempt.txid) or b"", fault
 
     def check_not_stopped(self) -> None:
         """Raise the error of the command's payment if it has been stopped, and is not in a block."""
@@ -329,89 +233,7 @@ class PaymentCommand:
         if payment is not None and payment.stop is not None and not state.confirmations(payment):
             raise stop_error(payment.stop, "nothing was paid so far")
 
-    def _advance(self, plan: Plan, *, force: bool) -> bool:
-        """Run the driver once, and return True. Return False if another process is driving the payment."""
-        wallet, payment_id = self.wallet, plan.payment.id
-        driver = Driver(wallet, self._authority(), CommandSigner(self.unlock(), wallet, self._deadline))
-        if not wallet.locks.take(payment_id):
-            driver.close_requests()
-            return False
-        try:
-            driver.advance(payment_id, Broadcaster(wallet, force=force))
-        except ClusterError as error:
-            state = wallet.ledger.state(payment_id)
-            payment = state.payments[payment_id]
-            if isinstance(error, Refused):
-                driver.close_requests()
-                raise
-            if (
-                plan.role is Role.PAY
-                and state.best(payment) is not None
-                and state.to_request(payment) is not None
-            ):
-                Broadcaster(wallet, force=force).broadcast(payment_id)  # only its fee bump is waiting
-                return True
-            raise self._with_advice(error) from None
-        finally:
-            wallet.locks.release(payment_id)
-        if force and self.confirm is not None and self._collect([payment_id]):
-            Broadcaster(wallet).resend_all([payment_id])
-        return True
-
-    def _collect(self, skip: list[bytes]) -> bool:
-        """Fetch the signatures of other payments, unless the wallet service does. Return True if it does not run."""
-        if self._has_service():
-            return False
-        collect_signatures(self.unlock(), self.wallet, skip)
-        return True
-
-    def _has_watched_enough(self, state: PaymentState, payment: Payment) -> bool:
-        unsigned = state.to_request(payment)
-        needs_people = unsigned is not None and any(v.decision in ("ask", "wait") for v in unsigned.verdicts)
-        return needs_people or time.monotonic() > self._deadline + _OVERRUN_S
-
-    def _await_block(self) -> None:
-        wallet = self.wallet
-        time.sleep(min(_LOOK_EVERY_S, max(0.0, self._deadline - time.monotonic())))
-        was_online = wallet.source is not None
-        wallet.sync()
-        if was_online and wallet.source is None:
-            wallet.progress(BackendLost(wallet.trouble))
-
     def advice(self) -> str:
-        """Return what happens next to the command's open payment, and how to stop it."""
-        short_id = (self.payment_id or b"").hex()[:12]
-        info = self.info()
-        if (
-            info is None
-            or info.status not in HOLDING
-            or all(a.broadcast or a.stopped for a in info.attempts[-1:])
-        ):
-            return f"`assent payments {short_id}` shows its status"
-        if self._has_service():
-            next_step = f"the wallet service goes on with payment {short_id}"
-        else:
-            repeat = "without --again" if self._is_again else "again"
-            next_step = (
-                f"to resume payment {short_id}, run the same command {repeat}, or start `assent service run`"
-            )
-        return (
-            next_step
-            if info.status is Status.CANCELLING
-            else f"{next_step}; `assent cancel {short_id}` stops it"
-        )
-
-    def _with_advice(self, error: ClusterError) -> ClusterError:
-        return type(error)(f"{error}; {self.advice()}", code=error.code)
-
-    def _has_service(self) -> bool:
-        party = self.wallet.ledger.party
-        return party is not None and bool(process_at(party.datadir.control_socket))
-
-    def _authority(self) -> Authority:
-        return Authority.of(self.unlock(), self.wallet.ledger.wallet_id)
-
-
-def _is_signed(state: PaymentState, plan: Plan) -> bool:
-    attempt = None if plan.transaction is None else state.attempt(plan.transaction.txid)
-    return attempt is not None and bool(attempt.raw)
+        """Return what happens next to the stored payment, and how to stop it."""
+        assert self.payment_id is not None
+        return next_steps(self.wallet, self.payment_id, is_again=self._is_again)

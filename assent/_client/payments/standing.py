@@ -29,8 +29,7 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         if payment.stop.reason is StopReason.DUPLICATE:
             paid = next(filter(state.has_paid, state.line(payment)), payment)
             raise already_paid(state, paid, "this retry was dropped")
-        risk = "" if state.is_final(payment) else ", and a retry with the same payees cannot pay them twice"
-        raise stop_error(payment.stop, f"nothing was paid{risk}")
+        raise stop_error(payment.stop, _consequence(state, payment))
     own = state.attempt(txid)
     if (
         role is not Role.PAY
@@ -39,6 +38,15 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         and state.status(payment) is not Status.CANCELLED
     ):
         raise stop_error(own.stop, "the original payment is unchanged, and can still be mined")
+
+
+def _consequence(state: PaymentState, payment: Payment) -> str:
+    """Return what a stop means for the payees."""
+    if state.is_final(payment):
+        return "nothing was paid"
+    if any(state.graph.lacks_inputs(attempt.txid) for attempt in payment.paying):
+        return "check `assent history` before you pay again"
+    return "nothing was paid so far, and if you pay the same again, only one of the two can be mined"
 
 
 def still_open(state: PaymentState, payment: Payment) -> ClusterError:

@@ -1,0 +1,31 @@
+"""Reports what a plan would do, before the user confirms it."""
+
+from __future__ import annotations
+
+from assent._client.events import report_payment
+from assent._client.payment_state.model import Payment
+from assent._client.payments.drafting import read_payment
+from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
+from assent._client.payments.plan import Plan
+from assent._client.payments.wording import summarise
+from assent._client.state import SyncedWallet
+from cluster.records.payments import Role
+
+__all__ = ["report_plan"]
+
+
+def report_plan(wallet: SyncedWallet, plan: Plan, *, with_approvers: bool) -> None:
+    """Report a plan's payees, amounts and fee, what else it does, and optionally the nodes that must approve it."""
+    progress, record, party = wallet.progress, plan.transaction, wallet.ledger.party
+    subject = read_payment(wallet, record.psbt, record.leaf) if record and record.psbt else None
+    if plan.role is Role.CANCEL:
+        summary = summarise(Payment(plan.payment), wallet.book.wallet.network)
+        progress(WithdrawalPlanned(summary, on_chain=record is not None))
+    if subject is not None:
+        report_payment(progress, subject.spend, None if plan.role is Role.CANCEL else plan.payment)
+    for notice in plan.notices:
+        progress(notice)
+    if with_approvers and subject is not None and party is not None and plan.attempt is not None:
+        members, roster = subject.wallet.charter.members, party.need_roster()
+        nodes = tuple(roster.name_of(members[index].identity) for index in sorted(subject.route.nodes))
+        progress(ApproversExpected(nodes, subject.route.approvals))

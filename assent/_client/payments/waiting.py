@@ -1,0 +1,231 @@
+"""Drives a stored payment while a command waits, or watches the process that is driving it."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass
+
+from assent._client.events import BackendLost, ConfirmationAwaited
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments import standing
+from assent._client.payments.authority import Authority
+from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.driver import Driver
+from assent._client.payments.plan import Plan
+from assent._client.payments.requesting import CommandSigner, collect_signatures
+from assent._client.payments.results import PaymentResult, payment_result
+from assent._client.payments.wording import shown_txid
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet, backend_unreachable
+from cluster.errors import ChainError, ClusterError, Refused
+from cluster.process.control_socket import process_at
+from cluster.records.payments import Role
+
+__all__ = [
+    "LOOK_EVERY_S",
+    "OVERRUN_S",
+    "WATCH_EVERY_S",
+    "Wait",
+    "expects_change",
+    "has_service",
+    "next_steps",
+]
+
+LOOK_EVERY_S = 3.0
+"""How often a waiting command looks for a new block."""
+
+WATCH_EVERY_S = 0.2
+"""How often a command looks at a payment that another process is driving."""
+
+OVERRUN_S = 60.0
+"""How long a command may wait past its deadline for another process to get first verdicts and evidence."""
+
+_FRESH_MS = 15_000
+"""How long the service gets to have a new payment signed and broadcast while a command waits for its change."""
+
+
+@dataclass(slots=True)
+class Wait:
+    """A command's wait for a stored plan, until the monotonic time `deadline`.
+
+    `is_again` means that the command has `--again`. With `collects`, the signatures of the wallet's other payments
+    are fetched after the plan's own.
+    """
+
+    wallet: SyncedWallet
+    client: ClientSession
+    plan: Plan
+    deadline: float
+    is_again: bool = False
+    collects: bool = False
+
+    def settle(self, *, until_confirmed: bool = True) -> PaymentResult:
+        """Drive the plan until its transaction is broadcast and then, while time is left, until it confirms.
+
+        Raises:
+            AlreadyPaid: a cancellation came too late.
+            ClusterError: the plan's attempt has failed, or is not signed and broadcast yet.
+        """
+        was_signed, is_first, is_announced = self._is_signed(), True, False
+        while True:
+            is_driven = self._advance(is_first=is_first)
+            is_first &= not is_driven
+            state, payment = self._checked_state()
+            if not standing.is_sent(state, payment, self.plan.role):
+                self._check_time_is_left(state, payment, is_driven=is_driven)
+                self._await_block() if is_driven else time.sleep(WATCH_EVERY_S)
+                continue
+            if (
+                not until_confirmed
+                or state.status(payment) not in HOLDING
+                or time.monotonic() >= self.deadline
+            ):
+                return self._result(state, payment, was_signed=was_signed)
+            if not is_announced:
+                self.wallet.progress(ConfirmationAwaited())
+                is_announced = True
+            self._await_block()
+
+    def settle_signed(self) -> tuple[PaymentResult, bytes, ChainError | None]:
+        """Drive a refund or a rescue, whose signed transaction the user can also broadcast by other means.
+
+        Return the result, that transaction, and the error if it could not be broadcast. Raise as `settle` does if the
+        plan's attempt is unsigned or stopped.
+        """
+        was_signed, fault = self._is_signed(), None
+        try:
+            self.settle(until_confirmed=False)
+        except ChainError as error:
+            fault = error
+        state, payment = self._checked_state()
+        if fault is not None and not self._is_signed():
+            raise fault
+        result = self._result(state, payment, was_signed=was_signed)
+        attempt = next(attempt for attempt in payment.attempts if shown_txid(attempt.txid) == result.txid)
+        return result, attempt.raw or self.wallet.book.raw(attempt.txid) or b"", fault
+
+    def _advance(self, *, is_first: bool) -> bool:
+        """Run the driver once, and return True. Return False if another process is driving the payment."""
+        wallet, payment_id = self.wallet, self.plan.payment.id
+        signer = CommandSigner(self.client, wallet, self.deadline)
+        driver = Driver(wallet, Authority.of(self.client, wallet.ledger.wallet_id), signer)
+        if not wallet.locks.take(payment_id):
+            driver.close_requests()
+            return False
+        try:
+            driver.advance(payment_id, Broadcaster(wallet, force=is_first))
+        except Refused:
+            driver.close_requests()
+            raise
+        except ClusterError as error:
+            if not self._only_a_bump_waits():
+                raise self._with_advice(error) from None
+            Broadcaster(wallet, force=is_first).broadcast(payment_id)
+        finally:
+            wallet.locks.release(payment_id)
+        if is_first and self.collects and not has_service(wallet):
+            collect_signatures(self.client, wallet, [payment_id])
+            Broadcaster(wallet).resend_all([payment_id])
+        return True
+
+    def _only_a_bump_waits(self) -> bool:
+        """Return True if the command is `pay`, its payment is signed, and another command's bump is not."""
+        state = self.wallet.ledger.state(self.plan.payment.id)
+        payment = state.payments[self.plan.payment.id]
+        is_paying = self.plan.role is Role.PAY and payment.stop is None
+        return is_paying and state.best(payment) is not None and state.to_request(payment) is not None
+
+    def _checked_state(self) -> tuple[PaymentState, Payment]:
+        state = refresh(self.wallet.ledger, self.plan.payment.id)
+        payment = state.payments[self.plan.payment.id]
+        standing.check_not_failed(state, payment, self.plan.role, self._txid)
+        return state, payment
+
+    def _check_time_is_left(self, state: PaymentState, payment: Payment, *, is_driven: bool) -> None:
+        """Raise the error for a transaction that is not on the network, if the command should wait no longer."""
+        wallet, unsigned = self.wallet, state.to_request(payment)
+        if wallet.source is None and payment.has_given_inputs and self._is_signed():
+            raise backend_unreachable(wallet.trouble)  # the caller prints the transaction instead
+        is_prompt = not is_driven and not (unsigned is not None and _needs_people(unsigned))
+        if time.monotonic() < self.deadline + (OVERRUN_S if is_prompt else 0):
+            return
+        is_offline = wallet.source is None and unsigned is None
+        raise self._with_advice(
+            backend_unreachable(wallet.trouble) if is_offline else standing.still_open(state, payment)
+        )
+
+    def _await_block(self) -> None:
+        wallet = self.wallet
+        time.sleep(min(LOOK_EVERY_S, max(0.0, self.deadline - time.monotonic())))
+        was_online = wallet.source is not None
+        wallet.sync()
+        if was_online and wallet.source is None:
+            wallet.progress(BackendLost(wallet.trouble))
+
+    @property
+    def _txid(self) -> bytes:
+        return b"" if self.plan.transaction is None else self.plan.transaction.txid
+
+    def _is_signed(self) -> bool:
+        attempt = self.wallet.ledger.state(self.plan.payment.id).attempt(self._txid)
+        return attempt is not None and bool(attempt.raw)
+
+    def _result(self, state: PaymentState, payment: Payment, *, was_signed: bool) -> PaymentResult:
+        return payment_result(
+            self.wallet, state, payment, was_broadcast=self.plan.was_broadcast, was_signed=was_signed
+        )
+
+    def _with_advice(self, error: ClusterError) -> ClusterError:
+        advice = next_steps(self.wallet, self.plan.payment.id, is_again=self.is_again)
+        return type(error)(f"{error}; {advice}", code=error.code)
+
+
+def next_steps(wallet: SyncedWallet, payment_id: bytes, *, is_again: bool) -> str:
+    """Return what happens next to a payment whose command is ending, and how to stop it."""
+    state = wallet.ledger.state(payment_id)
+    payment = state.payments[payment_id]
+    status, short_id = state.status(payment), payment.short_id
+    if status not in HOLDING or all(a.has_evidence or a.stop is not None for a in payment.attempts[-1:]):
+        return f"`assent payments {short_id}` shows its status"
+    if has_service(wallet):
+        next_step = f"the wallet service goes on with payment {short_id}"
+    else:
+        repeat = "without --again" if is_again else "again"
+        next_step = (
+            f"to resume payment {short_id}, run the same command {repeat}, or start `assent service run`"
+        )
+    return next_step if status is Status.CANCELLING else f"{next_step}; `assent cancel {short_id}` stops it"
+
+
+def expects_change(wallet: SyncedWallet, *, is_patient: bool) -> bool:
+    """Return True if another process is driving a payment whose change should soon be spendable.
+
+    A payment that waits for an approval or a delay counts only if the caller `is_patient`.
+    """
+    state = wallet.ledger.state()
+    for payment in state.holders():
+        attempt = next(reversed(state.wanted(payment)), None)
+        if attempt is None or attempt.has_evidence or attempt.record.change_index is None:
+            continue
+        if (is_patient or not _needs_people(attempt)) and wallet.locks.is_driven_elsewhere(payment.id):
+            return True
+        # The service locks a payment only for a moment, and may work on it for days.
+        if (
+            state.now_ms - attempt.record.at_ms < _FRESH_MS
+            and not _needs_people(attempt)
+            and has_service(wallet)
+        ):
+            return True
+    return False
+
+
+def has_service(wallet: SyncedWallet) -> bool:
+    """Return True if the wallet service is running for this client."""
+    party = wallet.ledger.party
+    return party is not None and bool(process_at(party.datadir.control_socket))
+
+
+def _needs_people(attempt: Attempt) -> bool:
+    return not attempt.raw and any(verdict.decision in ("ask", "wait") for verdict in attempt.verdicts)
