@@ -58,7 +58,8 @@ class TxGraph:
 
     def rivals(self, txid: bytes) -> set[bytes]:
         """Return the confirmed transactions that conflict with `txid` or with one of its ancestors."""
-        return {other for other in self._double_spends(txid) if self.confirmations(other)}
+        inputs = (outpoint for member in self.pending(txid) for outpoint in self.txs[member].inputs)
+        return {rival for outpoint in inputs for rival in self._confirmed_spenders.get(outpoint, ())}
 
     def is_dead(self, txid: bytes) -> bool:
         """Return True if a transaction can never be mined: a conflicting one has `FINAL_DEPTH` confirmations."""
@@ -70,7 +71,7 @@ class TxGraph:
 
     def is_spent(self, outpoint: OutPoint) -> bool:
         """Return True if a confirmed transaction spends this outpoint."""
-        return any(map(self.confirmations, self._spenders.get(outpoint, ())))
+        return bool(self._confirmed_spenders.get(outpoint))
 
     def conflicting(self, txid: bytes, coins: Iterable[OutPoint]) -> set[OutPoint]:
         """Return those of `coins` whose spending keeps `txid` out of the chain.
@@ -109,6 +110,11 @@ class TxGraph:
             for outpoint in tx.inputs:
                 spenders[outpoint].append(txid)
         return dict(spenders)
+
+    @cached_property
+    def _confirmed_spenders(self) -> Mapping[OutPoint, list[bytes]]:
+        # Thousands of failed retries can spend one coin, and each of them asks for its rivals.
+        return {point: list(filter(self.confirmations, txids)) for point, txids in self._spenders.items()}
 
     @cached_property
     def _children(self) -> Mapping[bytes, list[bytes]]:
