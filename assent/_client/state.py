@@ -12,6 +12,7 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import restore_swaps
+from assent._client.payment_state.upgrade import migrate_old_tables, restore_old_requests
 from assent._client.payment_state.upkeep import refresh
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
@@ -109,6 +110,7 @@ class SyncedWallet:
             self.disconnect()
             self.trouble = self.explain(fault)
         self._follow_swaps()
+        restore_old_requests(self.ledger, self.known.wallet)
         refresh(self.ledger)
 
     def _follow_swaps(self) -> None:
@@ -225,8 +227,8 @@ def open_wallet(
         )
         stack.callback(wallet.disconnect)
         stack.callback(wallet.locks.close)
-        with wallet.ledger.locked():
-            pass  # index the records
+        with wallet.ledger.locked():  # this also indexes the records
+            migrate_old_tables(wallet.ledger, known.wallet, progress)
         yield wallet
 
 

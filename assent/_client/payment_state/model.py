@@ -21,6 +21,7 @@ from cluster.records.payments import (
 )
 from curve import tagged_hash
 from taproot import OutPoint
+from taproot.build import DUST_SATS
 
 __all__ = [
     "FINAL_DEPTH",
@@ -45,6 +46,7 @@ LONG_LIFE_MS = ROUND_TRIP_MS
 """How long a payment may wait for its signature if an air-gapped signer is needed, or if a policy delays it."""
 
 _LIFE_MS = 24 * 3_600_000
+_CHANGE_VSIZE = 43
 
 SWEEPING = frozenset({PaymentKind.SWEEP, PaymentKind.RESCUE})
 """The kinds of payment whose payee gets the whole value of the inputs, less the fee."""
@@ -212,6 +214,20 @@ class Payment:
     def fingerprint(self) -> bytes:
         """A hash that equal payments share."""
         return fingerprint(self.record.kind, self.record.outputs, self.record.reference)
+
+    def has_rate(self, attempt: Attempt, rate_kvb: int | None) -> bool:
+        """Return True if an attempt was drafted at this fee rate, or if no rate is given.
+
+        Earlier releases did not store the rate, so for their attempts any rate counts that gives the same fee.
+        """
+        record = attempt.record
+        if rate_kvb is None or record.instruction is not None:
+            return rate_kvb in (None, record.rate_kvb)
+        # Change that would have been dust went to the fee.
+        has_no_change = record.change_index is None and self.record.kind not in SWEEPING
+        spare_sats = DUST_SATS + _CHANGE_VSIZE * rate_kvb // 1000 if has_no_change else 0
+        excess_sats = record.fee_sats - -(-record.vsize * rate_kvb // 1000)
+        return rate_kvb == record.rate_kvb or 0 <= excess_sats <= spare_sats
 
 
 def fingerprint(kind: PaymentKind, outputs: Iterable[PaymentOutput], reference: bytes = b"") -> bytes:

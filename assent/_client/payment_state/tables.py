@@ -19,6 +19,7 @@ _TABLES = """
 CREATE TABLE IF NOT EXISTS payment_log (only INTEGER PRIMARY KEY CHECK (only = 1), height INTEGER, hash BLOB,
     revision INTEGER, next_address INTEGER, next_receive INTEGER, next_change INTEGER) STRICT;
 CREATE TABLE IF NOT EXISTS synced (only INTEGER PRIMARY KEY CHECK (only = 1), tip_s INTEGER) STRICT;
+CREATE TABLE IF NOT EXISTS migrated (only INTEGER PRIMARY KEY CHECK (only = 1)) STRICT;
 CREATE TABLE IF NOT EXISTS payment_record (number INTEGER PRIMARY KEY, id BLOB UNIQUE, key TEXT, fingerprint BLOB,
     replaces BLOB, body BLOB, stop BLOB, settled BLOB, is_paid INTEGER DEFAULT 0, is_closed INTEGER DEFAULT 0,
     is_restored INTEGER) STRICT;

@@ -14,7 +14,7 @@ from assent._client.payment_state.model import Attempt, Payment, life_ms
 from assent._client.payments.drafting import AttemptTerms, record_of
 from assent._client.payments.events import AttemptSuperseded, PaymentOutranked, PaymentResumed
 from assent._client.payments.order import Order
-from assent._client.payments.plan import Plan, displaced_by, following, superseding, withdrawing
+from assent._client.payments.plan import Plan, displaced_by, following, superseding, uninstructed, withdrawing
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.wording import summarise
 from assent._client.state import SyncedWallet
@@ -55,10 +55,11 @@ class GivenPlanner:
         newest, signed = next(reversed(state.wanted(payment)), None), state.best(payment)
         plan = Plan(Role.PAY, payment.record, revision, was_broadcast=was_broadcast(state, payment))
         resumed = PaymentResumed(payment.short_id, "")
-        if newest is not None and self._means(newest):
-            return replace(plan, role=newest.record.role, followed=newest.record, notices=(resumed,))
+        if newest is not None and self._means(payment, newest):
+            plan = replace(plan, role=newest.record.role, followed=newest.record, notices=(resumed,))
+            return replace(plan, attempt=uninstructed(newest, self.order.fee.rate_kvb))
         plan = replace(plan, stops=superseding(state, payment))
-        if signed is not None and self._means(signed):
+        if signed is not None and self._means(payment, signed):
             return replace(plan, followed=signed.record, notices=(resumed,))
         terms = self._terms(state, Role.PAY if signed is None else Role.BUMP)
         if signed is not None and signed.was_broadcast and terms.rate_kvb < signed.record.rate_kvb:
@@ -71,11 +72,8 @@ class GivenPlanner:
         attempt = record_of(self.wallet, payment.id, self.build(terms.rate_kvb), terms)
         return self._with_attempt(replace(plan, role=terms.role, notices=notices), state, attempt)
 
-    def _means(self, attempt: Attempt) -> bool:
-        return attempt.inputs == self.order.coins and self.order.fee.rate_kvb in (
-            None,
-            attempt.record.rate_kvb,
-        )
+    def _means(self, payment: Payment, attempt: Attempt) -> bool:
+        return attempt.inputs == self.order.coins and payment.has_rate(attempt, self.order.fee.rate_kvb)
 
     def record_signed(self, raw: bytes) -> Plan:
         """Store the order with its transaction `raw`, which was signed without the driver. This needs no key."""

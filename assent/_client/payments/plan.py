@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 
+from msgspec import structs
+
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.events import AncestorsUsed, PaymentWithdrawn
@@ -29,6 +31,7 @@ __all__ = [
     "displaced_by",
     "following",
     "superseding",
+    "uninstructed",
     "withdrawing",
 ]
 
@@ -143,6 +146,17 @@ def withdrawing(plan: Plan, state: PaymentState, displaced: Collection[Payment],
     stops = (StopRecord(state.now_ms, p.id, b"", StopReason.WITHDRAW, "") for p in unsigned)
     notices = (PaymentWithdrawn(summarise(p, network)) for p in unsigned)
     return replace(plan, stops=(*plan.stops, *stops), notices=(*plan.notices, *notices))
+
+
+def uninstructed(attempt: Attempt, rate_kvb: int | None) -> AttemptRecord | None:
+    """Return the record of an earlier release's unsigned attempt, or None for any other attempt.
+
+    Such an attempt has no instruction. Repeating its command gives it one, and tells the fee rate that was typed.
+    """
+    record = attempt.record
+    if attempt.raw or record.instruction is not None:
+        return None
+    return structs.replace(record, rate_kvb=rate_kvb or record.rate_kvb)
 
 
 def ancestor_notices(state: PaymentState, attempt: AttemptRecord) -> tuple[Event, ...]:

@@ -13,7 +13,7 @@ from assent._client.payments.authority import conforms
 from assent._client.payments.drafting import AttemptTerms, read_payment, record_of, selector_for
 from assent._client.payments.errors import already_paid
 from assent._client.payments.events import AttemptSuperseded
-from assent._client.payments.plan import Plan, ancestor_notices, superseding
+from assent._client.payments.plan import Plan, ancestor_notices, superseding, uninstructed
 from assent._client.payments.repeats import find_named, was_broadcast
 from assent._client.payments.selection import Selector
 from assent._client.payments.wording import explain_stop, shown_txid
@@ -90,8 +90,7 @@ class ReplacementPlanner:
             return replace(plan, stops=(StopRecord(state.now_ms, payment.id, b"", StopReason.WITHDRAW, ""),))
         pending = next((a for a in reversed(state.wanted(payment)) if a.record.role is role), None)
         if pending is not None and self._means(payment, pending):
-            has_instruction = pending.raw or pending.record.instruction
-            return replace(plan, followed=pending.record, attempt=None if has_instruction else pending.record)
+            return replace(plan, followed=pending.record, attempt=uninstructed(pending, self.fee.rate_kvb))
         return self._replace(plan, state, payment)
 
     def _check_unfinished(self, state: PaymentState, payment: Payment) -> None:
@@ -118,7 +117,7 @@ class ReplacementPlanner:
         record, rate_kvb = pending.record, self.fee.rate_kvb
         if not pending.raw:
             spend = read_payment(self.wallet, record.psbt, record.leaf).spend
-            return rate_kvb in (None, record.rate_kvb) and conforms(payment.record, record, spend)
+            return payment.has_rate(pending, rate_kvb) and conforms(payment.record, record, spend)
         if self.role is Role.BUMP and pending.has_evidence:
             return rate_kvb == record.rate_kvb
         return rate_kvb is None or rate_kvb <= record.rate_kvb

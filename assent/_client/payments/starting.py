@@ -28,7 +28,14 @@ from assent._client.payments.events import (
 )
 from assent._client.payments.order import Order
 from assent._client.payments.other_clients import check_not_repeated
-from assent._client.payments.plan import Plan, ancestor_notices, displaced_by, superseding, withdrawing
+from assent._client.payments.plan import (
+    Plan,
+    ancestor_notices,
+    displaced_by,
+    superseding,
+    uninstructed,
+    withdrawing,
+)
 from assent._client.payments.repeats import Repeat, find_repeat, was_broadcast
 from assent._client.payments.selection import Selector
 from assent._client.payments.wording import shown_txid
@@ -126,26 +133,22 @@ class PaymentPlanner:
             return plan
         if signed is not None:
             ignored = TermsIgnored(payment.short_id, signed.record.rate_kvb)
-            return replace(plan, notices=(resumed, ignored)) if self._differs(signed) else plan
+            return replace(plan, notices=(resumed, ignored)) if self._differs(payment, signed) else plan
         if (
-            self._differs(newest)
+            self._differs(payment, newest)
             or (self.order.offline and not newest.record.offline)
             or self._is_bad(payment, newest)
         ):
             notices = (resumed, AttemptSuperseded(newest.record.rate_kvb))
             plan = replace(plan, stops=superseding(state, payment), notices=notices)
             return self._with_attempt(plan, state, self._terms(state, newest), payment, earlier)
-        # An attempt from an earlier release has no instruction. Repeating its command gives it one.
-        return replace(
-            plan, followed=newest.record, attempt=None if newest.record.instruction else newest.record
-        )
+        return replace(plan, followed=newest.record, attempt=uninstructed(newest, self.order.fee.rate_kvb))
 
-    def _differs(self, attempt: Attempt) -> bool:
-        order, record = self.order, attempt.record
+    def _differs(self, payment: Payment, attempt: Attempt) -> bool:
+        order = self.order
         has_other_coins = bool(order.coins) and order.coins != attempt.inputs
-        return (
-            order.fee.rate_kvb not in (None, record.rate_kvb) or has_other_coins or order.leaf != record.leaf
-        )
+        has_other_rate = not payment.has_rate(attempt, order.fee.rate_kvb)
+        return has_other_rate or has_other_coins or order.leaf != attempt.record.leaf
 
     def _is_bad(self, payment: Payment, attempt: Attempt) -> bool:
         record = attempt.record
