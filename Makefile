@@ -104,7 +104,7 @@ $(PEERS)/browser/node_modules/playwright-core/package.json:
 browser: $(PEERS)/browser/node_modules/playwright-core/package.json
 
 test-chain: $(READY) $(CHAIN)
-	@$(PY) -m pytest -n 1 tests/money tests/chain $(PYTEST_ARGS)
+	@$(PY) -m pytest -n 1 tests/money tests/service tests/chain $(PYTEST_ARGS)
 
 check: $(READY)
 	@$(PY) -m ruff check --quiet . && echo "ruff: clean"

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-import sqlite3
 import subprocess
 from collections.abc import Sequence
-from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -22,7 +20,8 @@ from assent.demo.demo import FRIEND, PAID_SATS, STRANGER
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from assent.demo.regtest import RegtestChain
 from cluster.keys.sealed import DEFAULT_COST, MINIMUM_COST, _read_header
-from cluster.process.party import unseal_seed
+from cluster.process.party import opened, unseal_seed
+from cluster.records.journal import read as read_record
 from cluster.storage.datadir import DataDir
 from curve import schnorr_verify
 from taproot import Network, PublicWallet, address_to_script, read_spend, signing_tasks
@@ -110,9 +109,8 @@ def test_the_signature_is_bip_340_for_the_output_key_and_this_spend(ran: Ran) ->
     signature = bytes.fromhex(ran.facts["signature"])
     read: Any = wallycore.tx_from_bytes(ran.transaction, wallycore.WALLY_TX_FLAG_USE_WITNESS)
     assert bytes(wallycore.tx_get_input_witness(read, 0, 0)) == signature
-    [book] = ran.place(CLIENT).path.glob("coins-*.sqlite3")
-    with closing(sqlite3.connect(book)) as coins:
-        [[psbt]] = coins.execute("SELECT psbt FROM payment").fetchall()
+    with opened(ran.place(CLIENT), "client") as party:
+        [psbt] = [read_record(record).psbt for record in party.records if record.kind == "payment-attempt"]
     wallet = wallet_of(ran)
     spend = read_spend(psbt, wallet)
     (task,) = signing_tasks(psbt, spend, wallet)
