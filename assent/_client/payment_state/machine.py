@@ -65,7 +65,7 @@ class PaymentState:
     def _stopped_status(self, payment: Payment, reason: StopReason) -> Status:
         if reason is not StopReason.CANCEL:
             return Status.WITHDRAWN if reason is StopReason.WITHDRAW else Status.FAILED
-        if all(self.graph.rivals(attempt.txid) for attempt in payment.paying):
+        if self._is_settled(payment) or all(self.graph.rivals(attempt.txid) for attempt in payment.paying):
             return Status.CANCELLED
         return Status.CANCELLING if self.wanted(payment) or self.exposed(payment) else Status.WITHDRAWN
 
@@ -93,14 +93,22 @@ class PaymentState:
         """Return True if a payment's result, paid or unpaid, can no longer change."""
         if confirmations := self.confirmations(payment):
             is_invoice = payment.record.kind is PaymentKind.INVOICE
-            return confirmations >= FINAL_DEPTH and (
-                not is_invoice or is_swap_final(payment, self.graph.height)
-            )
-        if payment.settled is not None and not payment.settled.txid:
+            is_deep = confirmations >= FINAL_DEPTH or self._is_settled(payment)
+            return is_deep and (not is_invoice or is_swap_final(payment, self.graph.height))
+        if self._is_settled(payment):
             return True
         return payment.stop is not None and all(
             self.graph.is_dead(attempt.txid) for attempt in payment.paying
         )
+
+    def _is_settled(self, payment: Payment) -> bool:
+        """Return True if the recorded final result holds. A rescan, or a backend that is behind, does not undo it."""
+        if payment.settled is None:
+            return False
+        if not payment.settled.txid:
+            return not self.confirmations(payment)
+        paying = self.graph.txs.get(payment.settled.txid)
+        return paying is not None and paying.height == payment.settled.height
 
     def line(self, payment: Payment) -> list[Payment]:
         """Return a payment, followed by the payments that it replaces, directly or not."""

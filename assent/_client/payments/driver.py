@@ -31,6 +31,8 @@ from taproot.choose import Draft
 
 __all__ = ["Driver", "Signer", "note_of"]
 
+_SWEEPS_MORE = "its coins were replaced by larger ones, and sending those needs a new payment"
+
 
 class Signer(Protocol):
     """The driver's way to the nodes. Requests and signatures go into the record log, where the driver finds them."""
@@ -86,8 +88,13 @@ class Driver:
             if displaced is None:
                 return
             self._check_instruction(payment, displaced)
-            psbt = self.wallet.psbt_of(self._draft_again(state, payment, displaced))
-            attempt = record_of(self.wallet, payment_id, psbt, AttemptTerms.of(displaced))
+            draft = self._draft_again(state, payment, displaced)
+            if _sweeps_more(payment, displaced, draft):
+                ledger.append([StopRecord(state.now_ms, payment_id, b"", StopReason.CONFLICT, _SWEEPS_MORE)])
+                return
+            attempt = record_of(
+                self.wallet, payment_id, self.wallet.psbt_of(draft), AttemptTerms.of(displaced)
+            )
             ledger.append([*superseding(state, payment), self.authority.sign(payment.record, attempt)])
         self.wallet.progress(PaymentRedrafted(payment.short_id))
 
@@ -134,6 +141,13 @@ class Driver:
                 "repeat the command that started it, or cancel it",
                 code="instruction-missing",
             )
+
+
+def _sweeps_more(payment: Payment, displaced: Attempt, draft: Draft) -> bool:
+    """Return True if a sweep's new draft spends more than the owner agreed to, as after its parent was cancelled."""
+    agreed_sats = displaced.record.fee_sats + sum(sats for _, sats in displaced.record.outputs)
+    is_sweep = payment.record.kind is PaymentKind.SWEEP and displaced.pays
+    return is_sweep and sum(coin.amount_sats for coin in draft.coins) > agreed_sats
 
 
 def note_of(payment: Payment, attempt: Attempt) -> str:

@@ -186,6 +186,7 @@ def draft_cancel(selector: Selector, payment: Payment) -> Draft:
         for outpoint in {outpoint for attempt in minable for outpoint in attempt.inputs}
         if state.reserved.get(outpoint, [payment]) == [payment]
         and outpoint not in state.graph.missing
+        and (not payment.has_given_inputs or wallet.book.coin(outpoint) is not None)
         and state.will_exist(outpoint.txid)
     )
     for guard in minable:

@@ -46,7 +46,11 @@ def _consequence(state: PaymentState, payment: Payment) -> str:
         return "nothing was paid"
     if any(state.graph.lacks_inputs(attempt.txid) for attempt in payment.paying):
         return "check `assent history` before you pay again"
-    return "nothing was paid so far, and if you pay the same again, only one of the two can be mined"
+    retry = "if you pay the same again, only one of the two can be mined"
+    offered = (a for a in payment.paying if a.was_offered and not state.graph.rivals(a.txid))
+    if any(a.stop is None or a.stop.reason is not StopReason.REJECTED for a in offered):
+        return f"it may have reached the network and can still be mined, so do not pay another way; {retry}"
+    return f"nothing was paid so far, and {retry}"
 
 
 def still_open(state: PaymentState, payment: Payment) -> ClusterError:

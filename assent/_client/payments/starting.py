@@ -87,15 +87,19 @@ class PaymentPlanner:
     def _advice(self) -> str:
         if self.order.replaces is not None:
             return "nothing more was paid"
+        if self.order.kind is PaymentKind.CONSOLIDATE:
+            return "fewer than two coins can be spent now, so there is nothing more to merge"
         if self.order.again:
             return "that payment was itself made with --again, so to pay once more, give a new --key"
         return "nothing was paid now; to pay the same again, add --again or a new --key"
 
     def _has_coins_to_move(self, state: PaymentState) -> bool:
-        available = classify(self.wallet, state, chosen=self.order.coins).available
+        if self.order.coins:  # they may be reserved or frozen, which the plan then resolves or reports
+            return any(held.coin.outpoint in self.order.coins for held in self.wallet.book.coins())
+        available = classify(self.wallet, state).available
         worth = {outpoint for outpoint, held in available.items() if held.coin.amount_sats > 2 * DUST_SATS}
         least = 2 if self.order.kind is PaymentKind.CONSOLIDATE else 1
-        return len(worth & (self.order.coins or worth)) >= least
+        return len(worth) >= least
 
     def _start(self, repeat: Repeat, revision: int, earlier: Plan | None) -> Plan:
         state, replaced = repeat.state, repeat.replaces
@@ -197,6 +201,8 @@ class PaymentPlanner:
 
 def _still_fits(selector: Selector, attempt: AttemptRecord, guards: list[Attempt]) -> bool:
     inputs, graph = {OutPoint(*outpoint) for outpoint in attempt.inputs}, selector.coins.state.graph
+    if attempt.change_index not in (None, selector.terms.change.index):
+        return False  # another payment has taken its change address
     return inputs <= selector.candidates.keys() and all(
         graph.conflicting(guard.txid, inputs) for guard in guards
     )

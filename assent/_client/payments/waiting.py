@@ -109,6 +109,8 @@ class Wait:
     def _advance(self, *, is_first: bool) -> bool:
         """Run the driver once, and return True. Return False if another process is driving the payment."""
         wallet, payment_id = self.wallet, self.plan.payment.id
+        if self.plan.role is Role.PAY and self._is_cancelling():
+            self._checked_state()  # `pay` exits by the stop, and not by another command's cancellation
         signer = CommandSigner(self.client, wallet, self.deadline)
         driver = Driver(wallet, Authority.of(self.client, wallet.ledger.wallet_id), signer)
         if not wallet.locks.take(payment_id):
@@ -118,7 +120,9 @@ class Wait:
             driver.advance(payment_id, Broadcaster(wallet, force=is_first))
         except Refused:
             driver.close_requests()
-            raise
+            if not self._pays_and_is_signed():  # otherwise only another command's bump was refused
+                raise
+            Broadcaster(wallet, force=is_first).broadcast(payment_id)
         except ClusterError as error:
             if not self._only_a_bump_waits():
                 raise self._with_advice(error) from None
@@ -132,10 +136,20 @@ class Wait:
 
     def _only_a_bump_waits(self) -> bool:
         """Return True if the command is `pay`, its payment is signed, and another command's bump is not."""
+        state, payment = self._indexed()
+        return self._pays_and_is_signed() and state.to_request(payment) is not None
+
+    def _pays_and_is_signed(self) -> bool:
+        state, payment = self._indexed()
+        return self.plan.role is Role.PAY and payment.stop is None and state.best(payment) is not None
+
+    def _is_cancelling(self) -> bool:
+        state, payment = self._indexed()
+        return state.status(payment) is Status.CANCELLING
+
+    def _indexed(self) -> tuple[PaymentState, Payment]:
         state = self.wallet.ledger.state(self.plan.payment.id)
-        payment = state.payments[self.plan.payment.id]
-        is_paying = self.plan.role is Role.PAY and payment.stop is None
-        return is_paying and state.best(payment) is not None and state.to_request(payment) is not None
+        return state, state.payments[self.plan.payment.id]
 
     def _checked_state(self) -> tuple[PaymentState, Payment]:
         state = refresh(self.wallet.ledger, self.plan.payment.id)

@@ -10,7 +10,7 @@ from assent._client.payments.starting import PaymentPlanner
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option, yes_option
-from assent.cli.money.paying import paying
+from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.relayed import cancel_relayed, is_relayed
 from assent.cli.money.results import print_payment
 from cluster.records.payments import PaymentKind, Role
@@ -113,8 +113,10 @@ def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wa
     Examples:
       assent consolidate --fee 1sat/vB
     """
-    order = Order(PaymentKind.CONSOLIDATE, fee=fee_of(fee, within), most=most)
-    with paying(call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes) as command:
+    with unpaid_on_usage_error():
+        wait_s = duration_s(wait, "--wait", zero=True)
+        order = Order(PaymentKind.CONSOLIDATE, fee=fee_of(fee, within), most=most)
+    with paying(call, wallet, wait_s=wait_s, confirms=not yes) as command:
         planner = PaymentPlanner(command.wallet, order)
         command.prepare(planner)
         print_payment(call.output, command.settle(command.instruct(planner)))
