@@ -25,8 +25,7 @@ def receive_close(message: Message, tickets: Tickets, verdicts: Verdicts, turn: 
             _check_close(relay.close, ticket)
             verdicts.close(ticket, WITHDRAWN, turn)
         # An approval that took back a rejection is meant for the next request, and closing would end it.
-        elif ticket.state is State.OPEN and not ticket.reopened:
-            _check_refusals(relay.refusals, ticket)
+        elif ticket.state is State.OPEN and not ticket.reopened and _is_refused(relay.refusals, ticket):
             verdicts.close(ticket, REFUSED_BY_OTHERS, turn)
         for other in turn.coordinators if ticket.state is State.CLOSED else ():
             if other != coordinator:  # it may not know of the closing, and would wait for this node
@@ -47,13 +46,19 @@ def _check_close(close: SignedMessage, ticket: Ticket) -> None:
         )
 
 
-def _check_refusals(refusals: tuple[SignedMessage, ...], ticket: Ticket) -> None:
-    """Raise BadMessage unless `refusals` leave no quorum. Expired ones count, since this node may have been offline."""
-    charter, refusing = ticket.wallet.charter, set()
+def _is_refused(refusals: tuple[SignedMessage, ...], ticket: Ticket) -> bool:
+    """Return True if refusals of this very spend leave no quorum. Raise BadMessage if not even all `refusals` do.
+
+    Expired ones count, since this node may have been offline.
+    """
+    charter, refused = ticket.wallet.charter, dict[bytes, bytes]()
     for signed in refusals:
         message = check_verdict_about(signed, charter, ticket.request_id)
         assert isinstance(message.body, Verdict)
         if message.body.decision is Decision.REFUSE:
-            refusing.add(message.header.sender)
-    if ticket.subject.possible_without(charter.participants(refusing)):
+            refused[message.header.sender] = message.body.spend_id
+    if ticket.subject.possible_without(charter.participants(refused)):
         raise BadMessage("close-unproven", "the refusals leave a quorum that could still sign")
+    # A node also refuses another member's invalid request that only claims this id. That verdict names no spend.
+    judges = (node for node, spend_id in refused.items() if spend_id == ticket.subject.spend_id)
+    return not ticket.subject.possible_without(charter.participants(judges))

@@ -265,8 +265,8 @@ class Verdicts:
         """Store the owner's reply to a request and return the new judgement. Raises ValueError if it is not
         accepted.
         """
-        request_id, yes, number = answer.subject, answer.yes, answer.number
-        ticket = self._tickets.whole[request_id]
+        ticket = self._ticket_for(answer)
+        request_id, yes, number = ticket.request_id, answer.yes, answer.number
         previous = self._tickets.words(ticket, turn.now.wall_ms).owner
         refused_by_owner = ticket.state is State.REFUSED and previous is not None and not previous.yes
         if ticket.state is not State.OPEN and not refused_by_owner:
@@ -298,6 +298,17 @@ class Verdicts:
             if other is not ticket and other.judged is not None and other.judged.spend_id == subject.spend_id:
                 self.again(other, turn, "owner-refused")
         return ticket.judgement
+
+    def _ticket_for(self, answer: Answer) -> Ticket:
+        """Return the request that a reply applies to. A rejection of a closed one goes to an open one for its spend.
+
+        Otherwise a client could evade every rejection by replacing its request while a delay runs on.
+        """
+        ticket = self._tickets.whole[answer.subject]
+        if answer.yes or ticket.state is not State.CLOSED:
+            return ticket
+        others = (other for other in self._tickets.live() if other.state is State.OPEN)
+        return next((other for other in others if other.subject.spend_id == ticket.subject.spend_id), ticket)
 
     def tick(self, turn: Turn) -> int | None:
         """Renew approvals, wipe expired nonces and close expired requests. Return the next deadline in wall time."""

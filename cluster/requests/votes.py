@@ -50,6 +50,8 @@ class Votes:
         message = read_verdict(signed, subject.wallet.charter, subject.request_id, wall_ms)
         verdict, name = message.body, roster.name_of(message.header.sender)
         assert isinstance(verdict, Verdict)
+        if verdict.spend_id != subject.spend_id:
+            return  # it may refuse another member's invalid request that only claims this id
         if name not in self._verdicts or _order(verdict) >= _order(self._verdicts[name]):
             self._verdicts[name] = verdict
 

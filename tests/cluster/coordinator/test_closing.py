@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 from worlds.company import Company
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.older_release import run_older
@@ -15,8 +16,9 @@ from worlds.world import World
 from cluster.devices.client import Client
 from cluster.devices.client_views import SigningView
 from cluster.machine.step import Outgoing
+from cluster.messages.activity import Activity, ActivityEntry
 from cluster.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN, CloseRelay, CloseRequest
-from cluster.messages.codec import MessageSigner
+from cluster.messages.codec import MessageSigner, seal_message, stored_message
 from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.messages.offline import BundleAsk, Outcome
 from cluster.node.owner_commands import Answer, NothingToAnswer
@@ -221,6 +223,38 @@ def test_a_coordinator_cannot_close_it_with_too_few_refusals() -> None:
     )
     waiting.relay(None, (refusal, refusal, question))
     assert (waiting.asking(), complaints(world)) == (["node1", "node2"], {"node2": ["close-unproven"]})
+
+
+def test_refusals_of_another_request_under_its_id_close_nothing_and_are_not_shown() -> None:
+    world = TwoClients(ASKS)
+    wallet, evil = world.make_wallet(), EvilCoordinator(world)
+    view = world.request(wallet, payment(wallet))
+    real, request_id = stored_message(view.request), view.subject.request_id
+    thief = world.seats["other"].identity
+    copy = seal_message(replace(real.header, sender=thief.public), real.body, thief)
+    refusals = tuple(evil.propose(name, copy)[0].signed for name in ("node0", "node1"))
+    evil.propose("node2", view.request)
+    topic = {"wallet_id": wallet.wallet_id, "request_id": request_id}
+    evil.tell("node2", Kind.CLOSE_RELAY, CloseRelay(view.subject.client, None, refusals), **topic)
+    entry = ActivityEntry(request_id, None, refusals, (), None)
+    evil.tell("node2", Kind.ACTIVITY, Activity((entry,), more=False), **topic)
+    ticket = world.node("node2").ticket(request_id)
+    assert (ticket.state, ticket.votes.verdicts(world.now.wall_ms), complaints(world)) == ("open", {}, {})
+
+
+@pytest.mark.parametrize("ends_by", ["withdrawal", "expiry"])
+def test_a_client_cannot_evade_a_rejection_by_replacing_its_request(ends_by: str) -> None:
+    waiting = Waiting()
+    world = waiting.world
+    if ends_by == "expiry":
+        world.advance(24 * 3_600_000 - 60_000)
+    successor = world.request(waiting.wallet, waiting.psbt, "another note").subject.request_id
+    world.run(ms=3_000)
+    waiting.close() if ends_by == "withdrawal" else world.run(ms=70_000)
+    with pytest.raises(NothingToAnswer):
+        world.answer("node0", Answer(waiting.id, True))
+    world.answer("node0", Answer(waiting.id, False))
+    assert (world.node("node0").ticket(successor).state, unlike(world)) == ("refused", "")
 
 
 @pytest.mark.parametrize("offline", [False, True])
