@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from cluster.admin.replies import WalletCall
 from cluster.admin.requests import GetWalletCall, StartWalletCall
-from cluster.errors import StateError, UsageError
+from cluster.errors import PeerError, StateError, UsageError
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import decode
@@ -34,6 +34,7 @@ def start_call(
         raise UsageError("request must be a request to the wallet service", code="invalid-field") from None
     if needs_owner(parsed.wish):
         authenticate()
+    _check_coordinator(node)
     question = write_phone_request(parsed, node.identity, node.roster)
     if len(question) > MAX_RELAYED_BYTES:
         raise UsageError("the payment is too large to relay; split it", code="relay-too-large")
@@ -47,6 +48,16 @@ def start_call(
     while len(node.wallet_calls) > MAX_CALLS:
         del node.wallet_calls[next(iter(node.wallet_calls))]
     return WalletCall(next(reversed(node.wallet_calls)).hex(), "sent", question.hex()), step
+
+
+def _check_coordinator(node: Node) -> None:
+    """Raise PeerError unless the first coordinator reads `WalletRelay`. An older one would store a complaint."""
+    coordinator = node.roster.coordinators[0]
+    is_revised = node.is_revised.get(coordinator.identity)
+    if is_revised is None:
+        raise PeerError(f"{coordinator.name} has not answered yet", code="coordinator-unreachable")
+    if not is_revised:
+        raise PeerError(f"{coordinator.name} runs an older release; upgrade it", code="upgrade-needed")
 
 
 def poll_call(node: Node, request: GetWalletCall) -> WalletCall:

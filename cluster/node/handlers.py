@@ -97,6 +97,8 @@ class Handlers:
         self.courier = Courier()
         self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""
+        self.is_revised: dict[bytes, bool] = {}
+        """Whether each coordinator that has greeted this node reads `WalletRelay`."""
         self._handlers = self._by_kind()
         self.complaints = Complaints(roster)
         self.head = Head()

@@ -18,7 +18,7 @@ from cluster.machine.scheduler import SIGNING
 from cluster.machine.step import ApprovalPrompt, Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_message
-from cluster.messages.hello import REVISION
+from cluster.messages.hello import REVISION, is_revised
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.messages.offline import BundleAsk, BundleReply, Reserve
 from cluster.messages.wallet_relay import WalletRelayReply
@@ -314,6 +314,7 @@ class Node(Handlers):
                     "version-mismatch",
                     "the coordinator uses a different protocol version or signature schemes",
                 )
+            self.is_revised[message.header.sender] = is_revised(message.header.session_id)
             self.policies.greeted(message, turn)
         elif kind in self._handlers:
             self._handlers[kind].receive(message, turn)

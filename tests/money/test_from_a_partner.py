@@ -29,7 +29,7 @@ def home(tmp_path_factory):
 
 
 class Partner:
-    """Runs commands at node0. `reply` stands for the coordinator's call to the service, and None drops a request."""
+    """Runs commands at node0. `reply` stands for the coordinator's call to the service."""
 
     def __init__(self, pocket, patch):
         self.pocket, self.counter, self.world, self.said = pocket, Counter(pocket), pocket.home.world, ""
@@ -64,8 +64,6 @@ class Partner:
 
     def _serve(self):
         world = self.world
-        if self.reply is None:
-            return
         world.run(ms=100)
         for message in world.coordinator.wallet_requests.take_new():
             reply = self.reply(message.body.request)
@@ -193,12 +191,8 @@ def test_an_address_is_new_and_derived_here(partner):
 
 
 def test_beside_an_older_coordinator_the_node_reads_the_chain_itself(partner, monkeypatch):
-    partner.reply = None
-    monkeypatch.setattr(
-        "assent._client.relayed.connection.ServiceConnection._is_connected", lambda self: True
-    )
+    coordinator = partner.world.roster.coordinators[0].identity
+    monkeypatch.setitem(partner.world.node("node0").is_revised, coordinator, False)
     assert partner(*RENT, fails=7)["error"]["code"] == "upgrade-needed"
     assert partner("balance")["ready_sats"] == 300_000
     assert "upgrade" in partner.said
-    partner.world.run(ms=100)
-    partner.world.coordinator.wallet_requests.take_new()

@@ -10,6 +10,7 @@ from typing import Self
 from assent._client.client_device import client_device, roster_of_node
 from assent._client.wallets import running_wallet
 from assent.node import Node, Signer
+from cluster.admin.replies import WalletCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, UsageError
 from cluster.messages.codec import decode, encode
 from cluster.process.config import read_config
@@ -24,6 +25,7 @@ __all__ = ["OwnerProof", "RelayError", "ServiceConnection", "shares_a_client"]
 _ACKNOWLEDGE_S = 10.0
 _ANSWER_S = 60.0
 _POLL_S = 0.03
+_GREETING_POLL_S = 0.25
 
 
 class RelayError(PeerError):
@@ -88,16 +90,27 @@ class ServiceConnection:
             _encoded(PhoneRequest(self.wallet.wallet_id, os.urandom(16), wish)),
             proof or OwnerProof(),
         )
-        try:
-            started = self.node.start_wallet_call(request, signer=proof.signer, token=proof.token)
-        except UsageError as error:
-            if error.code != "unknown-verb":
-                raise
-            raise RelayError(str(error), code=error.code) from None
+        started = self._start(request, proof)
         try:
             return open_result(self._answer_to(started.id), bytes.fromhex(started.data), self.roster)
         except ClusterError as error:
             raise RelayError(str(error), code=error.code) from None
+
+    def _start(self, request: bytes, proof: OwnerProof) -> WalletCall:
+        """Have the node send a request. A node that has just started must first hear from the coordinator."""
+        deadline_s = time.monotonic() + _ACKNOWLEDGE_S
+        while True:
+            try:
+                return self.node.start_wallet_call(request, signer=proof.signer, token=proof.token)
+            except UsageError as error:
+                if error.code != "unknown-verb":
+                    raise
+                raise RelayError(str(error), code=error.code) from None
+            except PeerError as error:
+                is_older = error.code == "upgrade-needed"
+                if is_older or time.monotonic() > deadline_s:
+                    raise self._failure("unreadable" if is_older else "sent") from None
+            time.sleep(_GREETING_POLL_S)
 
     def _answer_to(self, call_id: str) -> bytes:
         started_s = time.monotonic()
@@ -108,30 +121,27 @@ class ServiceConnection:
             time.sleep(_POLL_S)
         return bytes.fromhex(call.data)
 
-    def _failure(self, state: str) -> ClusterError:
+    def _failure(self, state: str) -> RelayError:
         host = client_device(self.node.datadir)
         match state:
-            case "sent" if not self._is_connected():
-                return PeerError(
+            case "sent":
+                return RelayError(
                     f"cannot reach {host}; run `assent run` there", code="coordinator-unreachable"
                 )
-            case "sent" | "unreadable":
-                return PeerError(
+            case "unreadable":
+                return RelayError(
                     f"{host} does not answer this request; upgrade Assent there, or run the command there",
                     code="upgrade-needed",
                 )
             case "no-service":
-                return PeerError(
+                return RelayError(
                     f"the wallet service on {host} is not running; run `assent run` there",
                     code="service-not-running",
                 )
             case _:
-                return PeerError(
+                return RelayError(
                     f"the wallet service on {host} is busy or syncing; try again", code="service-busy"
                 )
-
-    def _is_connected(self) -> bool:
-        return self.node.status().links.get(self.roster.coordinators[0].name) == "connected"
 
 
 def _encoded(request: PhoneRequest) -> bytes:

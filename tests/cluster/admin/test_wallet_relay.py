@@ -5,13 +5,14 @@ import threading
 from functools import partial
 
 import pytest
+from worlds.older_release import run_older
 from worlds.world import World
 
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.requests import GetWalletCall, StartWalletCall, Unlock
 from cluster.admin.sessions import Sessions, token_digest
 from cluster.coordinator.wallet_relay import MAX_OPEN
-from cluster.errors import AuthenticationError, StateError, UsageError, Waiting
+from cluster.errors import AuthenticationError, PeerError, StateError, UsageError, Waiting
 from cluster.messages.codec import encode
 from cluster.messages.kinds import NO_ID
 from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
@@ -25,6 +26,7 @@ class Relay:
 
     def __init__(self, service):
         self.world = world = World()
+        world.run(ms=200)
         self.node = world.node("node1")
         self.sessions = Sessions(self.node.me)
         self.handler = NodeHandler(self.node, b"", world.watch.judges["node1"], sessions=self.sessions)
@@ -132,3 +134,17 @@ def test_only_the_owner_has_an_instruction_signed(relay, wish):
 def test_the_node_signs_nothing_but_a_wallet_request(relay):
     with pytest.raises(UsageError):
         relay().handle(StartWalletCall(b"anything").to_json())
+
+
+@pytest.mark.parametrize(("is_older", "code"), [(True, "upgrade-needed"), (False, "coordinator-unreachable")])
+def test_nothing_is_sent_to_a_coordinator_that_may_not_read_it(relay, is_older, code):
+    at = relay()
+    world = at.world
+    run_older(world, "coord") if is_older else world.stop("coord")
+    world.restart("node1")
+    world.run(ms=200)
+    node = world.node("node1")
+    at.handler = NodeHandler(node, b"", world.watch.judges["node1"])
+    with pytest.raises(PeerError) as raised:
+        at.start()
+    assert (raised.value.code, node.wallet_calls) == (code, {})
