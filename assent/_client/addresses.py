@@ -49,10 +49,13 @@ class NewAddress(Struct, frozen=True):
     warning: str = ""
 
 
-def hand_out_address(party: Party, wallet: SyncedWallet, *, strict: bool = True) -> NewAddress:
+def hand_out_address(
+    party: Party, wallet: SyncedWallet, *, strict: bool = True, for_device: bool = False
+) -> NewAddress:
     """Record and return the client's next receiving address. Call this right after a sync of `wallet`.
 
-    The client's data directory is locked for the duration, and unlocked afterwards.
+    The client's data directory is locked for the duration, and unlocked afterwards. With `for_device`, the last tenth
+    of the gap limit is not used, so that a stolen device cannot leave this client without addresses.
 
     Raises:
         ChainError: the sync failed, and the wallet was recovered or imported, so any address may have been paid.
@@ -70,6 +73,8 @@ def hand_out_address(party: Party, wallet: SyncedWallet, *, strict: bool = True)
                 f"paid: {wallet.trouble}; to take an address that may have been used, add --no-sync",
                 code="used-addresses-unknown",
             )
+        if for_device:
+            _check_some_are_left(party, entry, wallet.book)
         return _hand_out(party, entry, wallet.book, wallet.trouble)
     finally:
         party.leave()
@@ -137,9 +142,24 @@ def _is_imported(entry: Proposed) -> bool:
     return entry.request == NO_REQUEST
 
 
-def _hand_out(party: Party, entry: Proposed, book: WalletDb, why_unsynced: str) -> NewAddress:
+def _next_index(party: Party, entry: Proposed, book: WalletDb) -> int:
     unused = max(entry.next_address, require_complete(entry.wallet).next_receive, book.next_index(RECEIVE))
-    index = Lane.of(party.need_roster(), party.part.identity).first(unused)
+    return Lane.of(party.need_roster(), party.part.identity).first(unused)
+
+
+def _check_some_are_left(party: Party, entry: Proposed, book: WalletDb) -> None:
+    wallet = require_complete(entry.wallet)
+    unpaid, limit = _next_index(party, entry, book) - _gap_start(wallet, book), wallet.public.gap_limit
+    if unpaid >= limit - limit // 10:
+        raise UsageError(
+            f"{unpaid:_} addresses in a row are unpaid, which is close to the gap limit of {limit:_}; "
+            "run `assent receive` on the first device",
+            code="index-beyond-gap",
+        )
+
+
+def _hand_out(party: Party, entry: Proposed, book: WalletDb, why_unsynced: str) -> NewAddress:
+    index = _next_index(party, entry, book)
     address = _record(party, entry, book, index)
     if not why_unsynced:
         return NewAddress(address, index)

@@ -21,6 +21,7 @@ from assent._client.payments.replacing import ReplacementPlanner
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.state import SyncedWallet
 from assent._client.values import script_of
+from assent.phone.allowance import Allowance
 from assent.phone.reports import is_own, short, shown_payment
 from assent.phone.tokens import Tokens
 from cluster.errors import ClusterError, Refused, UsageError
@@ -50,6 +51,7 @@ class DeviceInstructions:
     """The drafts that devices have not confirmed yet, and those that they confirmed lately."""
 
     _drafts: Tokens[_Draft] = field(default_factory=Tokens)
+    _allowance: Allowance = field(default_factory=Allowance)
 
     def draft_payment(self, wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Drafted:
         """Plan a payment for `device`, by the repeat rules of `assent pay`. Nothing is stored."""
@@ -99,7 +101,11 @@ class DeviceInstructions:
         if draft.wish is not None:
             self._drafts.discard(wallet, device, token)  # a refusal is final, or a replay could succeed later
             with _naming(wallet, device, plan.payment.id):
+                if plan.attempt is not None:
+                    self._allowance.check(wallet, device)
                 plan = _store(wallet, device, plan, draft.wish, authority)
+            if plan.attempt is not None:
+                self._allowance.add(device, plan.attempt)
             self._drafts.issue(wallet, device, _Draft(plan, None), token)
         return Accepted(shown_payment(wallet, device, plan.payment.id), plan.was_broadcast)
 

@@ -32,6 +32,7 @@ from cluster.requests.phone_requests import (
     PhoneRequest,
     Result,
     Wish,
+    needs_owner,
     read_phone_request,
     write_result,
 )
@@ -67,7 +68,11 @@ class PhoneWalletService:
     _addresses: Tokens[payloads.AddressTaken | None] = field(default_factory=Tokens)
 
     def answer(self, message: bytes) -> bytes:
-        """Return the signed answer to a device's request. Raise AuthenticationError if it is not authentic."""
+        """Return the signed answer to a device's request. Raise AuthenticationError if it is not authentic.
+
+        An error that leaves a confirmation undecided is raised as well. If it were signed, a coordinator could show it
+        as a refusal, and replay the request before or afterwards.
+        """
         sender, request = read_phone_request(message, self.roster)
         try:
             result = self._handle(sender, request)
@@ -76,11 +81,9 @@ class PhoneWalletService:
                     "the answer is too large; run this on the first device", code="relay-too-large"
                 )
         except ClusterError as error:
-            result = (
-                Declined(reports.short(str(error)))
-                if isinstance(request.wish, OldWish)
-                else reports.failed(error)
-            )
+            if needs_owner(request.wish) and error.code != "not-a-payer":
+                raise
+            result = _refusal(request.wish, error)
         return write_result(result, message, self.keys.identity())
 
     def _handle(self, sender: bytes, request: PhoneRequest) -> Result:
@@ -128,7 +131,10 @@ class PhoneWalletService:
             case DraftPayment():
                 return self._instructions.draft_for_older_app(wallet, device, wish)
         authority = Authority(self.keys.identity(), self.roster.cluster_id, wallet.ledger.wallet_id)
-        accepted = self._instructions.confirm(wallet, device, wish.token, authority)
+        try:
+            accepted = self._instructions.confirm(wallet, device, wish.token, authority)
+        except ClusterError as error:
+            return _refusal(wish, error)
         return PaymentAccepted() if isinstance(wish, Pay) else accepted
 
     def _look_at_other_clients(self, wallet: SyncedWallet) -> None:
@@ -143,7 +149,7 @@ class PhoneWalletService:
         if (taken := self._addresses.find(wallet, device, wish.token)) is None:
             assert wallet.ledger.party is not None  # the service runs on a client
             wallet.sync()
-            new = hand_out_address(wallet.ledger.party, wallet)
+            new = hand_out_address(wallet.ledger.party, wallet, for_device=True)
             taken = payloads.AddressTaken(new.index, reports.short(new.warning))
             self._addresses.update(wallet, device, wish.token, taken)
             if wish.label:
@@ -162,6 +168,10 @@ class PhoneWalletService:
                 )
             with open_wallet(self.progress, self.datadir, wanted, party) as wallet:
                 yield wallet
+
+
+def _refusal(wish: Wish, error: ClusterError) -> Result:
+    return Declined(reports.short(str(error))) if isinstance(wish, OldWish) else reports.failed(error)
 
 
 def _report(wallet: SyncedWallet, device: str, wish: _Reading) -> Result:

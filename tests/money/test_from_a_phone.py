@@ -16,6 +16,7 @@ from cluster.errors import (
     Misbehaviour,
     PeerError,
     Refused,
+    StateError,
     UsageError,
     Waiting,
 )
@@ -258,6 +259,21 @@ def test_a_confirmation_that_was_refused_cannot_succeed_later(counter):
     assert counter(GetPayments("", 10)).payments == ()
 
 
+@pytest.mark.parametrize("was_accepted", [False, True])
+def test_a_passing_fault_gives_no_signed_refusal_of_a_confirmation(counter, monkeypatch, was_accepted):
+    def busy(*arguments):
+        raise StateError("the data directory is in use", code="datadir-in-use")
+
+    confirm = counter.question(ConfirmDraft(counter(TRANSFER).token))
+    if was_accepted:
+        counter.answer(confirm)
+    with monkeypatch.context() as patch:
+        patch.setattr("assent._client.state.SyncedWallet.sync", busy)
+        with pytest.raises(StateError):
+            counter.wallet_service.answer(confirm)
+    assert counter.answer(confirm).payment.status == "awaiting_approval"
+
+
 def test_a_draft_expires(counter, monkeypatch):
     token, clock = counter(TRANSFER).token, time.time
     monkeypatch.setattr(time, "time", lambda: clock() + 601)
@@ -294,6 +310,28 @@ def test_a_device_has_a_limited_number_of_unsigned_payments(counter, monkeypatch
     assert counter(another, "node2").psbt
 
 
+@pytest.mark.parametrize("gives_up_by", ["cancel", "another fee"])
+def test_a_device_cannot_use_up_the_clients_quota_of_failed_requests(counter, monkeypatch, gives_up_by):
+    monkeypatch.setattr("assent.phone.allowance.MAX_UNSIGNED_PER_HOUR", 2)
+    start(counter, DraftTransfer((Payee(MINER, 7_000),)))
+    counter.carries()
+    for rate_kvb in (2_000, 3_000):
+        started = start(
+            counter, TRANSFER if gives_up_by == "cancel" else replace(TRANSFER, rate_kvb=rate_kvb)
+        )
+        if gives_up_by == "cancel":
+            start(counter, DraftCancel(started.id))
+    third = replace(TRANSFER, rate_kvb=4_000)
+    assert code_of(counter, ConfirmDraft(counter(third).token)) == "too-many-payments"
+    start(counter, DraftTransfer((Payee(MINER, 6_000),)), "node2")
+    start(counter, DraftCancel(""), "node2")
+    if gives_up_by != "cancel":
+        assert start(counter, DraftCancel("")).status == "withdrawn"
+    clock = time.time
+    monkeypatch.setattr(time, "time", lambda: clock() + 3_601)
+    assert start(counter, third).status == "awaiting_approval"
+
+
 @pytest.mark.parametrize(
     ("wish", "code"),
     [
@@ -325,3 +363,11 @@ def test_a_new_fee_estimate_does_not_void_a_draft(counter):
     drafted = counter(TRANSFER)
     counter.pocket.node.paid = 9.0
     assert counter(ConfirmDraft(drafted.token)).payment.attempts[0].rate_kvb == 1_000
+
+
+def test_devices_leave_the_last_addresses_to_the_first_device(counter):
+    counter.pocket("balance")
+    counter.pocket("address", "--index", "901")
+    assert counter(TakeAddress(counter(GetToken()).token)).index == 902
+    assert code_of(counter, TakeAddress(counter(GetToken()).token)) == "index-beyond-gap"
+    assert counter.pocket("receive")["index"] == 903
