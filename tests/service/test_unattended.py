@@ -11,6 +11,7 @@ import socket
 import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
+from dataclasses import replace as replace_field
 from pathlib import Path
 
 import pytest
@@ -22,6 +23,7 @@ from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWal
 
 from assent._client.fees import Fee
 from assent._client.payments.authority import Authority
+from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import Plan, commit
 from assent._client.payments.starting import PaymentPlanner
@@ -274,6 +276,30 @@ def test_eight_commands_at_once_pay_eight_times(wallet: ServedWallet, coins: int
     results = [wallet.cluster.finish(command, 300) for command in commands]
     assert [done.need()["outcome"] for done in results] == ["paid"] * 8
     assert wallet.paid_sats(FRIEND) == amounts
+
+
+def test_a_command_plans_again_if_another_payment_came_and_went_meanwhile(wallet: ServedWallet) -> None:
+    """The other payment reserves the only coin while this one is planned, and is broadcast just afterwards."""
+    wallet.cluster.stop_service()
+    wallet.fund(1_000_000)
+    with wallet.opened() as (client, synced):
+        order = replace_field(planner(synced, 59_000, 0).order, coins=frozenset())
+        plan, is_overtaken = PaymentPlanner(synced, order), False
+
+        def overtaken(earlier: Plan | None) -> Plan:
+            nonlocal is_overtaken
+            if is_overtaken:
+                return plan(earlier)
+            is_overtaken = True
+            instruct(wallet, 58_000)
+            try:
+                return plan(earlier)
+            finally:
+                wallet.pay(FRIEND, 58_000).need()
+
+        stored = PaymentCommand(synced, lambda: client).instruct(overtaken)
+    wallet.run("cancel", stored.payment.id.hex()).need()
+    assert [txid[::-1].hex() for txid, _ in stored.attempt.inputs] == wallet.pool()
 
 
 def test_one_service_runs_and_status_and_doctor_know(cluster: ServedCluster) -> None:

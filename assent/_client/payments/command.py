@@ -140,7 +140,7 @@ class PaymentCommand:
         """
         is_announced = False
         while True:
-            before = self._expects_change()
+            revision, before = self.wallet.ledger.revision, self._expects_change()
             try:
                 return self._instruct_once(planner)
             except StalePlan:
@@ -148,7 +148,9 @@ class PaymentCommand:
             except ChainError as error:
                 if error.code == SIGNED_ELSEWHERE:
                     return self._follow_other_client(planner, error)
-                is_queued = error.code in _NO_COINS and (before or self._expects_change())
+                # Another payment may have been started and broadcast between the two looks.
+                has_changed = revision != self.wallet.ledger.revision
+                is_queued = error.code in _NO_COINS and (before or has_changed or self._expects_change())
                 if not is_queued or time.monotonic() > self._deadline + OVERRUN_S:
                     raise
             if not is_announced:
