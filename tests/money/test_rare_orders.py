@@ -183,3 +183,12 @@ def test_a_cancelled_payment_stays_cancelled_with_a_lost_database_and_a_backend_
     lose_database()
     pocket.node.undo(6)
     assert shown(pocket, payment)["status"] == "cancelled"
+
+
+def test_a_broadcast_payment_is_not_called_withdrawn_while_its_coins_are_unknown(pocket):
+    payment = pocket(*PAY)["payment"]
+    lose_database()
+    pocket.node.away = True
+    assert pocket("cancel", *NOW, fails=9)["outcome"] == "pending"
+    pocket.node.away = False
+    assert shown(pocket, payment)["status"] == "broadcast"

@@ -83,9 +83,9 @@ class ReplacementPlanner:
         plan = Plan(role, payment.record, revision, was_broadcast=was_broadcast(state, payment))
         if (
             role is Role.CANCEL
-            and state.standing(payment) is None
             and payment.stop is None
             and not self.on_chain
+            and _can_withdraw(state, payment)
         ):
             return replace(plan, stops=(StopRecord(state.now_ms, payment.id, b"", StopReason.WITHDRAW, ""),))
         pending = next((a for a in reversed(state.wanted(payment)) if a.record.role is role), None)
@@ -172,6 +172,12 @@ class ReplacementPlanner:
         if not record.outputs:
             return selector.sweep(inputs, [], selector.terms.wallet.script(selector.terms.change))
         return selector.pay(inputs, [Output(o.script, o.sats) for o in record.outputs], confirmed_only=True)
+
+
+def _can_withdraw(state: PaymentState, payment: Payment) -> bool:
+    """Return True if no signed attempt of a payment stands. Only a synced wallet knows that its coins are gone."""
+    is_known = state.graph.is_current or not any(attempt.raw for attempt in state.intended(payment))
+    return is_known and state.standing(payment) is None
 
 
 def draft_cancel(selector: Selector, payment: Payment) -> Draft:
