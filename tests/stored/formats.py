@@ -10,6 +10,7 @@ from pathlib import Path
 
 from msgspec import Struct, inspect
 
+from assent._client.verdicts import NodeVerdict
 from cluster.messages import kinds
 from cluster.records import journal
 
@@ -23,6 +24,7 @@ def formats():
     """List the fields of every message, record and strictly decoded struct, and every SQLite schema."""
     bodies = {f"letter {int(kind)} {kind.name}": rule.body for kind, rule in kinds.KINDS.items()}
     bodies |= {f"record {kind}": body for kind, body in journal.KINDS.items()}
+    bodies["column payment_attempt.verdicts"] = NodeVerdict
     lines = [f"{name}: {shape_of(body)}" for name, body in bodies.items()]
     sources = {module: file.read_text(encoding="utf-8") for module, file in _modules().items()}
     structs = {shape_of(struct) for struct in _strict_structs(sources)}

@@ -19,8 +19,11 @@ from worlds.swaps import invoice
 
 from cluster.errors import Waiting
 
-COMMANDS = ("balance", "coins", "history", "labels", "wallets", "descriptor", "swap list")
+COMMANDS = ("balance", "coins", "history", "labels", "wallets", "descriptor", "swap list", "payments")
 """Their answers are stored, and must stay the same."""
+
+WAITING = ("pay", f"bitcoin:{FRIEND}?amount=0.02&label=Ben", "--key", "rent-03", "--note", "Miete für März")
+"""The payment that is left waiting, with a key, a note and its payee's name."""
 
 
 def make_devices(root: Path, port: int) -> dict[str, Any]:
@@ -71,9 +74,11 @@ def _use(devices: DeviceCluster, provider_port: int) -> dict[str, Any]:
             ]
             devices.told("home", "label", txid, f"bread, {sats}")
         _take_a_swap_offer(devices, provider_port)
-        words = ("pay", FRIEND, "2000000sat", "--fee", "2sat/vB", "--wait", "1s")
+        words = (*WAITING, "--fee", "2sat/vB", "--wait", "1s")
         unsigned = devices.run("home", *words, passphrase=True)
         assert unsigned.code == Waiting.exit_code, unsigned
+        waiting = devices.told("home", "payments", "rent-03")["payment"]
+        assert (waiting["note"], waiting["outputs"][0]["name"]) == ("Miete für März", "Ben"), waiting
         devices.told("home", "clock", "confirm", passphrase=True)
         allowed = devices.run("home", "policy", "allow", FRIEND, "--yes", "--timeout", "1s", passphrase=True)
         assert allowed.facts["change"]["state"] == "pending", allowed
@@ -82,6 +87,7 @@ def _use(devices: DeviceCluster, provider_port: int) -> dict[str, Any]:
         return {
             "chain_port": chain_port,
             "received": received,
+            "waiting": words,
             "allowed": allowed.facts,
             "said": {command: devices.told("home", *command.split()) for command in COMMANDS},
             "pending": {name: devices.told(name, "pending") for name in ONLINE},

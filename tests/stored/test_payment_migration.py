@@ -202,6 +202,31 @@ def test_a_bump_that_was_signed_long_ago_leaves_the_original_standing(tmp_path, 
     }
 
 
+def test_a_cancellation_that_a_bump_followed_is_dropped_but_the_payment_stays_stopped(old):
+    old.change_row(
+        "cancel, wait", "number = 0, replaces = ?", bytes.fromhex(old.txid("before bump, wait"))[::-1]
+    )
+    payment = old.payments()["before bump, wait"]
+    assert [(a["role"], a["stopped"]) for a in payment["attempts"]][1] == ("cancel", "withdraw")
+    assert payment["status"] == "cancelling"
+    assert "before bump, wait" not in old.names(old.sent)
+
+
+def test_a_lockup_that_was_sent_stays_open_after_its_invoice_has_expired(old):
+    lockup = bytes.fromhex(old.txid("unpaid invoice"))[::-1]
+    old.node.made = [(block, [tx for tx in txs if tx.txid != lockup]) for block, txs in old.node.made]
+    old.sql("UPDATE tx SET height = NULL WHERE txid = ?", lockup)
+    old.sql("DELETE FROM swap_tx WHERE txid = ?", lockup)
+    old.sql("UPDATE swap SET refund = x''")
+    old.node.mine([])
+    old.shift_s += DAY_S // 2
+    payments = old.payments()
+    assert (payments["unpaid invoice"]["status"], payments["asked invoice"]["status"]) == (
+        "broadcast",
+        "failed",
+    )
+
+
 def test_a_bumped_transaction_without_a_row_is_part_of_the_payment(old):
     for name in ("before bump, wait", "before cancel, sign"):
         old.sql("DELETE FROM payment WHERE txid = ?", bytes.fromhex(old.txid(name))[::-1])

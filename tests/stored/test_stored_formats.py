@@ -1,11 +1,13 @@
 """A change of a wire or storage format needs a new release with its own sample (docs/compatibility.md)."""
 
+import re
 from importlib.metadata import version
 
 import pytest
 from msgspec import Struct
 from stored.archives import FILES, RELEASE, ROOT, STORED, VERSION, releases
 from stored.formats import formats, schemas_in, shape_of
+from stored.old_payments import OldClient
 
 RULE = (
     f"a format differs from that of release {RELEASE}: raise the version in pyproject.toml to 0.{RELEASE + 1}.0, "
@@ -50,12 +52,26 @@ def test_every_kind_of_format_is_described(today):
     starts = (
         "letter 1 HELLO: [protocol int",
         "record roster: [",
+        "record payment: [",
+        "record payment-attempt: [",
+        "record payment-stop: [",
+        "record payment-settled: [",
+        "column payment_attempt.verdicts: {",
         "struct: {format ",
         "sqlite: CREATE TABLE record (",
         "sqlite: CREATE TABLE IF NOT EXISTS coin (",
         "sqlite: CREATE TABLE IF NOT EXISTS head (",
     )
     assert [start for start in starts if not any(line.startswith(start) for line in today)] == []
+
+
+def test_all_that_a_wallet_database_holds_is_described(today, tmp_path, monkeypatch, capsys):
+    client = OldClient(3, tmp_path, monkeypatch, capsys)
+    client("watch", "--once")
+    described = {match[1] for line in today if (match := re.match(r"sqlite: CREATE [A-Z ]+ (\w+)", line))}
+    names = {name for (name,) in client.sql("SELECT name FROM sqlite_schema WHERE name NOT LIKE 'sqlite_%'")}
+    assert "payment_record" in names
+    assert names - described == set()
 
 
 def test_schemas_are_found_in_any_string_literal():
