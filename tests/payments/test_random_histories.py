@@ -142,7 +142,7 @@ def search(setting: Setting, histories: int) -> Counter[str]:
         stateful_step_count=STEPS,
         derandomize=False,
         database=None,
-        phases=[Phase.generate, Phase.shrink],
+        phases=[Phase.generate],  # a failure has at most 30 steps, and shrinking it takes minutes
         report_multiple_bugs=False,
         suppress_health_check=list(HealthCheck),
     )

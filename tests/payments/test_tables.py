@@ -142,3 +142,15 @@ def test_a_confirmed_sweep_is_no_match_while_there_are_coins_to_move(history):
     history.receive()
     told = history.sweep()
     assert (told.outcome, told.payment.id != first.payment.id) == ("paid", True)
+
+
+def test_a_payment_is_redrafted_if_it_spends_a_cancellation_that_is_no_longer_needed(history):
+    history.fund()
+    history.replace_a_parent()
+    history.cancel(on_chain=True)
+    assert history.pay().outcome == "paid"
+    history.hostile_block(pick=2)  # the parent's bump, which rules out the cancelled payment
+    history.blocks(1, "forget")
+    assert (history.info(1).status, history.info().status) == ("cancelled", "queued")
+    history.quiet_week()
+    assert history.info().status == "confirmed"

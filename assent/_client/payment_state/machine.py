@@ -193,6 +193,9 @@ class PaymentState:
         payment = self.owner(txid)
         if payment is None:
             return True
+        is_decided = self.confirmations(payment) or all(self.graph.rivals(a.txid) for a in payment.paying)
+        if payment.stop is not None and is_decided:
+            return False  # its cancellation is not broadcast any more
         signed = [attempt.txid for attempt in self.intended(payment) if attempt.raw]
         return next((other for other in reversed(signed) if not self.graph.rivals(other)), None) == txid
 
