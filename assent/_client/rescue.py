@@ -69,7 +69,8 @@ def rescue_with_coordinator(command: PaymentCommand, psbt: bytes, rate_kvb: int)
     """
     wallet = command.wallet
     plan = command.instruct(_planner(wallet, psbt, rate_kvb))
-    if plan.attempt is not None:
+    state = wallet.ledger.state(plan.payment.id)
+    if state.to_request(state.payments[plan.payment.id]) is not None:
         wallet.progress(
             ApprovalsNeeded(_node_names(wallet.known.wallet, command.unlock().party.need_roster()))
         )

@@ -49,8 +49,8 @@ def provider(pocket):
         yield found
 
 
-def fresh():
-    return invoice(int(time.time()), label=os.urandom(8).hex(), expiry=86_400)
+def fresh(expiry=86_400):
+    return invoice(int(time.time()), label=os.urandom(8).hex(), expiry=expiry)
 
 
 def shop(text):

@@ -69,6 +69,9 @@ class InvoicePlanner(PaymentPlanner):
             self.order = replace(self.order, fee=replace(fee, within=within))
             self._warning = InvoiceEndsSoon(left_s // 60, within if fee.rate_kvb is None else None)
 
+    def _advice(self) -> str:
+        return "nothing more was paid"
+
     def _outdates(self, payment: Payment) -> bool:
         offers = self.wallet.swaps.at(payment.record.outputs[0].script)
         return any(self.provider and offer.provider not in ("", self.provider) for offer in offers)

@@ -78,7 +78,7 @@ def restore_swaps(
 
 
 def _is_of_this_chain(book: WalletDb, swaps: Swaps, spend: Spend) -> bool:
-    return any(
+    return book.raw(spend.txid) is not None or any(
         book.raw(coin.outpoint.txid) is not None
         or (coin.refund is not None and swaps.of(coin.refund.invoice))
         for coin in spend.inputs
