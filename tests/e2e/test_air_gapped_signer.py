@@ -1,5 +1,6 @@
 """From set-up to a mined payment, with a signer whose commands all run without a network."""
 
+import json
 import shutil
 import subprocess
 
@@ -50,16 +51,62 @@ def pays(safe):
     assert at.end() == 0, at.screen
     at = devices.begin("home", "offline", "import", safe.back)
     at.answer("Passphrase: ", "the passphrase of home")
-    txid = at.see(r"broadcast: (\w{64})")[1]
+    txid = at.see(r"(\w{64}) is (?:un)?confirmed")[1]
     assert at.end() == 0, at.screen
     chain.see(txid)
     assert safe.hand_in("phone")["txid"] == txid
+
+
+def at_home(safe, *words, exit_code=0):
+    at = safe.devices.begin("home", *words)
+    at.answer("Passphrase: ", "the passphrase of home")
+    assert at.end() == exit_code, at.screen
+    return at.screen
+
+
+def newest_payment(safe):
+    return json.loads(safe.devices.run("home", "payments", "--json").stdout)["payments"][-1]
+
+
+def signed_offline(safe, amount, *words):
+    """Start a payment or a bump, and carry it to the air-gapped signer. Return the request's id."""
+    at_home(safe, *words, "--wait", "0s", exit_code=5)
+    request = newest_payment(safe)["request_id"]
+    at_home(safe, "approve", request, "--yes")
+    safe.export(request)
+    at = safe.reads("sign")
+    at.answer("The amount: ", amount)
+    at.answer("characters of the address: ", FRIEND[-6:])
+    assert at.end() == 0, at.screen
+    return request
+
+
+def assert_round_trip_refused(safe, request, code):
+    for words in (("import", safe.back), ("export", request)):
+        done = safe.devices.run("home", "offline", *words, "--out", safe.there, "--json")
+        assert (done.returncode, json.loads(done.stdout)["error"]["code"]) == (4, code)
+
+
+def bumps_and_withdraws(safe):
+    request = signed_offline(safe, "0.1 BTC", "pay", FRIEND, "0.1btc", "--fee", "2sat/vB", "--offline")
+    at_home(safe, "cancel")
+    assert_round_trip_refused(safe, request, "payment-withdrawn")
+
+    at_home(safe, "pay", FRIEND, "0.2btc", "--fee", "2sat/vB", "--offline", "--wait", "0s", exit_code=5)
+    superseded = newest_payment(safe)
+    signed_offline(safe, "0.2 BTC", "bump", superseded["id"], "--fee", "3sat/vB")
+    done = safe.devices.run("home", "offline", "export", superseded["request_id"], "--json")
+    assert json.loads(done.stdout)["error"]["code"] == "request-superseded"
+    txid = safe.hand_in("phone")["txid"]
+    safe.devices.typed["chain"].see(txid)  # the wallet service has broadcast it
+    assert '"outcome": "already_paid"' in at_home(safe, "offline", "import", safe.back, "--json")
 
 
 def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe):
     address = joins(safe)
     assert [safe.gives("address", one).end() for one in (address, FRIEND)] == [0, 4]
     pays(safe)
+    bumps_and_withdraws(safe)
     safe.export("--drill", at="phone")
     at = safe.reads("sign", "--pool", "8")
     at.see("8 of 8 left")
@@ -75,5 +122,5 @@ def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe):
         root_of(devices, "home").beside("coordinator")
     ]
     audited = devices.run("home", "audit", *(str(place.path) for place in places))
-    assert "policy limits: holds (2 spends signed)" in audited.stdout
+    assert "policy limits: holds (4 spends signed)" in audited.stdout
     assert audited.returncode == 3, "no rule is broken (8), and without transcripts not all is proven"
