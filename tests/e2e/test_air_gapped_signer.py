@@ -43,7 +43,9 @@ def pays(safe):
     exported = safe.export(request, at="phone")
     at = safe.reads("sign")
     at.see(rf"pay 0.5 BTC \(50,000,000 sat\) to {FRIEND}")
-    at.see(f"approved by: home\n  match words: {exported['match_words']}")
+    at.see(
+        f"approved by: home\n  no approval in this bundle from: phone\n  match words: {exported['match_words']}"
+    )
     for typed in ("0.05 BTC", "50,000,000 sat"):
         at.answer("The amount: ", typed)
     for typed in (FRIEND[-5:], FRIEND[-7:-1], FRIEND[-6:]):
@@ -102,6 +104,22 @@ def bumps_and_withdraws(safe):
     assert '"outcome": "already_paid"' in at_home(safe, "offline", "import", safe.back, "--json")
 
 
+def cancels(safe):
+    at_home(safe, "pay", FRIEND, "0.3btc", "--fee", "2sat/vB", "--offline", "--wait", "0s", exit_code=5)
+    safe.devices.run("phone", "stop")  # it would approve a transfer within the wallet by itself
+    at = safe.devices.begin("home", "cancel", "--on-chain", "--fee", "2sat/vB", "--wait", "0s")
+    at.answer("Passphrase: ", "the passphrase of home")
+    assert at.end() in (5, 6), at.screen  # 6 until the coordinator has noticed that the phone is gone
+    payment = newest_payment(safe)
+    at_home(safe, "approve", payment["request_id"], "--yes")
+    safe.export(payment["request_id"])
+    at = safe.reads("sign")
+    at.answer("Its fee: ", f"{payment['attempts'][-1]['fee_sats']} sat")
+    assert at.end() == 0, at.screen
+    assert '"outcome": "not_paid"' in at_home(safe, "offline", "import", safe.back, "--json")
+    safe.devices.typed["chain"].see(payment["attempts"][-1]["txid"])
+
+
 def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe):
     address = joins(safe)
     assert [safe.gives("address", one).end() for one in (address, FRIEND)] == [0, 4]
@@ -116,11 +134,11 @@ def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe):
     copy = str(devices.root / "copy.json")
     assert safe.gives("backup", copy).end() == 0
     assert devices.run("phone", "backup", "check", copy).returncode == 0
-    for name in ("home", "phone"):
-        devices.run(name, "stop")
+    cancels(safe)
+    devices.run("home", "stop")
     places = [root_of(devices, name) for name in devices.names] + [
         root_of(devices, "home").beside("coordinator")
     ]
     audited = devices.run("home", "audit", *(str(place.path) for place in places))
-    assert "policy limits: holds (4 spends signed)" in audited.stdout
+    assert "policy limits: holds (7 spends signed)" in audited.stdout
     assert audited.returncode == 3, "no rule is broken (8), and without transcripts not all is proven"

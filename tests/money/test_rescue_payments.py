@@ -7,6 +7,8 @@ from worlds.homely import PASS
 from worlds.paper_money import Pocket, a_home
 from worlds.spends import RESCUE
 
+from assent._client.signing import SigningResult
+from assent._client.verdicts import Verdicts
 from chain.source import NotTaken
 from taproot import Network, script_to_address
 
@@ -69,7 +71,7 @@ def test_a_rescue_of_listed_coins_replaces_a_broadcast_payment_for_good(pocket):
 
 def test_an_interrupted_rescue_is_listed_and_can_be_cancelled_or_corrected(pocket):
     first = unsigned(pocket, *rescue(50))
-    assert [(p["id"], p["status"]) for p in pocket("payments")["payments"]] == [
+    assert [(p["id"], p["status"]) for p in pocket("payments", "--most", "0")["payments"]] == [
         (first["id"], "awaiting_approval")
     ]
     pocket("cancel")
@@ -125,4 +127,25 @@ def test_a_backend_that_rejects_a_rescue_neither_stops_nor_hides_it(pocket):
     assert (result["outcome"], result["payment"]["status"]) == ("pending", "signed")
     del pocket.node.send
     assert pocket(*rescue())["transaction"] == result["transaction"]
+    assert pool(pocket) == [result["txid"]]
+
+
+@pytest.mark.parametrize("earlier_rate", [None, 5, 3])
+def test_a_client_records_a_rescue_that_it_gathered_without_a_coordinator(pocket, monkeypatch, earlier_rate):
+    def gather(datadir, unlock, rescued, psbt, *more):
+        world = pocket.home.world
+        view = world.request(pocket.wallet, psbt)
+        assert world.run(lambda: view.final is not None)
+        pocket.forget_requests()
+        return SigningResult.of(view, Verdicts(world.roster))
+
+    monkeypatch.setattr("assent.cli.rescue.sign_without_coordinator", gather)
+    monkeypatch.setattr("assent._client.rescue.connect_backends", lambda *_: pocket.node)
+    if earlier_rate is not None:
+        unsigned(pocket, *rescue(earlier_rate))
+    result = pocket(*rescue(), "--listen", "tcp://127.0.0.1:7400")
+    assert (result["outcome"], result["payment"]["status"]) == ("paid", "broadcast")
+    pocket.node.pool.clear()
+    still_open = [payment["id"] for payment in pocket("payments", "--most", "0")["payments"]]
+    assert still_open == [result["payment"]["id"]]
     assert pool(pocket) == [result["txid"]]
