@@ -37,8 +37,11 @@ _SYNC_EVERY_S, _REGTEST_SYNC_EVERY_S = 10.0, 2.0
 _LONGEST_RECONNECT_S = 60.0
 _LONGEST_RETRY_S = 600.0
 
-_QUIET_BROADCASTS = 3
-"""How many broadcasts may lack evidence before that is reported. Bitcoin Core's P2P gives none at the first."""
+_QUIET_TRIES = 3
+"""How often a step may fail for an ordinary reason before that is reported.
+
+Bitcoin Core's P2P gives no evidence at the first broadcast, and a redraft waits for its new parent's broadcast.
+"""
 
 
 class _Outdated(BaseException):
@@ -208,8 +211,9 @@ class WalletWorker:
             else:
                 self._driver.seek_signature(step.payment.id)
         except Exception as error:
-            if not is_broadcast or retry.tries >= _QUIET_BROADCASTS:
-                trouble = ServiceTrouble.of(f"payment {step.payment.short_id}", error)
+            trouble = ServiceTrouble.of(f"payment {step.payment.short_id}", error)
+            is_ordinary = is_broadcast or trouble.code == "earlier-attempt-pending"
+            if not is_ordinary or retry.tries >= _QUIET_TRIES:
                 retry.report(self._wallet.progress, trouble)
         else:
             if step.action is _Action.REQUEST:

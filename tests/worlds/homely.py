@@ -39,7 +39,9 @@ AT_NODE = ("--datadir", "node0")
 class Homely(PolicedWorld):
     """A world where node0 and the client use keys from data directories. Its clock starts at the real time."""
 
-    def __init__(self, places: dict[str, DataDir], policy: str) -> None:
+    def __init__(
+        self, places: dict[str, DataDir], policy: str, coordinators: tuple[str, ...] = ("coord",)
+    ) -> None:
         self.keys: dict[str, Keys] = {}
         self.entries: dict[str, NodeEntry | ClientEntry] = {}
         for name, place in places.items():
@@ -48,7 +50,7 @@ class Homely(PolicedWorld):
                 entry = entry_of(party.part)
                 assert isinstance(entry, NodeEntry | ClientEntry)
                 self.entries[name] = entry
-        super().__init__(policy)
+        super().__init__(policy, coordinators=coordinators)
 
     def _secrets(self, name: str, index: int) -> Secrets:
         return self.keys[name].secrets(index) if name in self.keys else super()._secrets(name, index)
@@ -73,7 +75,7 @@ class Home:
     datadir: DataDir
 
     @classmethod
-    def make(cls, root: Path, policy: str) -> Home:
+    def make(cls, root: Path, policy: str, coordinators: tuple[str, ...] = ("coord",)) -> Home:
         """Create both data directories in `root`, which must be the current directory, and generate a wallet."""
         for name, text in {"pass": "correct horse\n", "bad": "wrong\n"}.items():
             (root / name).write_text(text)
@@ -82,7 +84,7 @@ class Home:
             made = ["init", "--role", role, "--name", name, "--datadir", name, "--kdf-memory", "19", *PASS]
             assert run(made) == 0
         places = {name: DataDir(root / name, "regtest") for name in ("node0", "client")}
-        world = Homely(places, policy)
+        world = Homely(places, policy, coordinators)
         return cls(world, world.make_wallet(), places["node0"])
 
     @contextmanager

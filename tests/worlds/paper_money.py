@@ -97,12 +97,14 @@ class PaperNode(PaperChain):
         return self.paid
 
 
-def a_home(root: Path, *leaves: LeafPlan, policy: str = POLICY) -> Home:
+def a_home(
+    root: Path, *leaves: LeafPlan, policy: str = POLICY, coordinators: tuple[str, ...] = ("coord",)
+) -> Home:
     """Create a client with a wallet, and the simulated nodes that sign for it."""
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(root)
         patch.setattr(World, "leaves", leaves)
-        home = Home.make(root, policy)
+        home = Home.make(root, policy, coordinators)
         home.lay_down_client()
         return home
 

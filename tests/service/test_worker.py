@@ -1,0 +1,117 @@
+"""The wallet service finishes payments despite failing coordinators, long delays and a silent chain backend."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from itertools import pairwise
+from pathlib import Path
+
+import pytest
+from e2e.tour import REPOSITORY
+from worlds.btcd import MINER
+from worlds.paper_money import POLICY, a_home
+from worlds.paper_service import ServedPocket
+
+from chain.source import NoEvidence
+from cluster.node.owner_commands import Answer
+from cluster.wallets.charter import LeafPlan
+from taproot import Network, address_to_script
+
+PAYEE = address_to_script(MINER, Network.REGTEST)
+ASKING = POLICY.replace("then: approve", "then: ask")
+INHERITANCE = (REPOSITORY / "configs" / "inheritance.yaml").read_text()
+"""It delays payments by the leaf `heirs` for six days, and asks the owner too."""
+
+MakePocket = Callable[..., ServedPocket]
+
+
+@pytest.fixture
+def make(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> MakePocket:
+    def funded(policy: str, coordinators: tuple[str, ...] = ("coord",)) -> ServedPocket:
+        leaves = [LeafPlan("heirs", "multi", (0, 1, 2), 2, older=1)] if policy == INHERITANCE else []
+        home = a_home(tmp_path, *leaves, policy=policy, coordinators=coordinators)
+        pocket = ServedPocket(home, monkeypatch, capsys)
+        pocket.earn(1_000_000)
+        return pocket
+
+    return funded
+
+
+def pay(pocket: ServedPocket, sats: int, *more: str, fails: int = 5) -> str:
+    done = pocket("pay", MINER, f"{sats}sat", "--fee", "2sat/vB", "--wait", "0s", *more, fails=fails)
+    return done["payment"]["id"]
+
+
+def approve(pocket: ServedPocket) -> None:
+    """Approve, on two nodes, the latest request that waits for their owners."""
+    world = pocket.world
+    for name in ("node0", "node1"):
+        world.answer(name, Answer(world.node(name).questions(world.now)[-1].subject, True))
+
+
+def paid_sats(pocket: ServedPocket) -> list[int]:
+    return sorted(sats for tx in pocket.node.pool.values() for script, sats in tx.pays if script == PAYEE)
+
+
+def open_on_nodes(pocket: ServedPocket) -> list[int]:
+    return [len(pocket.world.node(name).signing.tickets.live()) for name in pocket.world.node_names]
+
+
+@pytest.mark.parametrize("fault", ["restarted", "lost the request", "stopped"])
+def test_a_waiting_request_is_signed_despite_a_fault_of_its_coordinator(make: MakePocket, fault: str) -> None:
+    pocket = make(ASKING, ("coord", "spare") if fault == "stopped" else ("coord",))
+    world, disk = pocket.world, pocket.world.seats["coord"].disk
+    before = len(disk)
+    pay(pocket, 30_000)
+    with pocket.serving():
+        pocket.serve(3)
+        world.stop("coord")
+        if fault == "lost the request":
+            del disk[before:]
+        if fault != "stopped":
+            world.restart("coord")
+        approve(pocket)
+        assert pocket.serve(120, lambda: paid_sats(pocket))
+    assert (paid_sats(pocket), pocket.count_requests(), pocket.troubles()) == ([30_000], 1, [])
+
+
+def test_a_payment_is_drafted_again_after_its_parent_was_bumped(make: MakePocket) -> None:
+    pocket = make(ASKING)
+    parent = pay(pocket, 30_000)
+    with pocket.serving():
+        approve(pocket)
+        assert pocket.serve(30, lambda: paid_sats(pocket))
+        [first] = pocket.node.pool
+        pay(pocket, 40_000)
+        pocket("bump", parent, "--fee", "9sat/vB", "--wait", "0s", fails=5)
+        approve(pocket)
+        assert pocket.serve(30, lambda: first not in pocket.node.pool)
+        pocket.serve(5)
+        assert len(pocket.world.node("node0").questions(pocket.world.now)) == 1, "the old request is closed"
+        approve(pocket)
+        assert pocket.serve(30, lambda: paid_sats(pocket) == [30_000, 40_000])
+    bumped, child = pocket.node.pool.values()
+    assert ([point.txid for point in child.spends], pocket.troubles()) == ([bumped.txid], [])
+
+
+def test_broadcasts_back_off_without_evidence_and_end_with_it(make: MakePocket) -> None:
+    pocket = make(POLICY)
+    send, sent_at = pocket.node.send, []
+
+    def silent_five_times(raw: bytes) -> None:
+        sent_at.append(time.monotonic())
+        if len(sent_at) <= 5:
+            raise NoEvidence("paper did not have it in time")
+        send(raw)
+
+    pocket.without_evidence("pay", MINER, "30000sat", "--fee", "2sat/vB", "--wait", "0s")
+    pocket.node.send = silent_five_times
+    with pocket.serving():
+        assert pocket.serve(60, lambda: len(sent_at) == 3)
+        assert pocket.troubles() == []
+        assert pocket.serve(60, lambda: paid_sats(pocket))
+        pocket.skip(hours=1)
+        pocket.serve(3)
+    assert [round(later - earlier) for earlier, later in pairwise(sent_at)] == [1, 2, 4, 8, 16]
+    assert (pocket.troubles(), pocket.payments()[0]["status"]) == (["broadcast-uncertain"], "broadcast")
