@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterator
 
 from cluster.records.journal import (
     AddressRecord,
@@ -19,6 +20,9 @@ from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord
 from cluster.records.snapshots import EVERY, SnapshotRecord
 from cluster.records.standing import Needs, snapshot_of
 from cluster.storage.store import Store
+
+LATER_EVERY = 50
+"""The number of records between snapshots after the first. Every command verifies and replays these anew."""
 
 REPLY_RETENTION_MS = 8 * 86_400_000
 """How long an approver's replies are still replayed at start-up. No request stays open for more than a week."""
@@ -53,10 +57,35 @@ NEEDED: dict[str, Needs] = {"client": _client_needs, "person": _person_needs}
 """For each device role, the predicate that selects the records to replay when a command starts."""
 
 
+def records_until_snapshot(store: Store) -> int:
+    """Return how many more records make a snapshot due. This is 0 or less if one is due now."""
+    snapshot = store.snapshot
+    every = LATER_EVERY if snapshot.height else EVERY
+    return snapshot.height + max(every, len(snapshot.standing)) - store.height
+
+
 def snapshot_if_due(store: Store, needs: Needs) -> None:
     """If the log has grown enough, store a snapshot to speed up start-up. Raise StateError if a record was altered."""
-    snapshot = store.snapshot
-    if store.height - snapshot.height >= max(EVERY, len(snapshot.standing)):
-        store.rest.verify_next(store.height)
-        new_snapshot = snapshot_of(store.standing(), store.head, needs, at_ms=time.time_ns() // 1_000_000)
-        store.append([note(new_snapshot)])
+    if records_until_snapshot(store) <= 0:
+        for first, end in _due_for_verification(store.snapshot.height, store.height):
+            store.verify(first, end)
+        write_snapshot(store, needs)
+
+
+def _due_for_verification(previous: int, height: int) -> Iterator[tuple[int, int]]:
+    """Yield the ranges of older records to verify, now that the log has grown from `previous` to `height` records.
+
+    While the log grows by `EVERY` records, the ranges cover all of it once, so no single command reads it whole.
+    """
+    if height - previous >= EVERY:
+        yield 0, height
+        return
+    for cycle in range(previous // EVERY, height // EVERY + 1):
+        start = cycle * EVERY
+        first, end = max(previous - start, 0), min(height - start, EVERY)
+        yield first * (cycle + 1), end * (cycle + 1)
+
+
+def write_snapshot(store: Store, needs: Needs) -> None:
+    """Store a snapshot that lists the records which `needs` selects."""
+    store.append([note(snapshot_of(store.standing(), store.head, needs, at_ms=time.time_ns() // 1_000_000))])

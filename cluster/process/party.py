@@ -19,6 +19,7 @@ from cluster.process.config import Config, read_config
 from cluster.process.device_snapshots import NEEDED, snapshot_if_due
 from cluster.records.journal import PolicyRecord, RosterRecord, note, read
 from cluster.records.log import NO_WALLET, Body, Head, Record
+from cluster.records.snapshots import EVERY
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part
 from cluster.roster.roster import CoordinatorEntry, Roster, RosterError, check_roster, digest
 from cluster.storage.datadir import DataDir, DataDirLock
@@ -90,6 +91,8 @@ class Party:
     def records(self) -> Iterator[Record]:
         """Every record in this member's database, oldest first. Each access reads them from disk."""
         self.enter()
+        if self.config.role in NEEDED:  # a snapshot may have skipped even the records of open requests
+            self.store.verify(max(0, self.store.height - EVERY), self.store.height)
         return self.store.read()
 
     @property

@@ -121,11 +121,6 @@ class DataDir:
         return self.path / "control.sock"
 
     @property
-    def service_lock_file(self) -> Path:
-        """The lock file that allows only one wallet service for a client."""
-        return self.path / "service.lock"
-
-    @property
     def lock_file(self) -> Path:
         """The lock file that keeps two processes from using this directory at once."""
         return self.path / "lock"

@@ -20,6 +20,7 @@ from cluster.records.log import Head, Record, record_hash
 from cluster.storage.copying import keep_copy, remove_with_logs
 from cluster.storage.files import check_private_file, move
 from cluster.storage.verifying import (
+    PendingVerification,
     Row,
     Snapshot,
     Verified,
@@ -242,6 +243,14 @@ class Store:
             raise ValueError(f"the record log never had {height} records")
         with self._reading():
             return hash_at(self._connection, height)
+
+    def verify(self, first: int, end: int) -> None:
+        """Verify those of the records `first` to `end - 1` that `open` skipped. Raise StateError if one is altered."""
+        # The snapshot's own record links the skipped records to the others.
+        end = min(end, self.snapshot.height + 1)
+        if first < min(end, self.snapshot.height):
+            start, stop = Head(first, self.hash_at(first)), Head(end, self.hash_at(end))
+            PendingVerification(self.path, self._connection, start, stop).verify_next(end - first)
 
     def standing(self) -> Iterator[tuple[Record, Head]]:
         """Yield the records that start-up loads: the older ones that the last snapshot lists, then it and the rest."""

@@ -202,6 +202,9 @@ class MemoryStore:
     def hash_at(self, height: int) -> bytes:
         return self.heads[height].hash
 
+    def verify(self, first: int, end: int) -> None:
+        pass
+
     def standing(self) -> Iterator[tuple[Record, Head]]:
         return zip(self.records, self.heads[1:], strict=True)
 

@@ -133,6 +133,7 @@ class Ledger:
             return
         is_ours = indexed is not None and indexed.height <= store.height
         first = indexed.height if indexed and is_ours and store.hash_at(indexed.height) == indexed.hash else 0
+        store.verify(first, store.height)
         with reading_records(party), self.book.writing() as db:
             if not first:
                 # If this log does not have their payments, nothing else would ever free their coins.
