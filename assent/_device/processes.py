@@ -14,7 +14,6 @@ from typing import ClassVar
 
 from msgspec import Struct
 
-from assent._client.service_status import runs_service
 from assent._device.program import started
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError, WrongPassphrase
@@ -142,7 +141,7 @@ def stop_device(datadir: DataDir) -> list[str]:
 def is_service_running(datadir: DataDir) -> bool | None:
     """Return True if the wallet service of this client or device is running, or None if there is no client."""
     client = datadir if read_config(datadir).role == "client" else datadir.beside("client")
-    return runs_service(client) if client.config_file.exists() else None
+    return bool(process_at(client.control_socket)) if client.config_file.exists() else None
 
 
 def _parties(datadir: DataDir) -> dict[str, DataDir]:

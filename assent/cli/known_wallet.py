@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from assent._client.records import wallet_of, wallets_of_client
-from assent._client.state import KnownWallet
+from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent._client.wallets import shown_wallet
+from assent.events import Progress
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
 
-__all__ = ["known_wallet"]
+__all__ = ["known_wallet", "named_wallet"]
 
 
 def known_wallet(datadir: DataDir, name: str) -> KnownWallet:
@@ -19,3 +23,16 @@ def known_wallet(datadir: DataDir, name: str) -> KnownWallet:
             return KnownWallet.of(wallet_of(wallets_of_client(party), name))
     wallet, _ = shown_wallet(datadir, name)
     return KnownWallet(wallet, wallet.next_indexes)
+
+
+@contextmanager
+def named_wallet(progress: Progress, datadir: DataDir, name: str) -> Iterator[SyncedWallet]:
+    """Open and sync the wallet that `known_wallet` finds, and yield it. A client's record log is loaded only once."""
+    if read_config(datadir).role != "client":
+        with synced_wallet(progress, datadir, known_wallet(datadir, name)) as wallet:
+            yield wallet
+        return
+    with opened(datadir, "client") as party:
+        known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
+        with synced_wallet(progress, datadir, known, party) as wallet:
+            yield wallet

@@ -69,7 +69,7 @@ def serve(
 @contextmanager
 def _only_service(datadir: DataDir) -> Iterator[None]:
     descriptor = os.open(
-        datadir.service_lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600
+        datadir.path / "service.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600
     )
     with os.fdopen(descriptor, "rb") as file:
         try:

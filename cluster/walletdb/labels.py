@@ -13,6 +13,8 @@ from cluster.walletdb.database import WalletDb
 _TABLES = """
 CREATE TABLE IF NOT EXISTS label
     (kind TEXT, ref TEXT, label TEXT, spendable INTEGER, PRIMARY KEY (kind, ref)) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS label_text ON label (label, kind);
+CREATE INDEX IF NOT EXISTS label_frozen ON label (kind, ref) WHERE spendable = 0;
 """
 
 _PUT = """
@@ -118,10 +120,8 @@ class Labels:
 
     def frozen(self) -> set[str]:
         """Return the outpoints (`TXID:INDEX`) that are marked as not spendable."""
-        return {
-            ref
-            for (ref,) in self._database.rows("SELECT ref FROM label WHERE kind = 'output' AND spendable = 0")
-        }
+        query = "SELECT ref FROM label INDEXED BY label_frozen WHERE kind = 'output' AND spendable = 0"
+        return {ref for (ref,) in self._database.rows(query)}
 
     def lines(self, transactions: Mapping[str, str]) -> Iterator[str]:
         """Yield all labels in BIP 329 format, one JSON object per line. `transactions` replaces those of type `tx`."""

@@ -21,6 +21,16 @@ WHERE t.height IS NOT NULL OR t.removed_at IS NOT NULL ORDER BY coalesce(t.heigh
 """
 """Also those that a reorg has removed since. Without a payment, nothing would send them again or free their coins."""
 
+_NOT_MINED = """
+SELECT id, is_restored FROM payment_record p WHERE number IN (
+    SELECT number FROM payment_record WHERE is_restored UNION SELECT number FROM payment_record WHERE NOT is_closed
+    UNION SELECT r.number FROM tx CROSS JOIN payment_attempt a USING (txid)
+        CROSS JOIN payment_record r ON r.id = a.payment WHERE height IS NULL
+) AND NOT EXISTS (SELECT 1 FROM payment_attempt CROSS JOIN tx USING (txid) WHERE payment = p.id AND height IS NOT NULL)
+ORDER BY number
+"""
+"""A query for the restored, unfinished or unconfirmed payments that have no attempt in a block, oldest first."""
+
 
 def import_spends(ledger: Ledger) -> None:
     """Record a payment for each confirmed spend that has none, such as another client's. Hold the client's lock."""
@@ -37,6 +47,8 @@ def import_spends(ledger: Ledger) -> None:
             db.executemany(
                 "DELETE FROM new_spend WHERE txid = ?", [row[:1] for row in spends[start : start + _BATCH]]
             )
+    if spends:
+        with ledger.book.writing() as db:
             db.execute(
                 "DELETE FROM new_spend WHERE NOT EXISTS (SELECT 1 FROM tx WHERE txid = new_spend.txid)"
             )
@@ -97,19 +109,11 @@ def forget_other_chains(ledger: Ledger) -> None:
 
     A regtest chain is often deleted and started again. Its payments would otherwise count as repeats for ever.
     """
-    index, restored = ledger.index, ledger.index.restored()
-    owners_of_unconfirmed = ledger.book.rows(
-        "SELECT payment FROM tx CROSS JOIN payment_attempt USING (txid) WHERE height IS NULL"
-    )
-    suspects = {*restored, *index.unclosed(), *(payment_id for (payment_id,) in owners_of_unconfirmed)}
-    payments = sorted(filter(None, map(index.load, suspects)), key=lambda payment: payment.number)
-    was_restored = set(restored)
-    for payment in payments:
-        if (payment.id in was_restored or not payment.has_given_inputs) and not _has_known_coin(
-            ledger, payment
-        ):
+    for payment_id, is_restored in ledger.book.rows(_NOT_MINED):
+        payment = ledger.index.load(payment_id)
+        if payment and (is_restored or not payment.has_given_inputs) and not _has_known_coin(ledger, payment):
             _forget(ledger, payment)
-    if restored:
+    if ledger.book.rows("SELECT 1 FROM payment_record WHERE is_restored LIMIT 1"):
         with ledger.book.writing() as db:
             db.execute("UPDATE payment_record SET is_restored = 0 WHERE is_restored")
 
@@ -132,3 +136,7 @@ def _forget(ledger: Ledger, payment: Payment) -> None:
     with ledger.book.writing() as db:
         db.execute("DELETE FROM payment_attempt WHERE payment = ?", (payment.id,))
         db.execute("DELETE FROM payment_record WHERE id = ?", (payment.id,))
+        is_replaced = ledger.index.replacement(payment.record.replaces) is not None
+        db.execute(
+            "UPDATE payment_record SET is_replaced = ? WHERE id = ?", (is_replaced, payment.record.replaces)
+        )

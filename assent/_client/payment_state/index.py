@@ -72,8 +72,7 @@ class PaymentIndex:
 
     def stopped(self, fingerprint: bytes) -> Iterator[bytes]:
         """Yield the ids of the stopped payments with this fingerprint that nothing replaces, newest first."""
-        stopped = self._newest_first("fingerprint = ? AND stop IS NOT NULL", fingerprint)
-        return (payment_id for payment_id in stopped if self.replacement(payment_id) is None)
+        return self._newest_first("fingerprint = ? AND stop IS NOT NULL AND NOT is_replaced", fingerprint)
 
     def newest(self, *, unpaid: bool = False) -> Iterator[bytes]:
         """Yield the ids of all payments, newest first. With `unpaid`, omit those that are paid and final."""
@@ -100,10 +99,6 @@ class PaymentIndex:
             " WHERE r.id BETWEEN ? AND ? LIMIT 2"
         )
         return self._book.rows(query, *(bytes.fromhex(prefix.ljust(64, digit)) for digit in "0f"))
-
-    def restored(self) -> list[bytes]:
-        """Return the ids of the payments that were read from the record log when these tables were rebuilt."""
-        return self._ids("SELECT id FROM payment_record WHERE is_restored ORDER BY number")
 
     def store_offered(self, txid: bytes, *, was_offered: bool) -> None:
         """Store whether a chain backend may have received a transaction."""

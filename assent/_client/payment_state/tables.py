@@ -22,10 +22,11 @@ CREATE TABLE IF NOT EXISTS synced (only INTEGER PRIMARY KEY CHECK (only = 1), ti
 CREATE TABLE IF NOT EXISTS migrated (only INTEGER PRIMARY KEY CHECK (only = 1)) STRICT;
 CREATE TABLE IF NOT EXISTS payment_record (number INTEGER PRIMARY KEY, id BLOB UNIQUE, key TEXT, fingerprint BLOB,
     replaces BLOB, body BLOB, stop BLOB, settled BLOB, is_paid INTEGER DEFAULT 0, is_closed INTEGER DEFAULT 0,
-    is_restored INTEGER) STRICT;
+    is_restored INTEGER, is_replaced INTEGER DEFAULT 0) STRICT;
 CREATE INDEX IF NOT EXISTS payment_by_key ON payment_record (key) WHERE key <> '';
 CREATE INDEX IF NOT EXISTS payment_by_outputs ON payment_record (fingerprint, number);
-CREATE INDEX IF NOT EXISTS payment_stopped ON payment_record (fingerprint, number) WHERE stop IS NOT NULL;
+CREATE INDEX IF NOT EXISTS payment_stopped ON payment_record (fingerprint, number)
+    WHERE stop IS NOT NULL AND NOT is_replaced;
 CREATE INDEX IF NOT EXISTS payment_by_replaced ON payment_record (replaces) WHERE replaces <> x'';
 CREATE INDEX IF NOT EXISTS payment_unclosed ON payment_record (number) WHERE NOT is_closed;
 CREATE INDEX IF NOT EXISTS payment_unpaid ON payment_record (number) WHERE NOT is_paid;
@@ -84,6 +85,8 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
                 " VALUES (?, ?, ?, ?, ?, ?)",
                 (entry.id, entry.key, outputs, entry.replaces, record.body, is_restored),
             )
+            if entry.replaces:
+                db.execute("UPDATE payment_record SET is_replaced = 1 WHERE id = ?", (entry.replaces,))
         case AttemptRecord():
             _index_attempt(db, entry, record.body)
             _queue_swaps(db, height, entry.psbt, is_own=True)

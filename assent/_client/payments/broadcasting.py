@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection
 from contextlib import suppress
+from dataclasses import replace
 
 from assent._client.events import Broadcast
 from assent._client.payment_state.machine import PaymentState
@@ -23,6 +24,9 @@ __all__ = ["Broadcaster"]
 _QUICK_S = 10.0
 """How long a command that only shows the wallet spends on rebroadcasts."""
 
+_MAX_FAILURES = 3
+"""After so many failed broadcasts, each of which may take half a minute, a paying command leaves the rest for later."""
+
 
 class Broadcaster:
     """One round of broadcasts, in which no transaction is sent twice.
@@ -34,6 +38,7 @@ class Broadcaster:
     def __init__(self, wallet: SyncedWallet, *, force: bool = False, patient: bool = True) -> None:
         self._wallet, self._ledger, self._force, self._patient = wallet, wallet.ledger, force, patient
         self._results: dict[bytes, ChainError | None] = {}
+        self._refreshed: tuple[object, PaymentState] | None = None
 
     def resend_all(self, skip: Collection[bytes] = ()) -> None:
         """Broadcast every open payment, except those with the ids `skip` and those that another process is driving."""
@@ -41,7 +46,10 @@ class Broadcaster:
         deadline = time.monotonic() + _QUICK_S
         for payment in state.holders():
             attempt = state.to_broadcast(payment)
-            if wallet.source is None or (not self._patient and time.monotonic() > deadline):
+            failures = sum(error is not None for error in self._results.values())
+            if wallet.source is None or (
+                failures >= _MAX_FAILURES if self._patient else time.monotonic() > deadline
+            ):
                 return
             if attempt is None or payment.id in skip or not self._is_due(attempt):
                 continue
@@ -104,7 +112,7 @@ class Broadcaster:
     def _begin(self, payment_id: bytes, txid: bytes) -> Attempt | None:
         """Return the attempt if it must still be sent. The client's lock orders this against a concurrent stop."""
         with self._ledger.locked():
-            state = refresh(self._ledger, payment_id)
+            state = self._current_state(payment_id)
             attempt = state.to_broadcast(state.payments[payment_id])
             if attempt is None or attempt.txid != txid or not self._is_due(attempt):
                 return None
@@ -112,6 +120,25 @@ class Broadcaster:
                 # Store first: from here on the transaction may be on the network, even if this process dies.
                 self._ledger.index.store_offered(txid, was_offered=True)
             return attempt if state.graph.is_current or self._wallet.source is None else None
+
+    def _current_state(self, payment_id: bytes) -> PaymentState:
+        """Return a state that is current for this payment. Load all payments only if the records or the chain changed.
+
+        Each broadcast stores evidence, so loading them every time would make a round quadratic.
+        """
+        ledger, book = self._ledger, self._wallet.book
+        version = ledger.revision, ledger.tip, book.height, book.hash_at(book.height)
+        if self._refreshed is not None and self._refreshed[0] == version:
+            state, stored = self._refreshed[1], ledger.index.load(payment_id)
+            if stored is not None and payment_id in state.payments:
+                payment = replace(state.payments[payment_id], attempts=stored.attempts)
+                state = replace(
+                    state, payments={**state.payments, payment_id: payment}, now_ms=ledger.now_ms()
+                )
+                if state.due_stop(payment) is None:
+                    return state
+        self._refreshed = version, refresh(ledger, payment_id)
+        return self._refreshed[1]
 
     def _submit(self, payment_id: bytes, attempt: Attempt, *, is_own: bool) -> ChainError | None:
         wallet, source = self._wallet, self._wallet.source

@@ -159,12 +159,12 @@ def collect_signatures(client: ClientSession, wallet: SyncedWallet, skip: Collec
     unattended = (
         p for p in state.holders() if p.id not in skip and not wallet.locks.is_driven_elsewhere(p.id)
     )
-    attempts = filter(None, map(state.to_request, unattended))
-    views = [
-        SigningView(asked, state=StatusState.ASKED_BEFORE)
-        for attempt in attempts
-        if (asked := open_request(wallet, attempt))
-    ]
+    attempts = [attempt for attempt in map(state.to_request, unattended) if attempt and attempt.request]
+    if not attempts:
+        return
+    with wallet.ledger.locked():  # once for all, because the record log is verified each time it is opened
+        requests = [open_request(wallet, attempt) for attempt in attempts]
+    views = [SigningView(asked, state=StatusState.ASKED_BEFORE) for asked in requests if asked]
     if not views:
         return
     with suppress(ClusterError), client.line() as connection:

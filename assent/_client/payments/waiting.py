@@ -17,10 +17,10 @@ from assent._client.payments.plan import Plan
 from assent._client.payments.requesting import CommandSigner, collect_signatures
 from assent._client.payments.results import PaymentResult, payment_result
 from assent._client.payments.wording import shown_txid
-from assent._client.service_status import runs_service
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.errors import ChainError, ClusterError, Refused
+from cluster.process.control_socket import process_at
 from cluster.records.payments import Role
 
 __all__ = [
@@ -238,7 +238,7 @@ def expects_change(wallet: SyncedWallet, *, is_patient: bool) -> bool:
 def has_service(wallet: SyncedWallet) -> bool:
     """Return True if the wallet service is running for this client."""
     party = wallet.ledger.party
-    return party is not None and runs_service(party.datadir)
+    return party is not None and bool(process_at(party.datadir.control_socket))
 
 
 def _needs_people(attempt: Attempt) -> bool:

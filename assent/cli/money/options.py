@@ -8,10 +8,10 @@ from contextlib import contextmanager
 import click
 
 from assent._client.fees import Fee
-from assent._client.state import SyncedWallet, synced_wallet
+from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
 from assent.cli.call import Call
-from assent.cli.known_wallet import known_wallet
+from assent.cli.known_wallet import named_wallet
 
 __all__ = ["fee_of", "fee_options", "wait_option", "wallet_option", "watching", "yes_option"]
 
@@ -59,6 +59,5 @@ def fee_of(fee: str, within: int = 6) -> Fee:
 @contextmanager
 def watching(call: Call, name: str) -> Iterator[SyncedWallet]:
     """Open and sync a wallet for a command that needs no passphrase."""
-    datadir = call.locate("client")
-    with synced_wallet(call.output.report, datadir, known_wallet(datadir, name)) as wallet:
+    with named_wallet(call.output.report, call.locate("client"), name) as wallet:
         yield wallet

@@ -13,11 +13,10 @@ from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import date_of
 from assent._client.relayed.reading import fetch_payments
 from assent._client.signing_events import with_codes
-from assent._client.state import synced_wallet
 from assent._client.verdicts import NodeVerdict, decided
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir
-from assent.cli.known_wallet import known_wallet
+from assent.cli.known_wallet import named_wallet
 from assent.cli.money.options import wallet_option
 from assent.cli.money.relayed import first_device, is_relayed
 from assent.cli.money.table import table
@@ -78,8 +77,7 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
 
 
 def _read_payments(call: Call, wallet: str, name: str, most: int) -> tuple[list[PaymentInfo], str]:
-    datadir = client_datadir(call)
-    with synced_wallet(call.output.report, datadir, known_wallet(datadir, wallet)) as synced:
+    with named_wallet(call.output.report, client_datadir(call), wallet) as synced:
         holdings.resend(synced)
         return [find_payment(synced, name)] if name else list(list_payments(synced, most)), synced.trouble
 
