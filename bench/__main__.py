@@ -23,6 +23,7 @@ PARTS = (
     "speed",
     "flood",
     "growth",
+    "payments",
     "wallet",
     "swaps",
     "joining",
@@ -58,7 +59,7 @@ def tables_of(part: str) -> Callable[[], Iterator[Table]]:
 
 
 def main() -> int:
-    """Run the parts, print each table as it is done, write the JSON file at the end."""
+    """Run the parts, print each table as it is done, write the JSON file at the end. Return 1 if a table failed."""
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
     parser.add_argument(
         "parts",
@@ -81,16 +82,20 @@ def main() -> int:
     machine = {"python": platform.python_version(), "processor": processor(), "cores": os.cpu_count()}
     print(f"Python {machine['python']}, {machine['processor']}, {machine['cores']} cores\n", flush=True)
     done: dict[str, object] = {}
+    failed: list[str] = []
     for part, tables in parts:
         print(f"measuring {part} …", file=sys.stderr, flush=True)
         for table in tables():
             print(render(table) + "\n", flush=True)
             done[table.name] = table.as_json()
+            failed += [table.name] if table.has_failed else []
     arguments.json.write_text(
         json.dumps({"machine": machine, "tables": done}, indent=2) + "\n", encoding="utf-8"
     )
     print(f"written to {arguments.json}", file=sys.stderr)
-    return 0
+    if failed:
+        print(f"missed a limit: {', '.join(failed)}", file=sys.stderr)
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":

@@ -9,13 +9,14 @@ Cell = str | int | float | None
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table of results, with notes that explain how to read it."""
+    """A table of results, with notes that explain how to read it. `has_failed` makes the whole run fail."""
 
     name: str
     title: str
     columns: tuple[str, ...]
     rows: tuple[tuple[Cell, ...], ...]
     notes: tuple[str, ...] = ()
+    has_failed: bool = False
 
     def as_json(self) -> dict[str, object]:
         """Return the table as JSON data, with one object per row keyed by column."""

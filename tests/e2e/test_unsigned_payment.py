@@ -6,7 +6,6 @@ import pytest
 from e2e.joined import FRIEND, Devices
 from e2e.terminals import Terminal
 from worlds.ports import free_port
-from worlds.served import eventually
 
 pytestmark = pytest.mark.slow
 
@@ -24,15 +23,16 @@ def test_refusing_an_interrupted_payment_frees_its_coins(three_devices: Devices)
     waiting = pay("0.005")
     request_id = waiting.see(r"(?s)assent approve (\w+)`.*2 more nodes must approve")[1]
     waiting.type("\x03", end="")
-    payment_id = waiting.see(r"the wallet service goes on with payment (\w+)")[1]
+    waiting.see("run the same command again to resume it")
     assert waiting.end() == 130
 
-    blocked = three_devices.people["home"].gives("pay", FRIEND, "0.001", "BTC", "--wait", "0s")
-    blocked.see(rf"is reserved by payment {payment_id} \(0.005 BTC")
+    blocked = pay("0.001")
+    blocked.see(r"is reserved by the unsigned payment of 0.005 BTC")
     assert blocked.end() == 9
 
     for name in ("home", "phone"):
         assert three_devices.run(name, "refuse", request_id).returncode == 0
-    eventually(lambda: "failed: refused" in three_devices.run("home", "payments").stdout)
+    repeated = pay("0.005")
+    assert repeated.end() == 4, repeated.screen
     paid = pay("0.001")
     assert paid.end() == 0, paid.screen

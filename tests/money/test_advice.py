@@ -2,8 +2,7 @@
 
 import shutil
 import sys
-from contextlib import closing, nullcontext
-from pathlib import Path
+from contextlib import nullcontext
 
 import pytest
 from worlds.btcd import MINER
@@ -19,7 +18,6 @@ from assent.cli.money.results import print_preview
 from assent.cli.output import Output
 from chain.source import ChainFault
 from cluster.errors import Refused, Waiting
-from cluster.process.control_socket import ControlServer
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import connect_backends
 
@@ -179,13 +177,3 @@ def test_a_table_fits_80_columns_and_keeps_ids_whole(pocket, monkeypatch, comman
     assert max(map(len, lines)) <= 80
     assert "12.5 BTC (1,250,000,000 sat)" in lines[lines.index(row_id) + 1]
     assert " ".join(lines).count("label") == 9
-
-
-def test_the_phone_service_of_release_3_is_not_said_to_finish_a_payment(pocket):
-    client = DataDir(Path("client").absolute(), "regtest")
-    with closing(ControlServer(client.control_socket, dict)):
-        leave_unsigned(pocket)
-        assert "the wallet service goes on" not in pocket.said
-        client.service_lock_file.touch()
-        leave_unsigned(pocket)
-        assert "the wallet service goes on" in pocket.said
