@@ -217,6 +217,11 @@ class History:
         else:
             self.bump(who=who, pick=1)
 
+    def correct_a_fee(self, env=GOOD, *, who=0, coin=None) -> None:
+        """Repeat a payment with a lower fee, after the nodes have signed the first try without delivering it."""
+        self.pay("fuel", Env("withhold"), who=who, again=True, rate=20_000)
+        self.pay("fuel", env, who=who, rate=5_000, coin=coin)
+
     def forget_a_parent(self, env=GOOD, *, who=0) -> None:
         """Spend a payment's change, and have the peer forget both transactions."""
         self.pay("parent", who=who, again=True)

@@ -125,6 +125,7 @@ class Machine(RuleBasedStateMachine):
     receive = _rule("receive", who=_WHO, paid=_one_of([True, True, False]), env=_ENV)
     withdraw = _rule("approve_after_withdrawal", who=_WHO, keyed=st.booleans(), then=_THEN)
     displace = _rule("replace_a_parent", who=_WHO, child=_one_of(NODES[:3]), original_wins=st.booleans())
+    correct = _rule("correct_a_fee", who=_WHO, coin=_one_of([None, None, 0, 1]), env=_ENV)
     forget = _rule("forget_a_parent", who=_WHO, env=_ENV)
     approve = _later_rule("approve")
     replace_deposit = _rule("replace_deposit", pick=_PICK, version=st.integers(0, 3))
