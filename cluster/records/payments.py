@@ -70,7 +70,8 @@ class PaymentRecord(Body, frozen=True):
     """A payment was started.
 
     `reference` is an invoice's payment hash, or the lockup script of a refunded swap. `device` names the origin.
-    `replaces` is the id of a stopped payment that must not be mined as well as this one, or empty.
+    `replaces` is the id of a stopped payment that must not be mined as well as this one, or empty. `is_named_retry`
+    is True if the user named that payment.
     """
 
     id: Bytes16
@@ -85,6 +86,7 @@ class PaymentRecord(Body, frozen=True):
     again: bool
     replaces: bytes
     deadline_ms: Millis
+    is_named_retry: bool = False
 
 
 class AttemptRecord(Body, frozen=True):

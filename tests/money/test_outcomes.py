@@ -316,3 +316,25 @@ def test_a_bump_does_not_lift_the_users_choice_of_coins(pocket):
         "confirmed",
         "conflict",
     )
+
+
+@pytest.mark.parametrize(
+    ("second", "outcome", "times"), [((), "paid", 2), (("--replaces", "a"), "already_paid", 1)]
+)
+def test_a_named_retry_is_not_answered_by_another_order_of_the_same_amount(pocket, second, outcome, times):
+    waiting(pocket, *PAY, "--key", "a")
+    pocket("cancel", "a")
+    pocket(*PAY, "--key", "b", *second)
+    mine(pocket, 1)
+    assert pocket(*PAY, "--key", "a-2", "--replaces", "a", fails=11 if second else 0)["outcome"] == outcome
+    assert times_paid(pocket) == times
+
+
+def test_a_payment_that_a_block_has_had_does_not_expire_after_a_reorg(pocket, monkeypatch):
+    pocket.without_evidence(*PAY, passes_on=True)
+    mine(pocket, 1)
+    [payment], clock = pocket("payments")["payments"], time.time
+    monkeypatch.setattr(time, "time", lambda: clock() + 25 * 3600)
+    pocket.node.undo(1)
+    mine(pocket, 2)
+    assert shown(pocket, payment)["status"] == "broadcast"

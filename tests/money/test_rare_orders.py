@@ -4,11 +4,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from money.test_invoices import later
+from money.test_invoices import SWAPS, fresh, later
 from money.test_outcomes import NOW, OTHER, PAY, PAYEE, mine, shown, waiting
 from worlds.btcd import MINER
 from worlds.homely import PASS
 from worlds.paper_money import Pocket, a_home
+from worlds.provider import Provider
 
 from assent._client.fees import Fee
 from assent._client.payments.order import Order, output_of
@@ -154,6 +155,12 @@ def test_two_commands_that_plan_at_once_use_different_change_addresses(pocket, w
     assert planner(earlier).attempt.change_index != taken.record.change_index
 
 
+def test_a_failed_broadcast_does_not_undo_what_another_process_learned(pocket, wallet):
+    txid = bytes.fromhex(pocket(*PAY)["txid"])[::-1]
+    wallet.ledger.index.store_offered(txid, was_offered=False)
+    assert wallet.ledger.state().attempt(txid).was_offered
+
+
 def test_a_repeated_consolidation_names_no_option_that_it_lacks(pocket):
     pocket.earn(500_000)
     pocket("consolidate", *NOW)
@@ -183,6 +190,17 @@ def test_a_cancelled_payment_stays_cancelled_with_a_lost_database_and_a_backend_
     lose_database()
     pocket.node.undo(6)
     assert shown(pocket, payment)["status"] == "cancelled"
+
+
+def test_a_restart_of_the_service_does_not_give_up_a_broadcast_lockup(tmp_path, monkeypatch, capsys):
+    pocket = Pocket(a_home(tmp_path, policy=SWAPS), monkeypatch, capsys)
+    pocket.earn(300_000)
+    with Provider(lambda: pocket.node.follow().height) as provider:
+        payment = pocket("pay", fresh(), "--provider", provider.url, *NOW, fails=5)["payment"]
+    with second_process() as wallet:
+        wallet.ledger.index.mark_unchecked(pocket.node.pool)
+    later(monkeypatch, 86_401)
+    assert shown(pocket, payment)["status"] == "broadcast"
 
 
 def test_a_broadcast_payment_is_not_called_withdrawn_while_its_coins_are_unknown(pocket):

@@ -101,20 +101,28 @@ class PaymentIndex:
         return self._book.rows(query, *(bytes.fromhex(prefix.ljust(64, digit)) for digit in "0f"))
 
     def store_offered(self, txid: bytes, *, was_offered: bool) -> None:
-        """Store whether a chain backend may have received a transaction."""
-        self._write("UPDATE payment_attempt SET was_offered = ? WHERE txid = ?", [(was_offered, txid)])
+        """Store whether a chain backend may have received a transaction. Another process's evidence outweighs a no."""
+        statement = "UPDATE payment_attempt SET was_offered = max(was_broadcast, ?) WHERE txid = ?"
+        self._write(statement, [(was_offered, txid)])
 
     def store_evidence(self, txid: bytes, checked: str, *, has_evidence: bool) -> None:
         """Store the result of a broadcast. `checked` names the chain backend and its tip."""
         self._write(
-            "UPDATE payment_attempt SET has_evidence = ?1, was_broadcast = max(was_broadcast, ?1), checked = ?2"
-            " WHERE txid = ?3",
+            "UPDATE payment_attempt SET has_evidence = ?1, was_offered = max(was_offered, ?1),"
+            " was_broadcast = max(was_broadcast, ?1), checked = ?2 WHERE txid = ?3",
             [(has_evidence, checked, txid)],
         )
 
+    def store_mined(self, txids: Iterable[bytes]) -> None:
+        """Store that a block has had these transactions, so that they still count as broadcast after a reorg."""
+        statement = "UPDATE payment_attempt SET was_offered = 1, was_broadcast = 1 WHERE txid = ?"
+        self._write(statement, [(txid,) for txid in txids])
+
     def mark_unchecked(self, txids: Iterable[bytes]) -> None:
         """Store that the chain backend may have lost these transactions, so that they are broadcast again."""
-        self._write("UPDATE payment_attempt SET checked = '' WHERE txid = ?", [(txid,) for txid in txids])
+        # An empty `checked` would mean that this database never saw a broadcast; see `lockup_failure`.
+        statement = "UPDATE payment_attempt SET checked = 'outdated' WHERE txid = ? AND checked <> ''"
+        self._write(statement, [(txid,) for txid in txids])
 
     def store_verdicts(self, txid: bytes, verdicts: Sequence[NodeVerdict], *, is_delayed: bool) -> None:
         """Store the latest verdicts on an attempt's request. `is_delayed` extends its deadline, and is never undone."""

@@ -31,6 +31,10 @@ def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
             ledger.append(stops)
             state = ledger.state(*also)
         _update_unconfirmed(ledger, state)
+        attempts = (attempt for payment in state.payments.values() for attempt in payment.attempts)
+        ledger.index.store_mined(
+            a.txid for a in attempts if a.raw and not a.was_broadcast and state.graph.confirmations(a.txid)
+        )
         if state.graph.is_current:
             _close_final(ledger, state)
         return state

@@ -86,6 +86,7 @@ class Order:
             again=self.again,
             replaces=replaces,
             deadline_ms=deadline_ms,
+            is_named_retry=self.replaces is not None,
         )
 
 

@@ -79,7 +79,7 @@ def _without_key(state: PaymentState, payment: Payment, order: Order) -> Repeat 
 def _retry(ledger: Ledger, order: Order, named_id: bytes) -> Repeat:
     """Handle an order that names the payment that it retries. Earlier retries of that payment count too."""
     ids = [named_id]
-    while (later := ledger.index.replacement(ids[-1])) is not None and later not in ids:
+    while (later := _retry_of(ledger, ids[-1])) is not None and later not in ids:
         ids.append(later)
     state = ledger.state(ids[-1])
     last = state.payments[ids[-1]]
@@ -95,6 +95,15 @@ def _retry(ledger: Ledger, order: Order, named_id: bytes) -> Repeat:
             code="payment-still-open",
         )
     return Repeat(state, replaces=last)
+
+
+def _retry_of(ledger: Ledger, payment_id: bytes) -> bytes | None:
+    """Return the id of the payment that retries this one, or None.
+
+    An equal payment with a key of its own also replaces it, but is for another bill unless it names it.
+    """
+    later = ledger.index.load(ledger.index.replacement(payment_id) or b"")
+    return None if later is None or (later.record.key and not later.record.is_named_retry) else later.id
 
 
 def was_broadcast(state: PaymentState, payment: Payment) -> bool:
