@@ -10,8 +10,8 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payments.drafting import as_usage_error
 from assent._client.payments.requesting import (
-    open_request,
     request_life_s,
+    request_to_resume,
     store_verdicts,
     without_unproven_refusal,
 )
@@ -34,10 +34,12 @@ class ServiceSigner:
         ledger = self.wallet.ledger
         request_id = self._request_id(attempt)
         news = self.requests.news(ledger.wallet_id).get(request_id)
-        if news is None:
+        if news is None or attempt.needs_longer_request:
             with as_usage_error():
                 subject.tasks(frozenset())  # the second parser must agree before anybody is asked
-            self.requests.send(subject, open_request(self.wallet, attempt), request_life_s(ledger, attempt))
+            self.requests.send(
+                subject, request_to_resume(self.wallet, attempt), request_life_s(ledger, attempt)
+            )
             return
         store_verdicts(ledger, payment, attempt, news.verdicts)
         if news.error is not None:
@@ -68,4 +70,6 @@ class ServiceSigner:
 
 
 def _is_new(news: RequestNews | None, attempt: Attempt) -> bool:
-    return news is None or news.error is not None or news.verdicts not in ((), attempt.verdicts)
+    if news is None or attempt.needs_longer_request:
+        return True
+    return news.error is not None or news.verdicts not in ((), attempt.verdicts)

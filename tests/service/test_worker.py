@@ -76,6 +76,52 @@ def test_a_waiting_request_is_signed_despite_a_fault_of_its_coordinator(make: Ma
     assert (paid_sats(pocket), pocket.count_requests(), pocket.troubles()) == ([30_000], 1, [])
 
 
+def pay_as_heir(pocket: ServedPocket, starter: str) -> None:
+    """Have a payment delayed, and leave no process running."""
+    if starter == "service":  # the command ends before any verdict
+        pocket.world.stop("coord")
+        pay(pocket, 30_000, "--leaf", "heirs", fails=7)
+        pocket.world.restart("coord")
+        with pocket.serving():
+            pocket.serve(20)
+    else:
+        pay(pocket, 30_000, "--leaf", "heirs")
+
+
+@pytest.mark.parametrize("starter", ["command", "service"])
+def test_a_payment_goes_out_when_a_delay_of_six_days_ends(make: MakePocket, starter: str) -> None:
+    pocket = make(INHERITANCE)
+    pay_as_heir(pocket, starter)
+    approve(pocket)
+    pocket.skip(hours=25)
+    with pocket.serving():
+        pocket.serve(3)
+        pocket.skip(hours=6 * 24 - 25.1)
+        assert not pocket.serve(3, lambda: paid_sats(pocket))
+        pocket.skip(hours=0.1)
+        assert pocket.serve(30, lambda: paid_sats(pocket))
+    assert (paid_sats(pocket), pocket.count_requests(), pocket.troubles()) == ([30_000], 2, [])
+
+
+def test_a_delay_shorter_than_the_first_request_pays_once(make: MakePocket) -> None:
+    pocket = make(POLICY.replace("then: approve", "then: {wait: {delay: 2h}}"))
+    pay(pocket, 30_000)
+    with pocket.serving():
+        pocket.skip(hours=2)
+        assert pocket.serve(30, lambda: paid_sats(pocket))
+        pocket.serve(3)
+    assert (paid_sats(pocket), pocket.troubles()) == ([30_000], [])
+
+
+def test_cancel_closes_every_request_of_a_delayed_payment(make: MakePocket) -> None:
+    pocket = make(INHERITANCE)
+    pay_as_heir(pocket, "command")
+    assert open_on_nodes(pocket) == [2, 2, 2]
+    pocket("cancel")
+    pocket.world.run(ms=2_000)
+    assert open_on_nodes(pocket) == [0, 0, 0]
+
+
 def test_a_payment_is_drafted_again_after_its_parent_was_bumped(make: MakePocket) -> None:
     pocket = make(ASKING)
     parent = pay(pocket, 30_000)

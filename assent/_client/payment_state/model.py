@@ -45,6 +45,8 @@ FINAL_DEPTH = 6
 LONG_LIFE_MS = ROUND_TRIP_MS
 """How long a payment may wait for its signature if an air-gapped signer is needed, or if a policy delays it."""
 
+_REQUEST_SLACK_MS = 60_000
+
 _LIFE_MS = 24 * 3_600_000
 _CHANGE_VSIZE = 43
 
@@ -172,6 +174,15 @@ class Attempt:
         """The time after which the transaction is no longer requested, or broadcast for the first time."""
         extended_ms = self.record.at_ms + LONG_LIFE_MS if self.is_delayed else 0
         return max(self.record.deadline_ms, extended_ms)
+
+    @property
+    def needs_longer_request(self) -> bool:
+        """True if a policy delays the attempt, and its request expires well before the extended deadline.
+
+        A node's delay runs only while a request is open, so the longer one must arrive before this one expires.
+        """
+        enough_ms = self.record.at_ms + LONG_LIFE_MS - _REQUEST_SLACK_MS
+        return self.is_delayed and self.request is not None and self.request.expires_ms < enough_ms
 
 
 @dataclass(frozen=True, eq=False)

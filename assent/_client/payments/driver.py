@@ -76,8 +76,11 @@ class Driver:
 
     def close_requests(self) -> None:
         """Close the requests of all stopped payments and superseded attempts."""
-        if request_ids := refresh(self.wallet.ledger).to_close():
+        closed: list[bytes] = []
+        # A delayed attempt has two open requests, and shows the older one only once the newer is closed.
+        while request_ids := [i for i in refresh(self.wallet.ledger).to_close() if i not in closed]:
             self.signer.close(request_ids)
+            closed += request_ids
 
     def _redraft(self, payment_id: bytes) -> None:
         ledger = self.wallet.ledger

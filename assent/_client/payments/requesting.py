@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from assent._client import signing
 from assent._client.closing import close_requests
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payment_state.model import LONG_LIFE_MS, Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.drafting import as_usage_error
 from assent._client.records import reading_records
@@ -31,6 +31,7 @@ __all__ = [
     "collect_signatures",
     "open_request",
     "request_life_s",
+    "request_to_resume",
     "store_verdicts",
     "without_unproven_refusal",
 ]
@@ -67,7 +68,7 @@ class CommandSigner:
                 view, verdicts = signing.ask(
                     self.client,
                     subject,
-                    open_request(self.wallet, attempt),
+                    request_to_resume(self.wallet, attempt),
                     max(_FIRST_VERDICTS_S, int(self.deadline - started)),
                     request_life_s(self.wallet.ledger, attempt),
                     offline=attempt.record.offline,
@@ -75,9 +76,13 @@ class CommandSigner:
                     resume="",
                 )
         except ClusterError as error:
-            if self._is_wanted(payment, attempt, catch_up=True):
-                raise without_unproven_refusal(error) from None
-            return
+            due = self._still_due(payment, attempt, catch_up=True)
+            if due is None:
+                return
+            if due.needs_longer_request and not attempt.is_delayed and not isinstance(error, Refused):
+                self.request(payment, due, subject)
+                return
+            raise without_unproven_refusal(error) from None
         store_verdicts(self.wallet.ledger, payment, attempt, verdicts.answers())
         if view.final is None:
             raise Waiting(
@@ -100,14 +105,16 @@ class CommandSigner:
         if is_over or now_s - self._looked_at >= _LOOK_EVERY_S:
             self._looked_at = now_s
             store_verdicts(self.wallet.ledger, payment, attempt, verdicts.answers())
-            return is_over or not self._is_wanted(payment, attempt, catch_up=False)
+            if is_over or (due := self._still_due(payment, attempt, catch_up=False)) is None:
+                return True
+            return due.needs_longer_request and not attempt.is_delayed and _waits_for_people(view, verdicts)
         return False
 
-    def _is_wanted(self, payment: Payment, attempt: Attempt, *, catch_up: bool) -> bool:
-        """Return False once another process has stopped the attempt, or has stored its signature."""
+    def _still_due(self, payment: Payment, attempt: Attempt, *, catch_up: bool) -> Attempt | None:
+        """Return the attempt as it is now, or None once another process has stopped it or stored its signature."""
         state = refresh(self.wallet.ledger, payment.id) if catch_up else self.wallet.ledger.state(payment.id)
         due = state.to_request(state.payments[payment.id])
-        return due is not None and due.txid == attempt.txid
+        return due if due is not None and due.txid == attempt.txid else None
 
 
 def _waits_for_people(view: SigningView, verdicts: Verdicts) -> bool:
@@ -136,9 +143,16 @@ def store_verdicts(
 
 
 def request_life_s(ledger: Ledger, attempt: Attempt) -> int:
-    """Return how long a new request for an attempt stays valid. A delayed attempt is requested again each day."""
+    """Return how long a new request for an attempt stays valid."""
     left_s = max(1, (attempt.deadline_ms - ledger.now_ms()) // 1000)
-    return left_s if attempt.record.offline else min(left_s, _MAX_REQUEST_LIFE_S)
+    if attempt.record.offline:
+        return left_s
+    return min(left_s, LONG_LIFE_MS // 1000 if attempt.is_delayed else _MAX_REQUEST_LIFE_S)
+
+
+def request_to_resume(wallet: SyncedWallet, attempt: Attempt) -> ClientRequest | None:
+    """Return the attempt's open request, or None if a new one must be sent."""
+    return None if attempt.needs_longer_request else open_request(wallet, attempt)
 
 
 def open_request(wallet: SyncedWallet, attempt: Attempt) -> ClientRequest | None:
