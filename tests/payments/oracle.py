@@ -122,7 +122,7 @@ class Oracle:
             self._reached.add(f"attempt: {attempt.role}")
             if not all(txid in self._bitcoin.mined for txid, _ in attempt.inputs):
                 self._reached.add("unconfirmed change spent")
-        if superseded := payment.attempts.keys() - self._signed - self._given_up - {attempt.txid}:
+        if superseded := payment.attempts.keys() - self._signed - {attempt.txid}:
             self._reached.add("unsigned attempt superseded")
             self._given_up |= superseded
         if attempt.txid in self._owners:  # the same transaction was drafted again, and is wanted again
