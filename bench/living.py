@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import time
@@ -135,6 +136,8 @@ def living(root: Path) -> Iterator[Asker]:
 def audited(cluster: LocalCluster) -> None:
     """Raise RuntimeError if the run's records fail the audit. Rules that need transcripts may stay unproven."""
     datadirs = [str(cluster.datadir(name) / "regtest") for name in (COORDINATOR, *cluster.nodes)]
-    done = subprocess.run([*program(), "audit", *datadirs], capture_output=True, text=True, check=False)
-    if done.returncode not in {0, 3} or "policies allow: holds" not in done.stdout:
+    command = [*program(), "audit", *datadirs, "--json"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    rules = json.loads(done.stdout).get("rules", ()) if done.returncode in {0, 3} else ()
+    if ("N4", "holds") not in {(rule["rule"], rule["outcome"]) for rule in rules}:
         raise RuntimeError(f"the audit of this run failed: {done.stdout}{done.stderr}")
