@@ -32,8 +32,7 @@ from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refu
 from cluster.machine.clock_skew import format_skew
 from cluster.messages.closing import WITHDRAWN
 from cluster.messages.kinds import Decision
-from cluster.messages.states import StatusState
-from cluster.peers.heads import UNPROVEN
+from cluster.messages.states import UNPROVEN, StatusState
 from cluster.process.device_connection import now
 from cluster.requests.offers import NONCES_USED
 from cluster.requests.votes import Votes

@@ -10,8 +10,7 @@ from msgspec.structs import replace
 from assent.node import Node, Signer
 from cluster.admin.pending import CopyAwaited, DecisionResult, Matter, RequestShown, WalletProposed
 from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting
-from cluster.messages.states import Stage
-from cluster.peers.heads import UNPROVEN
+from cluster.messages.states import UNPROVEN, Stage
 from cluster.roster.roster import match_words
 from policy.judging.tags import ASK_NUMBER
 

@@ -18,9 +18,8 @@ from assent._client.payments.starting import PaymentPlanner
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.swap_view import swap_facts
-from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option, yes_option
+from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
-from assent.cli.money.relayed import is_relayed, pay_relayed
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
 from cluster.errors import AlreadyPaid, UsageError
@@ -131,6 +130,8 @@ def pay(
         order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
     read = partial(read_payees, payees, batch=batch, everything=everything, prefer_invoice=bool(provider))
     if is_relayed(call):
+        from assent.cli.money.relayed import pay_relayed
+
         pay_relayed(call, wallet, order, read, wait_s=wait_s, yes=yes, dry_run=dry_run)
         return
     with paying(call, wallet, wait_s=wait_s, confirms=not yes and not dry_run) as command:

@@ -27,10 +27,11 @@ from cluster.judge.judgement import Judge
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID
+from cluster.messages.states import UNPROVEN
 from cluster.node.freezes import Issued
 from cluster.node.node import Node
 from cluster.node.wallet_proposals import WalletProposal
-from cluster.peers.heads import ROLLBACK, UNPROVEN
+from cluster.peers.heads import ROLLBACK
 from cluster.peers.heartbeats import PEER_HIDDEN, Peer
 from cluster.requests.subject import Subject
 from cluster.wallets.backup import backup_of, write_backup

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+UNPROVEN = "rollback-unproven"
+"""The code for a record log not yet shown to be the latest, by its anchor file or enough peers, since this start."""
+
 
 class StatusState(StrEnum):
     """A request's state for a client or approver. UNSENT and ASKED_BEFORE apply until the coordinator replies."""

@@ -23,6 +23,7 @@ from cluster.messages.kinds import (
     Propose,
     SignedMessage,
 )
+from cluster.messages.states import UNPROVEN
 from cluster.node.closing import receive_close
 from cluster.node.orders import Orders
 from cluster.node.people import People
@@ -30,7 +31,7 @@ from cluster.node.ticket import State, Ticket
 from cluster.node.tickets import Tickets
 from cluster.node.vault import Vault
 from cluster.node.verdicts import Verdicts
-from cluster.peers.heads import ROLLBACK, UNPROVEN, HeadHandler
+from cluster.peers.heads import ROLLBACK, HeadHandler
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.past import RecordLog
 from cluster.requests.votes import Votes

@@ -19,6 +19,7 @@ from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import NO_ID, Decision, HeadAsk, HeadReply, Kind, SignedMessage
 from cluster.messages.statements import read_statement
+from cluster.messages.states import UNPROVEN
 from cluster.peers.answer_rate import ReplyLimiter
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.clocks import BootRecord, RecoveredRecord
@@ -32,9 +33,6 @@ from cluster.wallets.wallet import Wallet
 
 ROLLBACK = "rollback"
 """The code for a log that was rolled back. The node refuses everything until its owner ends the quarantine."""
-
-UNPROVEN = "rollback-unproven"
-"""The code for a record log not yet shown to be the latest, by its anchor file or enough peers, since this start."""
 
 ANCHOR_SILENT = "anchor-silent"
 """The alarm code for an anchor file (rollback detection) that is missing, damaged or another node's."""

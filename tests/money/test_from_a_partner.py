@@ -36,7 +36,7 @@ class Partner:
         self.reply, poll = self.honest, Node.wallet_call
         patch.setattr(Node, "wallet_call", lambda node, call_id: self._serve() or poll(node, call_id))
         patch.setattr(
-            "assent.cli.money.relayed.shares_a_client", lambda datadir: datadir.root.name == "node0"
+            "assent._client.relayed.connection.shares_a_client", lambda datadir: datadir.root.name == "node0"
         )
         for name in ("paying._OVERRUN_S", "paying._LOOK_EVERY_S", "connection._ACKNOWLEDGE_S"):
             patch.setattr(f"assent._client.relayed.{name}", 0)

@@ -4,6 +4,8 @@ Work is counted in instructions of SQLite's virtual machine, so a query that sca
 """
 
 import sqlite3
+import subprocess
+import sys
 from contextlib import closing
 from pathlib import Path
 from unittest import mock
@@ -126,7 +128,8 @@ def test_no_command_does_more_after_more_payments(pocket, steps):
     few = work("few")
     extend(pocket, history, range(60, 800))
     many = work("many")
-    assert {name: (few[name], many[name]) for name in few if many[name] > few[name] + 200} == {}
+    # Random coin selection moves a count by a few hundred. A scan of the 740 new payments adds over 2,000.
+    assert {name: (few[name], many[name]) for name in few if many[name] > few[name] + 1_000} == {}
 
 
 def test_a_lost_database_is_rebuilt_in_linear_time_without_loading_the_payments(pocket, steps, monkeypatch):
@@ -206,3 +209,10 @@ def test_balance_loads_the_record_log_once(pocket):
     with mock.patch.object(Store, "open", side_effect=Store.open) as opening:
         pocket("balance")
     assert sum("known" not in call.kwargs for call in opening.call_args_list) == 1
+
+
+@pytest.mark.parametrize("module", ["assent.cli.money.balance", "assent.cli.pay"])
+def test_a_client_imports_neither_the_relay_nor_the_judge_of_a_node(module):
+    code = f"import sys, {module}; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
+    assert not {"assent._client.relayed", "cluster.judge.judgement"} & set(loaded.split())

@@ -21,8 +21,7 @@ from cluster.devices.asked import ClientRequest, stored_request
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
 from cluster.messages.kinds import Decision
-from cluster.messages.states import StatusState
-from cluster.peers.heads import UNPROVEN
+from cluster.messages.states import UNPROVEN, StatusState
 from cluster.records.payments import PaymentKind
 from cluster.requests.subject import Subject
 

@@ -6,6 +6,7 @@ import sys
 import time
 from collections.abc import Sequence
 from datetime import datetime
+from typing import TYPE_CHECKING
 
 import click
 from msgspec.structs import asdict
@@ -13,13 +14,15 @@ from msgspec.structs import asdict
 from assent._client import holdings
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
 from assent.cli.call import Call, common
-from assent.cli.money.options import wallet_option, watching
-from assent.cli.money.relayed import relayed_report
+from assent.cli.money.options import is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import one_line
 from policy.profile.wording import remaining, sats
+
+if TYPE_CHECKING:
+    from assent._client.relayed.reading import WalletReport
 
 __all__ = ["balance", "coins", "history"]
 
@@ -35,12 +38,20 @@ def balance(call: Call, *, wallet: str) -> None:
       assent balance
       assent balance --wallet savings --json
     """
-    if (report := relayed_report(call, wallet)) is not None:
+    if (report := _relayed_report(call, wallet)) is not None:
         _print_balance(call.output, report.balance, report.freshness)
         return
     with watching(call, wallet) as synced:
         holdings.resend(synced)
         _print_balance(call.output, holdings.balance(synced), holdings.freshness(synced))
+
+
+def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
+    if not is_relayed(call):
+        return None
+    from assent.cli.money.relayed import relayed_report
+
+    return relayed_report(call, wallet, with_history=with_history)
 
 
 def _print_balance(output: Output, funds: Balance, freshness: Freshness) -> None:
@@ -77,7 +88,7 @@ def history(call: Call, *, wallet: str) -> None:
     Examples:
       assent history
     """
-    if (report := relayed_report(call, wallet, with_history=True)) is not None:
+    if (report := _relayed_report(call, wallet, with_history=True)) is not None:
         if report.left_out:
             call.output.talk(f"{report.left_out:,} older transactions are shown only on the first device")
         _print_history(call.output, report.history, report.freshness)

@@ -12,8 +12,9 @@ from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
 from assent.cli.call import Call
 from assent.cli.known_wallet import named_wallet
+from cluster.process.config import read_config
 
-__all__ = ["fee_of", "fee_options", "wait_option", "wallet_option", "watching", "yes_option"]
+__all__ = ["fee_of", "fee_options", "is_relayed", "wait_option", "wallet_option", "watching", "yes_option"]
 
 _Command = Callable[..., None]
 
@@ -54,6 +55,19 @@ def fee_options(within: int) -> Callable[[_Command], _Command]:
 def fee_of(fee: str, within: int = 6) -> Fee:
     """Parse the values of `--fee` and `--within`."""
     return Fee(rate_kvb(fee, "--fee") if fee else None, within)
+
+
+def is_relayed(call: Call) -> bool:
+    """Return True if this device has no client, and uses the wallet service of the first device instead.
+
+    Import `assent.cli.money.relayed` only then, because it would slow down every client's command.
+    """
+    datadir = call.locate("client")
+    if read_config(datadir).role != "node":
+        return False
+    from assent._client.relayed.connection import shares_a_client
+
+    return shares_a_client(datadir)
 
 
 @contextmanager

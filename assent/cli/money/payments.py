@@ -11,14 +11,12 @@ from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, 
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import date_of
-from assent._client.relayed.reading import fetch_payments
 from assent._client.signing_events import with_codes
 from assent._client.verdicts import NodeVerdict, decided
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import named_wallet
-from assent.cli.money.options import wallet_option
-from assent.cli.money.relayed import first_device, is_relayed
+from assent.cli.money.options import is_relayed, wallet_option
 from assent.cli.money.table import table
 from assent.cli.output import Output
 from assent.events import Level
@@ -62,6 +60,9 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
       assent payments 3f2a9c --json
     """
     if is_relayed(call):
+        from assent._client.relayed.reading import fetch_payments
+        from assent.cli.money.relayed import first_device
+
         listed, trouble = fetch_payments(first_device(call, wallet), name, most)
     else:
         listed, trouble = _read_payments(call, wallet, name, most)

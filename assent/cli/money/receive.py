@@ -6,12 +6,10 @@ import click
 
 from assent._client.addresses import NewAddress, new_address
 from assent._client.labels import set_label
-from assent._client.relayed.reading import take_address
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import known_wallet
-from assent.cli.money.options import wallet_option
-from assent.cli.money.relayed import first_device, is_relayed
+from assent.cli.money.options import is_relayed, wallet_option
 from assent.events import Level
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import qr_text
@@ -42,6 +40,9 @@ def receive(call: Call, *, wallet: str, name: str, qr: bool, no_sync: bool) -> N
       assent receive --label rent --qr
     """
     if is_relayed(call):
+        from assent._client.relayed.reading import take_address
+        from assent.cli.money.relayed import first_device
+
         datadir, new = call.locate(), take_address(first_device(call, wallet), name)
         if new.warning:
             call.output.talk(new.warning, Level.WARNING)

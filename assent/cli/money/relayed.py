@@ -10,7 +10,7 @@ from dataclasses import replace
 from assent._client.client_device import client_device
 from assent._client.payees import PayeeList
 from assent._client.payments.order import Order, output_of
-from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection, shares_a_client
+from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.paying import RelayedCommand
 from assent._client.relayed.reading import WalletReport, fetch_report
 from assent.cli.call import Call
@@ -26,12 +26,7 @@ from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels
 from taproot import Network
 
-__all__ = ["cancel_relayed", "first_device", "is_relayed", "pay_relayed", "relayed_report"]
-
-
-def is_relayed(call: Call) -> bool:
-    """Return True if this device has no client, and uses the wallet service of the first device instead."""
-    return shares_a_client(call.locate("client"))
+__all__ = ["cancel_relayed", "first_device", "pay_relayed", "relayed_report"]
 
 
 def first_device(call: Call, wallet: str) -> ServiceConnection:
@@ -42,9 +37,9 @@ def first_device(call: Call, wallet: str) -> ServiceConnection:
 def relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
     """Return the first device's report of a wallet, or None if this device should read the chain itself.
 
-    It does so if it has a client, if it has its own chain backend, or if the first device does not answer.
+    It does so if it has its own chain backend, or if the first device does not answer.
     """
-    if read_config(call.locate("client")).chain or not is_relayed(call):
+    if read_config(call.locate("client")).chain:
         return None
     try:
         return fetch_report(first_device(call, wallet), with_history=with_history)

@@ -9,9 +9,8 @@ from assent._client.payments.replacing import ReplacementPlanner, payment_to_bum
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.money.options import fee_of, fee_options, wait_option, wallet_option, yes_option
+from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
-from assent.cli.money.relayed import cancel_relayed, is_relayed
 from assent.cli.money.results import print_payment
 from cluster.records.payments import PaymentKind, Role
 from cluster.requests.wallet_payloads import DraftCancel
@@ -77,6 +76,8 @@ def cancel(
     """
     wanted_fee = fee_of(fee, within)
     if is_relayed(call):
+        from assent.cli.money.relayed import cancel_relayed
+
         wish = DraftCancel(txid, on_chain, wanted_fee.rate_kvb or 0, within)
         cancel_relayed(call, wallet, wish, wait_s=duration_s(wait, "--wait", zero=True), yes=yes)
         return

@@ -13,7 +13,7 @@ from assent.events import Level
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError
 from cluster.messages.kinds import NO_ID, Decision, Verdict
-from cluster.peers.heads import UNPROVEN
+from cluster.messages.states import UNPROVEN
 from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
 from policy.judging.tags import ASK_NUMBER

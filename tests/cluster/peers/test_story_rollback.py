@@ -29,10 +29,11 @@ from worlds.world import ScriptedJudge
 from cluster.machine.step import Now
 from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import Beats, Decision, HeadAsk, HeadRelay, Kind, SignedMessage
+from cluster.messages.states import UNPROVEN
 from cluster.node.node import HELLO_EVERY_MS
 from cluster.node.owner_commands import Freeze, QuarantineEnded
 from cluster.peers.answer_rate import LIVES_ANSWERED
-from cluster.peers.heads import ANSWER_EVERY_MS, OBJECTION_MS, REBUILT_MS, ROLLBACK, UNPROVEN
+from cluster.peers.heads import ANSWER_EVERY_MS, OBJECTION_MS, REBUILT_MS, ROLLBACK
 from cluster.peers.lives import ROLLED_BACK, TWO_LIVES
 from cluster.records.clocks import BootRecord, RecoveredRecord
 from cluster.records.heads import LineageRecord, PeerHeads
