@@ -123,7 +123,7 @@ def pay(
       assent pay alice 5,000 sat --key rent-2027-01 --note "January rent"
       assent pay lnbc1... --provider https://swaps.example
     """
-    with unpaid_on_usage_error():
+    with unpaid_on_usage_error(key):
         wait_s = duration_s(wait, "--wait", zero=True)
         inputs = frozenset(coin_of(text.strip(), "--coins") for text in coins.split(",") if text.strip())
         kind = PaymentKind.SWEEP if everything else PaymentKind.PAY
@@ -134,7 +134,7 @@ def pay(
 
         pay_relayed(call, wallet, order, read, wait_s=wait_s, yes=yes, dry_run=dry_run)
         return
-    with paying(call, wallet, wait_s=wait_s, confirms=not yes and not dry_run) as command:
+    with paying(call, wallet, wait_s=wait_s, confirms=not yes and not dry_run, key=key) as command:
         network = command.wallet.book.wallet.network
         asked = read(network, command.wallet.labels)
         for warning in asked.warnings:

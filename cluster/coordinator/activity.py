@@ -20,7 +20,7 @@ from cluster.records.log import Body
 from cluster.roster.roster import Roster
 
 PAGE_BYTES = KINDS[Kind.ACTIVITY].cap - 1_024
-"""The most bytes of entries in one message, which leaves room for its header."""
+"""The most bytes of entries in one message, which leaves space for its header."""
 
 MAX_SIGNED, MAX_SIGNED_BYTES = 256, 4 * 1024 * 1024
 """How many of a client's newest signed requests, and how many bytes of them, are kept for listing."""

@@ -48,7 +48,12 @@ def test_mainnet_starts_at_the_end_of_a_period_with_the_difficulty_that_follows(
 
 def test_a_server_is_followed_from_the_start_of_mainnet(tmp_path: Path, mainnet) -> None:
     """The header before the data is not in it, so the first one is stored beforehand."""
-    server = Server(tmp_path / "headers", Network.MAINNET, "data", SILENT)
+
+    class HeadersOnly(Server):
+        def send(self, raw):
+            raise AssertionError("nothing is broadcast")
+
+    server = HeadersOnly(tmp_path / "headers", Network.MAINNET, "data", SILENT)
     server._header_store.connect(mainnet[:1], int(time.time()))
     raw = [header.serialize() for header in mainnet]
     tip = server._catch_up(lambda: 951_564, lambda first, count: raw[first - 951_552 :][:count])

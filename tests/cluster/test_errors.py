@@ -19,6 +19,7 @@ CODES = {
     "Misbehaviour": 8,
     "ChainError": 9,
     "NonceError": 10,
+    "AlreadyPaid": 11,
 }
 
 

@@ -23,7 +23,7 @@ def test_refusing_an_interrupted_payment_frees_its_coins(three_devices: Devices)
     waiting = pay("0.005")
     request_id = waiting.see(r"(?s)assent approve (\w+)`.*2 more nodes must approve")[1]
     waiting.type("\x03", end="")
-    waiting.see("run the same command again to resume it")
+    waiting.see("the wallet service goes on with payment")
     assert waiting.end() == 130
 
     blocked = pay("0.001")

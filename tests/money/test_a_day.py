@@ -171,7 +171,7 @@ def test_what_cannot_be_paid_is_said_and_loses_nothing(day: Day) -> None:
     held = day.held()
     assert day("pay", MINER, "50000btc", fails=9)["error"]["code"] == "insufficient-funds"
     assert "not for regtest" in str(day("pay", "bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq", "1btc", fails=2))
-    assert "checksum" in str(day("pay", MINER[:-1] + "q", "1btc", fails=2))
+    assert "has no typo" in str(day("pay", MINER[:-1] + "q", "1btc", fails=2))
     day.node.__exit__()
     away = day("balance")
     assert (away["ready_sats"], away["online"]) == (held, False)

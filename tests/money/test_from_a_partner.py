@@ -196,3 +196,11 @@ def test_beside_an_older_coordinator_the_node_reads_the_chain_itself(partner, mo
     assert partner(*RENT, fails=7)["error"]["code"] == "upgrade-needed"
     assert partner("balance")["ready_sats"] == 300_000
     assert "upgrade" in partner.said
+
+
+def test_a_paid_key_is_not_called_not_paid_while_the_first_device_is_off(partner):
+    partner(*RENT, "--key", "rent")
+    assert partner("pay", "nobody", "5000sat", "--key", "rent", fails=2)["outcome"] is None
+    partner.reply = lambda question: WalletRelayReply("no-service")
+    assert partner(*RENT, "--key", "rent", fails=7)["outcome"] is None
+    assert partner(*RENT, fails=7)["outcome"] is None

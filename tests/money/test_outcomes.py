@@ -8,6 +8,8 @@ from worlds.paper_money import Pocket, a_home
 from worlds.spends import RESCUE, STRANGER
 
 from assent._client import signing
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.plan import StalePlan
 from assent.cli.commands import run
 from chain.source import ChainTx
 from cluster.errors import NoQuorum, PeerError, Refused, Waiting
@@ -338,3 +340,30 @@ def test_a_payment_that_a_block_has_had_does_not_expire_after_a_reorg(pocket, mo
     pocket.node.undo(1)
     mine(pocket, 2)
     assert shown(pocket, payment)["status"] == "broadcast"
+
+
+@pytest.mark.parametrize(
+    ("command", "exit_code"),
+    [
+        (("pay", "--batch", "gone.csv"), 3),
+        (("pay", "nobody", "5000sat"), 2),
+        (("pay", MINER, "5001sat"), 2),
+        ((*PAY, "--fee", "2"), 2),
+    ],
+)
+def test_a_mistake_never_calls_a_paid_key_not_paid(pocket, command, exit_code):
+    pocket(*PAY, "--key", "wages")
+    assert pocket(*command, "--key", "wages", fails=exit_code)["outcome"] is None
+
+
+def test_a_mistake_with_an_unused_key_is_not_paid(pocket):
+    assert pocket("pay", "nobody", "5000sat", "--key", "unused", fails=2)["outcome"] == "not_paid"
+
+
+def test_a_command_that_is_always_overtaken_gives_up(pocket, monkeypatch):
+    def overtaken(*_, **__):
+        raise StalePlan("the wallet has changed")
+
+    monkeypatch.setattr(PaymentCommand, "_instruct_once", overtaken)
+    reply = pocket(*PAY, fails=3)
+    assert (reply["error"]["code"], reply["outcome"]) == ("concurrent-payment", "not_paid")

@@ -38,10 +38,13 @@ from assent._client.payments.waiting import (
 )
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.errors import AlreadyPaid, ChainError, ClusterError, UsageError
+from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
 from cluster.records.payments import PaymentKind
 
 __all__ = ["PaymentCommand"]
+
+_MOST_PLANS = 200
+"""How often a command plans again because another one stored its payment first."""
 
 _NO_COINS = ("insufficient-funds", "earlier-attempt-pending")
 
@@ -71,10 +74,11 @@ class PaymentCommand:
         self._deadline = time.monotonic() + self.wait_s
 
     @contextmanager
-    def reporting_outcome(self, *, needs_payment: bool = False) -> Iterator[None]:
+    def reporting_outcome(self, *, needs_payment: bool = False, key: str | None = None) -> Iterator[None]:
         """Add `payment` and `outcome` to the facts of any ClusterError in the `with` block.
 
-        If no payment was found or made, the outcome is `not_paid`, or None with `needs_payment`.
+        If no payment was found or made, the outcome is `not_paid`. It is None with `needs_payment`, and if `key`
+        belongs to a payment that the command failed to match, since that payment may well be paid.
         """
         try:
             yield
@@ -85,7 +89,8 @@ class PaymentCommand:
             elif info is not None:
                 outcome = outcome_of(info, was_broadcast=self._was_broadcast is not False)
             else:
-                outcome = None if needs_payment else Outcome.NOT_PAID
+                is_used = key and key.isprintable() and self.wallet.ledger.index.with_key(key) is not None
+                outcome = None if needs_payment or is_used else Outcome.NOT_PAID
             error.facts = {"payment": info, "outcome": outcome, **error.facts}
             raise
 
@@ -138,13 +143,19 @@ class PaymentCommand:
 
         If the coins are short only because other commands are signing their payments, wait for their change.
         """
-        is_announced = False
+        is_announced, stale_plans = False, 0
         while True:
             revision, before = self.wallet.ledger.revision, self._expects_change()
             try:
                 return self._instruct_once(planner)
             except StalePlan:
-                continue
+                stale_plans += 1
+                if stale_plans < _MOST_PLANS:
+                    continue
+                raise StateError(
+                    "other payments keep starting at the same time; run this command again",
+                    code="concurrent-payment",
+                ) from None
             except ChainError as error:
                 if error.code == SIGNED_ELSEWHERE:
                     return self._follow_other_client(planner, error)

@@ -84,6 +84,7 @@ class RelayedCommand:
     is_attended: bool = False
     payment: PaymentShown | None = None
     may_be_stored: bool = False
+    _is_drafted: bool = False
     _was_broadcast: bool = True
     _reported: set[Event] = field(default_factory=set)
 
@@ -114,7 +115,8 @@ class RelayedCommand:
     def reporting_outcome(self, *, needs_payment: bool = False) -> Iterator[None]:
         """Add `payment` and `outcome` to the facts of any ClusterError in the `with` block.
 
-        If no payment was found or made, the outcome is `not_paid`, or None with `needs_payment`.
+        The outcome is `not_paid` without a payment only if the first device has drafted a new one, and so knows of
+        no earlier one. Otherwise, and with `needs_payment`, it is None.
         """
         try:
             yield
@@ -124,10 +126,10 @@ class RelayedCommand:
                 outcome: Outcome | None = Outcome.ALREADY_PAID
             elif info is not None:
                 outcome = outcome_of(info, was_broadcast=self._was_broadcast)
+            elif self.may_be_stored:
+                outcome = Outcome.PENDING
             else:
-                outcome = (
-                    Outcome.PENDING if self.may_be_stored else None if needs_payment else Outcome.NOT_PAID
-                )
+                outcome = Outcome.NOT_PAID if self._is_drafted and not needs_payment else None
             error.facts = {"payment": info, "outcome": outcome}
             raise
 
@@ -172,7 +174,7 @@ class RelayedCommand:
         self, wish: DraftTransfer | DraftCancel, order: Order | None
     ) -> tuple[Drafted, Subject | None]:
         client, drafted = self._ask(wish, Drafted)
-        self.payment = drafted.payment
+        self.payment, self._is_drafted = drafted.payment, True
         subject = read_draft(self.service.wallet, drafted.psbt, client) if drafted.psbt else None
         if order is None and drafted.payment is not None:
             summary = f"payment {drafted.payment.id[:12]} ({one_line(drafted.payment.summary)})"
@@ -225,7 +227,7 @@ class RelayedCommand:
         if late_s < (0 if needs_people else _OVERRUN_S):
             return None
         unsent, short_id = standing.unsent, payment.id[:12]
-        advice = f"the first device goes on with payment {short_id}; `assent cancel {short_id}` stops it"
+        advice = f"the first device goes on with payment {short_id}; `assent cancel {short_id}` stops it, run where it was started"
         raise error_of(unsent.kind, f"{unsent.text}; {advice}", unsent.code)
 
     def _report(self, *events: Event) -> None:

@@ -31,6 +31,7 @@ def paying(
     confirms: bool,
     replacing: bool = False,
     needs_passphrase: bool = False,
+    key: str | None = None,
 ) -> Iterator[PaymentCommand]:
     """Open a wallet without syncing it, and yield a command for it. Errors in the block get `payment` and `outcome`.
 
@@ -38,6 +39,7 @@ def paying(
         confirms: an unlocked terminal may ask for confirmation. Any other terminal confirms with the passphrase.
         replacing: the command bumps or cancels, so it has no outcome until it has found its payment.
         needs_passphrase: ask for it even in an unlocked terminal.
+        key: the command's `--key`.
     """
     with opened(client_datadir(call), "client") as party:
         party.need_roster()
@@ -51,17 +53,20 @@ def paying(
                 owner.confirm if owner.is_present else None,
                 wait_s,
             )
-            with command.reporting_outcome(needs_payment=replacing), _advising(call, command):
+            with command.reporting_outcome(needs_payment=replacing, key=key), _advising(call, command):
                 yield command
 
 
 @contextmanager
-def unpaid_on_usage_error() -> Iterator[None]:
-    """Give a UsageError in the `with` block the outcome `not_paid`, for options that are read before the wallet."""
+def unpaid_on_usage_error(key: str | None = None) -> Iterator[None]:
+    """Give a UsageError in the `with` block the outcome `not_paid`, for options that are read before the wallet.
+
+    With a `key` the outcome is None, because that key may have been paid earlier.
+    """
     try:
         yield
     except UsageError as error:
-        error.facts = {"payment": None, "outcome": Outcome.NOT_PAID}
+        error.facts = {"payment": None, "outcome": None if key else Outcome.NOT_PAID}
         raise
 
 

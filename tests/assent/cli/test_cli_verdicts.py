@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 from worlds.world import World
 
 from assent._client.signing_events import ApprovalAwaited, NodesAwaited
@@ -38,7 +39,8 @@ def node(decision: Decision | None, reach: str = "online") -> NodeView:
     if decision is None:
         return NodeView(reach)
     codes = () if decision is Decision.APPROVE else (f"policy-{decision.name.lower()}",)
-    return NodeView(reach, Verdict(decision, codes, NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), 0))
+    verdict = Verdict(decision, codes, NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), 0)
+    return NodeView(reach, replace(verdict, expires_at_ms=2**62))
 
 
 YES, ASK, WAIT, NO = Decision.APPROVE, Decision.ASK, Decision.WAIT, Decision.REFUSE

@@ -78,7 +78,7 @@ def test_an_unknown_option_gets_a_suggestion(option, advice, capsys, last_error)
 
 
 def test_the_help_of_pay_says_when_a_repeat_pays_again(capsys):
-    assert "confirmed, running it again starts a new payment" in " ".join(
+    assert "exits with code 11, unless it has --again or a new --key" in " ".join(
         printed(capsys, "help", "pay").split()
     )
 

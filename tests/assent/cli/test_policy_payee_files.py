@@ -51,4 +51,4 @@ def test_commands_that_only_think_read_it_too(here: Path, capsys: pytest.Capture
     (here / "staff.csv").write_text(f"{ANN}\nnobody\n")
     capsys.readouterr()
     assert run(["policy", "lint", "new.yaml"]) == 3
-    assert "staff.csv: line 2: nobody: " in capsys.readouterr().err
+    assert "staff.csv: line 2: `nobody` is not" in capsys.readouterr().err

@@ -42,7 +42,7 @@ def test_one_shell_says_yes_without_the_passphrase_where_the_tier_takes_it(
             at.type(f"{program} approve {at_node} {first}")
             at.answer("Type yes", "yes")
             at.see("approved [0-9a-f]{64}")
-            at.see("the requesting device finishes this payment")
+            at.see("the requesting device broadcasts the payment by itself")
             assert at.screen.count("Passphrase: ") == 1
             at.type(f"{program} approve {at_node} {larger}")
             at.answer("Type yes", "yes")

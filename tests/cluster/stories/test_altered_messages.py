@@ -22,8 +22,8 @@ HONEST = ("node0", "node1", "coord", "spare")
 PER_REQUEST_BYTES = 40_000
 """The memory that a small request uses while it is kept in full, which is for an hour after it failed."""
 
-ONCE_BYTES = 4_000_000
-"""Allowance for temporary memory: scripts up to the gap limit, nonces and cached messages."""
+ONCE_BYTES = 6_000_000
+"""Allowance for temporary memory: the wallet's bounded cache of scripts (4.8 MB here), nonces and cached messages."""
 
 
 @pytest.mark.patient
