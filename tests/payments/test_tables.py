@@ -154,3 +154,11 @@ def test_a_payment_is_redrafted_if_it_spends_a_cancellation_that_is_no_longer_ne
     assert (history.info(1).status, history.info().status) == ("cancelled", "queued")
     history.quiet_week()
     assert history.info().status == "confirmed"
+
+
+def test_a_dropped_retry_is_not_paid_once_a_reorg_undoes_the_original(history):
+    history.fund()
+    history.approve_after_withdrawal(keyed=True, then="mined later")
+    assert history.pay_with_key(retry=False).outcome == "already_paid"
+    history.reorganise(2, [])
+    assert history.pay_with_key(retry=False).outcome == "not_paid"

@@ -26,8 +26,9 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
             raise already_paid(state, payment, "the cancellation was not mined", lead="too late: ")
         return
     if role is not Role.CANCEL and payment.stop is not None:
-        if payment.stop.reason is StopReason.DUPLICATE:
-            paid = next(filter(state.has_paid, state.line(payment)), payment)
+        # A reorganisation may have undone the payment that made this one a duplicate.
+        paid = next(filter(state.has_paid, state.line(payment)), None)
+        if payment.stop.reason is StopReason.DUPLICATE and paid is not None:
             raise already_paid(state, paid, "this retry was dropped")
         raise stop_error(payment.stop, _consequence(state, payment))
     own = state.attempt(txid)
