@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
 from e2e.joined import FRIEND, Devices
 from e2e.terminals import Terminal
@@ -26,13 +28,15 @@ def test_refusing_an_interrupted_payment_frees_its_coins(three_devices: Devices)
     waiting.see("the wallet service goes on with payment")
     assert waiting.end() == 130
 
-    blocked = pay("0.001")
-    blocked.see(r"is reserved by the unsigned payment of 0.005 BTC")
+    blocked = three_devices.people["home"].gives("pay", FRIEND, "0.001", "BTC")
+    blocked.see(r"is reserved by payment \w+ \(0.005 BTC")
     assert blocked.end() == 9
 
     for name in ("home", "phone"):
         assert three_devices.run(name, "refuse", request_id).returncode == 0
-    repeated = pay("0.005")
-    assert repeated.end() == 4, repeated.screen
+    deadline = time.monotonic() + 60
+    while "failed" not in three_devices.run("home", "payments", "--json").stdout:
+        assert time.monotonic() < deadline, "the wallet service did not notice the refusals"
+        time.sleep(0.5)
     paid = pay("0.001")
     assert paid.end() == 0, paid.screen

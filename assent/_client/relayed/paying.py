@@ -227,7 +227,10 @@ class RelayedCommand:
         if late_s < (0 if needs_people else _OVERRUN_S):
             return None
         unsent, short_id = standing.unsent, payment.id[:12]
-        advice = f"the first device goes on with payment {short_id}; `assent cancel {short_id}` stops it, run where it was started"
+        advice = (
+            f"the first device goes on with payment {short_id}; "
+            f"`assent cancel {short_id}` stops it, on the device that started it"
+        )
         raise error_of(unsent.kind, f"{unsent.text}; {advice}", unsent.code)
 
     def _report(self, *events: Event) -> None:
