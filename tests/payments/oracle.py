@@ -185,7 +185,8 @@ class Oracle:
             return
         assert self._is_wanted(payment, tx.txid), "I4 a stopped payment or attempt was broadcast"
         is_first = self._sent.isdisjoint(payment.attempts) and payment.record.origin is not Origin.CHAIN
-        assert not (is_first and self._is_late(payment)), (
+        # A signed cancellation has no deadline, since the transaction that it rules out has none.
+        assert not (is_first and tx.txid in payment.paying and self._is_late(payment)), (
             "I4 a payment was first broadcast after its deadline"
         )
         self._sent.add(tx.txid)
