@@ -16,7 +16,6 @@ from cluster.keys.seed import Keys, Seed
 from cluster.messages.codec import decode
 from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config, read_config
-from cluster.process.device_snapshots import NEEDED, snapshot_if_due
 from cluster.records.journal import PolicyRecord, RosterRecord, note, read
 from cluster.records.log import NO_WALLET, Body, Head, Record
 from cluster.records.snapshots import EVERY
@@ -37,6 +36,9 @@ __all__ = [
 ]
 
 _SEED_PURPOSE = "seed"
+
+_DEVICE_ROLES = ("client", "person")
+"""The roles whose commands take turns at the record log, and write their own snapshots."""
 
 DEVICE_LOCK_TIMEOUT_S = 20.0
 """How long a client's or approver's command waits for the data directory's lock, which is not kept during prompts."""
@@ -91,7 +93,7 @@ class Party:
     def records(self) -> Iterator[Record]:
         """Every record in this member's database, oldest first. Each access reads them from disk."""
         self.enter()
-        if self.config.role in NEEDED:  # a snapshot may have skipped even the records of open requests
+        if self.config.role in _DEVICE_ROLES:  # a snapshot may have skipped even the records of open requests
             self.store.verify(max(0, self.store.height - EVERY), self.store.height)
         return self.store.read()
 
@@ -156,7 +158,9 @@ class Party:
     def leave(self) -> None:
         """Close the record log and release the directory's lock until `enter` is called. Safe to call twice."""
         if self.left is None:
-            if self.config.role in NEEDED:
+            if self.config.role in _DEVICE_ROLES:
+                from cluster.process.device_snapshots import NEEDED, snapshot_if_due
+
                 snapshot_if_due(self.store, NEEDED[self.config.role])
             self.left = self.store.head
             self.close()
@@ -206,7 +210,7 @@ def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
             f"{datadir.config_file}: mainnet uses real money; set `allow_mainnet: true` first",
             code="mainnet-not-allowed",
         )
-    with datadir.lock(DEVICE_LOCK_TIMEOUT_S if config.role in NEEDED else 0) as lock:
+    with datadir.lock(DEVICE_LOCK_TIMEOUT_S if config.role in _DEVICE_ROLES else 0) as lock:
         part = read_own_part(datadir, config)
         party = Party(datadir, config, part, Store.open(datadir.database), lock=lock)
         try:

@@ -6,6 +6,7 @@ contains an unsealed secret.
 
 from __future__ import annotations
 
+from functools import cache
 from typing import Annotated
 
 from msgspec import Meta
@@ -50,7 +51,6 @@ from cluster.records.offline import (
     PoolMoved,
     PoolRecord,
 )
-from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord, StopRecord
 from cluster.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
@@ -394,25 +394,30 @@ KINDS: dict[str, type[Body]] = {
     "offline-heard": OfflineAnswerReceived,
     "pool": PoolRecord,
     "pool-drawn": PoolDrawn,
-    "payment": PaymentRecord,
-    "payment-attempt": AttemptRecord,
-    "payment-stop": StopRecord,
-    "payment-settled": SettledRecord,
     "snapshot": SnapshotRecord,
 }
-"""The stored name of each kind of record."""
+"""The stored name of each kind of record, except those of payments."""
 
 _NAMES = {body: kind for kind, body in KINDS.items()}
 
 
+@cache
+def all_kinds() -> dict[str, type[Body]]:
+    """Return `KINDS` together with the kinds of a client's payments, which a signing node never loads."""
+    from cluster.records.payments import RECORD_KINDS
+
+    return KINDS | RECORD_KINDS
+
+
 def note(body: Body, wallet_id: bytes = NO_WALLET) -> Record:
     """Encode `body` as a record about the wallet with `wallet_id` (32 bytes), or about no wallet."""
-    return Record(_NAMES[type(body)], wallet_id, encode(body))
+    name = _NAMES.get(type(body)) or next(name for name, kind in all_kinds().items() if kind is type(body))
+    return Record(name, wallet_id, encode(body))
 
 
 def read(record: Record) -> Body:
     """Decode a record's body. Raises ValueError if its kind is unknown or its encoding is not canonical."""
-    body = KINDS.get(record.kind)
+    body = KINDS.get(record.kind) or all_kinds().get(record.kind)
     if body is None:
         raise ValueError(f"unknown kind of record {record.kind!r}; was it written by a newer version?")
     return decode(record.body, body)

@@ -135,3 +135,12 @@ class SettledRecord(Body, frozen=True):
     height: Count
     preimage: bytes = b""
     is_refunded: bool = False
+
+
+RECORD_KINDS: dict[str, type[Body]] = {
+    "payment": PaymentRecord,
+    "payment-attempt": AttemptRecord,
+    "payment-stop": StopRecord,
+    "payment-settled": SettledRecord,
+}
+"""The stored name of each kind of record above."""

@@ -23,13 +23,14 @@ from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = pytest.mark.slow
 
-MAX_LINES = 44_860
+MAX_LINES = 44_600
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
 CHAIN_AGE_S = 36 * 3_600
 OPTIONAL = (
     "cluster.evidence",
+    "cluster.records.payments",
     "cluster.state_store",
     "policy.explaining",
     "policy.exposure",

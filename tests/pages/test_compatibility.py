@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from cluster import errors
-from cluster.records.journal import KINDS
+from cluster.records.journal import all_kinds
 
 PAGE = Path(__file__).parents[2].joinpath("docs/compatibility.md").read_text()
 
@@ -15,7 +15,7 @@ def section(title):
 
 def test_it_names_every_kind_of_record():
     table = section("Records").split("|---|---|")[1]
-    assert sorted(re.findall(r"`([a-z-]+)`", table)) == sorted(KINDS)
+    assert sorted(re.findall(r"`([a-z-]+)`", table)) == sorted(all_kinds())
 
 
 def test_it_names_every_exit_code():
