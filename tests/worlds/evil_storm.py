@@ -224,14 +224,14 @@ class Storm(Chaos):
         self.world.deliver(Envelope("coord", node, envelope.letter, envelope.signature))
 
 
-def held_bytes(machine: object) -> int:
-    """Return the size of all objects reachable from a machine, except classes, functions and modules."""
+def held_bytes(machine: object, *without: type) -> int:
+    """Return the size of all objects reachable from a machine, except classes, functions, modules and `without`."""
     seen, waiting, total = {id(machine)}, [machine], 0
     while waiting:
         one = waiting.pop()
         total += sys.getsizeof(one)
         for other in gc.get_referents(one):
-            if id(other) not in seen and not isinstance(other, type | ModuleType | FunctionType):
+            if id(other) not in seen and not isinstance(other, (type, ModuleType, FunctionType, *without)):
                 seen.add(id(other))
                 waiting.append(other)
     return total

@@ -12,6 +12,8 @@ import pytest
 from worlds.evil_storm import held_bytes
 from worlds.lying_storm import LyingStorm
 
+from taproot.wallet import _Derived
+
 pytestmark = pytest.mark.slow
 
 MESSAGES = int(os.environ.get("ASSENT_STORM_LETTERS", "1000"))
@@ -22,8 +24,11 @@ HONEST = ("node0", "node1", "coord", "spare")
 PER_REQUEST_BYTES = 40_000
 """The memory that a small request uses while it is kept in full, which is for an hour after it failed."""
 
-ONCE_BYTES = 6_000_000
-"""Allowance for temporary memory: the wallet's bounded cache of scripts (4.8 MB here), nonces and cached messages."""
+ONCE_BYTES = 1_000_000
+"""Allowance for temporary memory: nonces and cached messages.
+
+A wallet's cache of derived addresses is left out. It has its own bound, which `test_taproot_wallet.py` checks.
+"""
 
 
 @pytest.mark.patient
@@ -34,12 +39,12 @@ def test_no_altered_message_of_any_peer_crashes_a_machine_or_has_something_signe
 ) -> None:
     storm = LyingStorm(scheme, liars, SEED)
     messages = MESSAGES // (len(LIARS) * len(SCHEMES))
-    before = {name: held_bytes(storm.world.seats[name].machine) for name in HONEST}
+    before = {name: held_bytes(storm.world.seats[name].machine, _Derived) for name in HONEST}
     while storm.blows < messages:
         storm.blow()
     for name in HONEST:
         if storm.world.seats[name].machine is not None:
-            grown = held_bytes(storm.world.seats[name].machine) - before[name]
+            grown = held_bytes(storm.world.seats[name].machine, _Derived) - before[name]
             assert grown < ONCE_BYTES + PER_REQUEST_BYTES * storm.asked, (name, grown)
     assert storm.ends_well(), storm.views[-1]
     signed = storm.check_signed()
