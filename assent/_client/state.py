@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from assent._client.backend_advice import explain_fault
+from assent._client.payment_state.labels import LabelsLost
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
 from assent._client.payment_state.machine import PaymentState
@@ -217,7 +218,7 @@ def open_wallet(
             book,
             ledger,
             PaymentLocks(datadir.path),
-            Labels(book),
+            ledger.labels,
             ledger.swaps,
             lambda: connect_backends(
                 datadir.headers_file, config.network, config.chain, config.socks, reporter
@@ -229,6 +230,8 @@ def open_wallet(
         stack.callback(wallet.locks.close)
         with wallet.ledger.locked():  # this also indexes the records
             migrate_old_tables(wallet.ledger, known.wallet, progress)
+        if ledger.labels.were_lost():
+            progress(LabelsLost(str(ledger.labels.marker)))
         yield wallet
 
 

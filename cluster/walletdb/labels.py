@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 
 from msgspec import Struct
 
@@ -23,6 +24,12 @@ INSERT INTO label VALUES (?, ?, ?, ?) ON CONFLICT (kind, ref) DO UPDATE SET
     spendable = coalesce(excluded.spendable, spendable);
 """
 """An upsert that sets either the label or `spendable` without clearing the other."""
+
+_MOVE = """
+INSERT INTO label SELECT kind, ?, label, spendable FROM label WHERE kind = 'output' AND ref = ?
+ON CONFLICT (kind, ref) DO UPDATE SET
+    label = iif(label = '', excluded.label, label), spendable = iif(excluded.spendable = 0, 0, spendable)
+"""
 
 KINDS = ("tx", "addr", "pubkey", "input", "output", "xpub")
 """The record types of BIP 329."""
@@ -82,10 +89,14 @@ def canonical_ref(ref: str) -> str:
 
 
 class Labels:
-    """The labels of one wallet, stored in its database."""
+    """The labels of one wallet, stored in its database.
+
+    `marker` is an empty file that exists while there are labels, so that their loss with the database is noticed.
+    """
 
     def __init__(self, book: WalletDb) -> None:
         self._database = book
+        self.marker = book.file.with_name(f"has-labels-{book.file.stem.removeprefix('coins-')}")
         book.lay_out(_TABLES)
 
     def put(self, kind: str, ref: str, label: str, *, spendable: bool | None = None) -> None:
@@ -98,8 +109,39 @@ class Labels:
 
     def _store(self, rows: Iterable[tuple[str, str, str, bool | None]]) -> None:
         with self._database.writing() as db:
+            had_any = self._has_any()
             db.executemany(_PUT, rows)
             db.execute("DELETE FROM label WHERE label = '' AND spendable IS NULL")
+            if had_any or self._has_any():
+                self._mark()
+
+    def were_lost(self) -> bool:
+        """Return True if there are no labels, although the user has not removed them."""
+        if not self._has_any():
+            return self.marker.exists()
+        self._mark()  # earlier releases wrote no marker
+        return False
+
+    def _has_any(self) -> bool:
+        return bool(self._database.rows("SELECT 1 FROM label LIMIT 1"))
+
+    def _mark(self) -> None:
+        with suppress(OSError):  # the marker serves only a warning
+            if not self._has_any():
+                self.marker.unlink(missing_ok=True)
+            elif not self.marker.exists():
+                self.marker.touch(0o600)
+
+    def labelled_outputs(self, txid: str) -> list[int]:
+        """Return the indexes of a transaction's outputs that have a label or a `spendable` flag."""
+        query = "SELECT ref FROM label WHERE kind = 'output' AND ref > ? AND ref < ?"
+        return [int(ref.partition(":")[2]) for (ref,) in self._database.rows(query, f"{txid}:", f"{txid};")]
+
+    def move_output(self, old: str, new: str) -> None:
+        """Move an outpoint's label and flag to another. That keeps a label of its own, and is frozen if either was."""
+        with self._database.writing() as db:
+            db.execute(_MOVE, (new, old))
+            db.execute("DELETE FROM label WHERE kind = 'output' AND ref = ?", (old,))
 
     def of(self, kind: str) -> dict[str, str]:
         """Return {address, outpoint or txid: label} for all labels of the BIP 329 type `kind`, such as `addr`."""

@@ -97,3 +97,69 @@ def test_row_14_an_unsigned_bump_does_not_take_the_label_away(pocket):
 )
 def test_an_unknown_name_is_not_labelled(pocket, name, code):
     assert pocket("label", name, "dentist", fails=2)["error"]["code"] == code
+
+
+def frozen_change(pocket):
+    """Pay, label and freeze the change, and return the payment's transaction."""
+    pocket(*PAY, "2sat/vB")
+    [change], [transaction] = pocket("coins")["coins"], pocket.node.pool.values()
+    pocket("label", change["coin"], "savings", "--freeze")
+    return transaction
+
+
+def the_coin(pocket):
+    [coin] = pocket("coins")["coins"]
+    return coin["coin"][:64], coin["label"], coin["frozen"]
+
+
+@pytest.mark.parametrize("command", ["bump", "cancel"])
+def test_row_14_frozen_change_stays_frozen_in_a_replacement(pocket, command):
+    frozen_change(pocket)
+    txid = pocket(command, "--fee", "9sat/vB")["txid"]
+    assert the_coin(pocket) == (txid, "savings", True)
+    assert pocket("balance")["available_sats"] == 0
+    [exported] = map(json.loads, pocket("labels")["labels"])
+    pocket("label", exported["ref"], "--thaw")
+    assert the_coin(pocket) == (txid, "savings", False)
+
+
+def test_row_14_frozen_change_stays_frozen_if_the_earlier_attempt_is_mined(pocket):
+    first = frozen_change(pocket)
+    bump(pocket)
+    pocket.node.confirm(first)
+    assert the_coin(pocket) == (first.txid[::-1].hex(), "savings", True)
+
+
+def test_row_14_the_label_of_a_payees_output_survives_a_bump(pocket):
+    pocket("label", f"{pocket(*PAY, '2sat/vB')['txid']}:0", "dentist")
+    txid = bump(pocket)
+    assert [json.loads(line)["ref"] for line in pocket("labels")["labels"]] == [f"{txid}:0"]
+
+
+def lose_database(pocket):
+    for file in Path("client").rglob("coins-*"):
+        file.unlink()
+
+
+def is_warned(pocket, *words):
+    assert run([*words, "--datadir", "client"]) == 0
+    return "no coin is frozen any more" in pocket.capsys.readouterr().err
+
+
+def test_a_lost_database_is_reported_until_the_labels_are_back(pocket):
+    pocket("label", pocket("coins")["coins"][0]["coin"], "--freeze")
+    pocket("labels", "--out", "saved.jsonl")
+    assert not is_warned(pocket, "balance")
+    lose_database(pocket)
+    assert is_warned(pocket, "balance")
+    pocket("label", MINER)
+    assert is_warned(pocket, "coins")
+    pocket("labels", "--take", "saved.jsonl")
+    assert not is_warned(pocket, "balance")
+
+
+def test_a_lost_database_without_labels_is_not_reported(pocket):
+    pocket("label", MINER, "dentist")
+    pocket("label", MINER)
+    lose_database(pocket)
+    assert not is_warned(pocket, "balance")

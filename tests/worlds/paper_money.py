@@ -115,7 +115,7 @@ class Pocket:
     def __init__(self, home: Home, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
         """Start on a new chain. `home` may be shared with earlier tests."""
         patch.chdir(home.datadir.root.parent)
-        for known in Path("client/regtest").glob("coins-*"):
+        for known in [*Path("client/regtest").glob("coins-*"), *Path("client/regtest").glob("has-labels-*")]:
             known.unlink()
         self._laid_down = len(home.world.seats["client"].disk)
         self.home, self.wallet, self.node, self.capsys = home, home.wallet, PaperNode(next(_SEEDS)), capsys

@@ -18,6 +18,7 @@ from cluster.process.party import Party
 from cluster.records.journal import note
 from cluster.records.log import Body, Head
 from cluster.walletdb.database import WalletDb
+from cluster.walletdb.labels import Labels
 from cluster.walletdb.swaps import Swaps
 
 __all__ = ["Ledger", "UsedIndexes"]
@@ -56,7 +57,7 @@ class Ledger:
 
     def __init__(self, book: WalletDb, wallet_id: bytes, party: Party | None, progress: Progress) -> None:
         self.book, self.wallet_id, self.party = book, wallet_id, party
-        self.index, self.swaps = PaymentIndex(book), Swaps(book)
+        self.index, self.swaps, self.labels = PaymentIndex(book), Swaps(book), Labels(book)
         self.tip: int | None = None
         self._progress, self._depth = progress, 0
         self._states: dict[frozenset[bytes], PaymentState] = {}

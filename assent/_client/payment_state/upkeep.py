@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from assent._client.payment_state.importing import forget_other_chains, import_spends
 from assent._client.payment_state.invoices import preimage_of
+from assent._client.payment_state.labels import move_output_labels
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment
@@ -30,6 +31,7 @@ def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
         while stops := [stop for payment in state.payments.values() if (stop := state.due_stop(payment))]:
             ledger.append(stops)
             state = ledger.state(*also)
+        move_output_labels(ledger.labels, state)
         _update_unconfirmed(ledger, state)
         attempts = (attempt for payment in state.payments.values() for attempt in payment.attempts)
         ledger.index.store_mined(
