@@ -54,7 +54,7 @@ def status_rows(request: RequestShown) -> list[str]:
     if request.number and request.state == "open":
         rows.append(
             f"  number: approving takes the six digits that `assent pay` and `assent payments` show on "
-            f"{request.client}, or on the phone that asked"
+            f"{request.client}, or on the device that started the payment"
         )
     return rows
 

@@ -115,6 +115,17 @@ def test_a_payment_is_made_once_and_a_script_can_tell(partner):
     assert partner("pay", OTHER, "5_000sat", "--key", "february", fails=2)["error"]["code"] == "key-reused"
 
 
+def test_the_partner_is_told_which_commands_need_the_first_device(partner):
+    def printed(*words):
+        assert run([*words, *AT_NODE]) == 0
+        return partner.pocket.capsys.readouterr().out
+
+    assert "`assent bump` on the first device" in printed(*RENT, "--wait", "0s", *PASS)
+    partner.pocket.fault = Waiting("for an owner")
+    waiting = partner.pocket("pay", OTHER, "7_000sat", fails=5)["payment"]["id"]
+    assert f"`assent cancel {waiting[:12]}` on the first device" in printed("payments", waiting)
+
+
 def test_several_payees_or_all_funds(partner):
     assert partner(*RENT, OTHER, "7_000sat")["sent_sats"] == 12_000
     assert partner("pay", "--all", OTHER)["outcome"] == "paid"

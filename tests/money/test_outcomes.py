@@ -215,6 +215,13 @@ def test_a_refused_bump_leaves_the_payment_standing(pocket):
     assert pocket(*PAY)["txid"] == first["txid"]
 
 
+def test_a_waiting_bump_does_not_suggest_cancelling_the_payment(pocket):
+    pocket(*PAY)
+    pocket.fault = Waiting("for an owner")
+    text = pocket("bump", "--fee", "9sat/vB", *NOW, fails=5)["error"]["text"]
+    assert ("earlier transaction stands" in text, "assent cancel" in text) == (True, False)
+
+
 def test_a_refused_cancellation_does_not_lock_the_coins_for_ever(pocket):
     coin = pocket("coins")["coins"][0]["coin"]
     pocket(*PAY, "--coins", coin)

@@ -10,13 +10,16 @@ from pathlib import Path
 import pytest
 from e2e.tour import REPOSITORY
 from worlds.btcd import MINER
+from worlds.homely import PASS
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_service import ServedPocket
+from worlds.spends import RESCUE
 
+from assent.cli.commands import run
 from chain.source import NoEvidence
 from cluster.node.owner_commands import Answer
 from cluster.wallets.charter import LeafPlan
-from taproot import Network, address_to_script
+from taproot import Network, address_to_script, script_to_address
 
 PAYEE = address_to_script(MINER, Network.REGTEST)
 ASKING = POLICY.replace("then: approve", "then: ask")
@@ -161,3 +164,26 @@ def test_broadcasts_back_off_without_evidence_and_end_with_it(make: MakePocket) 
         pocket.serve(3)
     assert [round(later - earlier) for earlier, later in pairwise(sent_at)] == [1, 2, 4, 8, 16]
     assert (pocket.troubles(), pocket.payments()[0]["status"]) == (["broadcast-uncertain"], "broadcast")
+
+
+def test_a_rescue_that_is_approved_after_its_command_has_ended_is_broadcast(make: MakePocket) -> None:
+    to = script_to_address(RESCUE, Network.REGTEST)
+    pocket = make(f"{POLICY}rescue: {{to: {to}, fee: 50_000sat}}\n")
+    started = pocket("rescue", "--to", to, "--fee-rate", "5sat/vB", "--timeout", "1s", *PASS, fails=5)
+    approve(pocket)
+    with pocket.serving():
+        assert pocket.serve(30, lambda: pocket.node.pool)
+    [transaction] = pocket.node.pool.values()
+    assert [script for script, _ in transaction.pays] == [RESCUE]
+    assert pocket("payments", started["payment"]["id"])["payment"]["status"] == "broadcast"
+
+
+def test_the_list_names_who_refused_a_payment_that_others_can_still_sign(make: MakePocket) -> None:
+    pocket = make(ASKING)
+    pay(pocket, 30_000)
+    world = pocket.world
+    world.answer("node1", Answer(world.node("node1").questions(world.now)[-1].subject, False))
+    with pocket.serving():
+        pocket.serve(5)
+    assert run(["payments", "--datadir", "client"]) == 0
+    assert "awaiting approval (refused by node1)" in pocket.capsys.readouterr().out

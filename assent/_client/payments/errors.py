@@ -31,7 +31,7 @@ def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: st
             code="invoice-already-funded",
         )
     return AlreadyPaid(
-        f"{lead}this was already paid on {date_of(payment.record.at_ms)}, as payment {payment.short_id} in "
+        f"{lead}this was already paid, by payment {payment.short_id} of {date_of(payment.record.at_ms)}, in "
         f"{shown_txid(paying_txid(state, payment))}; {advice}"
     )
 

@@ -210,7 +210,11 @@ def next_steps(wallet: SyncedWallet, payment_id: bytes, *, is_again: bool) -> st
         next_step = (
             f"to resume payment {short_id}, run the same command {repeat}, or start `assent service run`"
         )
-    return next_step if status is Status.CANCELLING else f"{next_step}; `assent cancel {short_id}` stops it"
+    if status is Status.CANCELLING:
+        return next_step
+    if state.standing(payment) is not None and state.to_request(payment) is not None:
+        return f"{next_step}; its earlier transaction stands until the new one is signed"
+    return f"{next_step}; `assent cancel {short_id}` stops it"
 
 
 def expects_change(wallet: SyncedWallet, *, is_patient: bool) -> bool:

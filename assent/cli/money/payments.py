@@ -59,7 +59,7 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
       assent payments
       assent payments 3f2a9c --json
     """
-    if is_relayed(call):
+    if relayed := is_relayed(call):
         from assent._client.relayed.reading import fetch_payments
         from assent.cli.money.relayed import first_device
 
@@ -72,7 +72,8 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
             one_line(f"this may be out of date; cannot reach the chain backend: {trouble}"), Level.WARNING
         )
     if name:
-        call.output.give({"payment": listed[0], **facts}, payment_text(call.output, listed[0]))
+        text = payment_text(call.output, listed[0], is_relayed=relayed)
+        call.output.give({"payment": listed[0], **facts}, text)
     else:
         call.output.give({"payments": listed, **facts}, payments_text(call.output, listed))
 
@@ -101,9 +102,14 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
     )
 
 
-def payment_text(output: Output, payment: PaymentInfo) -> str:
-    """Return everything about one payment, one fact on each line."""
-    return "\n".join(f"{name + ':':<10}{text}" for name, text in _lines(output, payment))
+def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = False) -> str:
+    """Return everything about one payment, one fact on each line. `is_relayed` means that this is no client."""
+    lines = list(_lines(output, payment))
+    if payment.status in OPEN and payment.status is not Status.BROADCAST:
+        where = " on the first device, or the one that started it," if is_relayed else ""
+        cancel = f"`assent cancel {payment.id[:12]}`{where} stops it earlier"
+        lines.append(("expires", f"{date_of(payment.deadline_ms)}; {cancel}"))
+    return "\n".join(f"{name + ':':<10}{text}" for name, text in lines)
 
 
 def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
@@ -129,10 +135,8 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
         for verdict in payment.approvals
     )
     if payment.request_id is not None:
-        number = f", verification number {payment.number}" if payment.number else ""
-        yield "request", f"{payment.request_id[:16]}{number}"
-    if payment.status in OPEN and payment.status is not Status.BROADCAST:
-        yield "expires", f"{date_of(payment.deadline_ms)}; `assent cancel {payment.id[:12]}` stops it earlier"
+        number = payment.number or "shown only on the first device, and on the one that started the payment"
+        yield "request", f"{payment.request_id[:16]}, verification number {number}"
 
 
 def _status(payment: PaymentInfo) -> str:
@@ -144,6 +148,9 @@ def _status(payment: PaymentInfo) -> str:
     text = payment.status.replace("_", " ")
     if payment.status is Status.FAILED:
         text += f": {payment.reason}"
+    refusers = [one_line(said.node) for said in payment.approvals if said.decision == "refuse"]
+    if payment.status is Status.AWAITING_APPROVAL and refusers:
+        return f"{text} (refused by {', '.join(refusers)})"
     if payment.final or payment.status in OPEN:
         return text
     if payment.status is Status.CONFIRMED:

@@ -77,7 +77,7 @@ def pay_relayed(
         if dry_run:
             print_preview(call.output, command.preview(order))
         else:
-            print_payment(call.output, command.pay(order))
+            print_payment(call.output, command.pay(order), is_relayed=True)
 
 
 def cancel_relayed(call: Call, wallet: str, wish: DraftCancel, *, wait_s: int, yes: bool) -> None:
@@ -86,7 +86,7 @@ def cancel_relayed(call: Call, wallet: str, wish: DraftCancel, *, wait_s: int, y
         _command(call, wallet, wait_s, may_ask=not yes) as command,
         command.reporting_outcome(needs_payment=True),
     ):
-        print_payment(call.output, command.cancel(wish))
+        print_payment(call.output, command.cancel(wish), is_relayed=True)
 
 
 @contextmanager

@@ -17,8 +17,8 @@ __all__ = ["print_payment", "print_preview"]
 _LEVELS = {Decision.APPROVE: Level.APPROVAL, Decision.REFUSE: Level.REFUSAL}
 
 
-def print_payment(output: Output, result: PaymentResult) -> None:
-    """Print the result of `pay`, `bump`, `cancel` or `consolidate`."""
+def print_payment(output: Output, result: PaymentResult, *, is_relayed: bool = False) -> None:
+    """Print the result of `pay`, `bump`, `cancel` or `consolidate`. `is_relayed` means that this device cannot bump."""
     payment, short_id = result.payment, result.payment.id[:12]
     match payment.status:
         case Status.CONFIRMED:
@@ -35,9 +35,8 @@ def print_payment(output: Output, result: PaymentResult) -> None:
                     f"rules that out at no cost, or `assent cancel {short_id} --on-chain` does now"
                 )
         case _:
-            text = (
-                f"{result.txid} is unconfirmed; `assent history` shows it, and `assent bump` makes it faster"
-            )
+            bump = "`assent bump` on the first device" if is_relayed else "`assent bump`"
+            text = f"{result.txid} is unconfirmed; `assent history` shows it, and {bump} makes it faster"
     output.give(result, text)
 
 
