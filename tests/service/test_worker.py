@@ -168,7 +168,7 @@ def test_broadcasts_back_off_without_evidence_and_end_with_it(make: MakePocket) 
 
 def test_a_rescue_that_is_approved_after_its_command_has_ended_is_broadcast(make: MakePocket) -> None:
     to = script_to_address(RESCUE, Network.REGTEST)
-    pocket = make(f"{POLICY}rescue: {{to: {to}, fee: 50_000sat, then: ask}}\n")
+    pocket = make(f"{ASKING}rescue: {{to: {to}, fee: 50_000sat, then: ask}}\n")
     started = pocket("rescue", "--to", to, "--fee-rate", "5sat/vB", "--timeout", "1s", *PASS, fails=5)
     approve(pocket)
     with pocket.serving():
