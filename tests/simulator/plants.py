@@ -127,7 +127,8 @@ def signs_unapproved() -> AbstractContextManager[Any]:
 
     def judge_again(self: Verdicts, ticket: Any, turn: Turn) -> None:
         honest(self, ticket, turn)
-        if self._me == _ME and ticket.judgement.decision in {Decision.ASK, Decision.WAIT}:
+        has_nonces = self._heads.held(ticket.wallet.wallet_id) is None  # a quarantine wipes them
+        if self._me == _ME and has_nonces and ticket.judgement.decision in {Decision.ASK, Decision.WAIT}:
             ticket.judgement = replace(ticket.judgement, decision=Decision.APPROVE, codes=())
 
     return patch.object(Verdicts, "judge_again", judge_again)
