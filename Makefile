@@ -55,8 +55,9 @@ env: $(READY)
 demo: $(READY)
 	@.venv/bin/assent demo
 
+# After replacing a crashed worker, xdist can wait for ever, so a crash ends the run.
 test: $(READY)
-	@$(PY) -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
+	@$(PY) -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder --max-worker-restart 0 $(PYTEST_ARGS)
 
 # Compiles the tests, so that the workers need not each do it.
 collect: $(READY)

@@ -324,7 +324,11 @@ def test_oversize_is_refused_before_it_leaves(net: Net) -> None:
 def test_an_oversize_frame_ends_only_that_connection(net: Net) -> None:
     coordinator = net.coordinator()
     raw = net.raw(coordinator.address)
-    raw.send_multipart([bytes(profile.MAX_FRAME_BYTES + 1), SIGNATURE])
+    # libzmq 4.3.5 aborts if a socket is closed just as its connection breaks in the middle of a message.
+    with raw.get_monitor_socket(zmq.EVENT_DISCONNECTED) as monitor:
+        raw.send_multipart([bytes(profile.MAX_FRAME_BYTES + 1), SIGNATURE])
+        assert monitor.poll(15_000)
+        raw.disable_monitor()
     node = net.node(coordinator.address, PHONE)
     until(lambda: node.send(b"good", SIGNATURE))
     assert [frame.letter for frame in take(coordinator)] == [b"good"]
