@@ -135,7 +135,10 @@ class Labels:
     def labelled_outputs(self, txid: str) -> list[int]:
         """Return the indexes of a transaction's outputs that have a label or a `spendable` flag."""
         query = "SELECT ref FROM label WHERE kind = 'output' AND ref > ? AND ref < ?"
-        return [int(ref.partition(":")[2]) for (ref,) in self._database.rows(query, f"{txid}:", f"{txid};")]
+        refs = (ref for (ref,) in self._database.rows(query, f"{txid}:", f"{txid};"))
+        return [
+            int(match[2]) for match in map(_OUTPOINT.fullmatch, refs) if match
+        ]  # old imports were unchecked
 
     def move_output(self, old: str, new: str) -> None:
         """Move an outpoint's label and flag to another. That keeps a label of its own, and is frozen if either was."""

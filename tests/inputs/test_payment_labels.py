@@ -1,6 +1,8 @@
 """A label belongs to a payment, whichever of its transactions stands."""
 
 import json
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -134,6 +136,14 @@ def test_row_14_the_label_of_a_payees_output_survives_a_bump(pocket):
     pocket("label", f"{pocket(*PAY, '2sat/vB')['txid']}:0", "dentist")
     txid = bump(pocket)
     assert [json.loads(line)["ref"] for line in pocket("labels")["labels"]] == [f"{txid}:0"]
+
+
+def test_a_malformed_outpoint_from_an_old_import_does_not_stop_a_bump(pocket):
+    txid = pocket(*PAY, "2sat/vB")["txid"]
+    [file] = Path("client").rglob("coins-*.sqlite3")
+    with closing(sqlite3.connect(file)) as database, database:
+        database.execute("INSERT INTO label VALUES ('output', ?, 'old', NULL)", (f"{txid}:x",))
+    assert bump(pocket) != txid
 
 
 def lose_database(pocket):
