@@ -140,7 +140,11 @@ def _store(
     )
 
     def checked(earlier: Plan | None) -> Plan:
-        plan = planner(earlier)
+        match = planner.repeat().match if isinstance(planner, PaymentPlanner) else None
+        with _naming(
+            wallet, device, b"" if match is None else match.id
+        ):  # it may not be the one that was shown
+            plan = planner(earlier)
         _check_permitted(wallet, device, plan)
         return plan
 
@@ -240,10 +244,10 @@ def _last_paid_s(wallet: SyncedWallet, draft: _Draft) -> int:
 
 @contextmanager
 def _naming(wallet: SyncedWallet, device: str, payment_id: bytes) -> Iterator[None]:
-    """Attach the payment, if it exists, to any ClusterError in the `with` block."""
+    """Attach the payment, if it exists, to any ClusterError in the `with` block that names none yet."""
     try:
         yield
     except ClusterError as error:
-        if wallet.ledger.index.load(payment_id) is not None:
+        if "payment" not in error.facts and wallet.ledger.index.load(payment_id) is not None:
             error.facts = {"payment": shown_payment(wallet, device, payment_id)}
         raise

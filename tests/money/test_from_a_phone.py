@@ -11,6 +11,7 @@ from worlds.spends import STRANGER
 
 from chain.source import ChainFault
 from cluster.errors import (
+    AlreadyPaid,
     AuthenticationError,
     ClusterError,
     Misbehaviour,
@@ -278,6 +279,19 @@ def test_a_draft_expires(counter, monkeypatch):
     token, clock = counter(TRANSFER).token, time.time
     monkeypatch.setattr(time, "time", lambda: clock() + 601)
     assert code_of(counter, ConfirmDraft(token)) == "stale-draft"
+
+
+def test_a_refused_confirmation_names_the_payment_that_was_already_paid(counter):
+    paid = start(counter)
+    counter.carries()
+    for _ in range(6):
+        counter.pocket.node.confirm()
+    second = counter(ConfirmDraft(counter(replace(TRANSFER, again=True)).token)).payment
+    repeat = counter(TRANSFER)
+    counter.pocket("cancel", second.id)
+    with pytest.raises(AlreadyPaid) as refusal:
+        counter(ConfirmDraft(repeat.token))
+    assert (repeat.payment.id, refusal.value.facts["payment"].id) == (second.id, paid.id)
 
 
 def test_a_signed_payment_is_cancelled_by_a_transaction(counter):

@@ -162,3 +162,14 @@ def test_a_dropped_retry_is_not_paid_once_a_reorg_undoes_the_original(history):
     assert history.pay_with_key(retry=False).outcome == "already_paid"
     history.reorganise(2, [])
     assert history.pay_with_key(retry=False).outcome == "not_paid"
+
+
+def test_a_repeat_names_the_paid_payment_if_the_open_one_fails_during_the_prompt(history):
+    history.fund()
+    paid = history.pay().payment
+    history.blocks(6)
+    history.pay("fuel", WITHHOLD)
+    history.cancel()
+    history.pay(env=ASK, again=True, coin=0)
+    told = history.pay_and_hesitate("block")  # the withheld transaction takes the open payment's coin
+    assert (told.exit_code, told.payment.id) == (11, paid.id)

@@ -143,6 +143,16 @@ class PaymentCommand:
 
         If the coins are short only because other commands are signing their payments, wait for their change.
         """
+        try:
+            return self._instruct_in_turn(planner)
+        except ClusterError:
+            # Since `prepare`, a block or another command may have changed which payment the order means.
+            if isinstance(planner, PaymentPlanner) and not self.is_stored:
+                with suppress(UsageError):
+                    self._find_repeat(planner)
+            raise
+
+    def _instruct_in_turn(self, planner: Planner) -> Plan:
         is_announced, stale_plans = False, 0
         while True:
             revision, before = self.wallet.ledger.revision, self._expects_change()
