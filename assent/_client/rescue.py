@@ -16,10 +16,11 @@ from assent._client.payments.results import Outcome, PaymentInfo, payment_info
 from assent._client.rescue_events import ApprovalsNeeded, RescueBroadcast, RescueListening, RescueNotBroadcast
 from assent._client.rescue_sweep import RescuedWallet
 from assent._client.signing import SigningResult
+from assent._client.signing_errors import outcome_error
 from assent._client.signing_events import RequestSent
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.sync_progress import SyncProgress
-from assent._client.verdicts import NodeVerdict, Verdicts, gap_limit_advice, outcome_error, report_news
+from assent._client.verdicts import NodeVerdict, Verdicts, gap_limit_advice, report_news
 from assent.events import Progress
 from chain.source import ChainFault, ChainTx, NoEvidence
 from cluster.devices.asked import ClientRequest

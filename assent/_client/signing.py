@@ -8,8 +8,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from assent._client.session import ClientSession
+from assent._client.signing_errors import RESUME, outcome_error
 from assent._client.signing_events import RequestResumed, RequestSent, RequestSigned, SignatureReused
-from assent._client.verdicts import RESUME, Verdicts, outcome_error, report_news
+from assent._client.verdicts import Verdicts, report_news
 from assent.events import Progress
 from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import ENDED, SigningView

@@ -1,4 +1,4 @@
-"""Track the nodes' verdicts on a request, report them, and explain a request that was not signed."""
+"""Track the nodes' verdicts on a request, and report them."""
 
 from __future__ import annotations
 
@@ -28,21 +28,24 @@ from assent._client.signing_events import (
 )
 from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
-from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
 from cluster.machine.clock_skew import format_skew
-from cluster.messages.closing import WITHDRAWN
 from cluster.messages.kinds import Decision
-from cluster.messages.states import UNPROVEN, StatusState
+from cluster.messages.states import UNPROVEN
 from cluster.process.device_connection import now
 from cluster.requests.offers import NONCES_USED
 from cluster.requests.votes import Votes
 from cluster.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER
-from policy.profile.wording import place
 
-__all__ = ["RESUME", "NodeVerdict", "Verdicts", "decided", "outcome_error", "report_news", "gap_limit_advice"]
-
-RESUME = "run the same command again to resume"
+__all__ = [
+    "REMEDIES",
+    "NodeVerdict",
+    "Verdicts",
+    "decided",
+    "gap_limit_advice",
+    "report_news",
+    "short_request_id",
+]
 
 _DECISIONS = {
     Decision.APPROVE: "approves",
@@ -60,7 +63,7 @@ _GAP_COMMANDS = {
 }
 """The command that extends the address search, by the code of an input or change output beyond the gap limit."""
 
-_REMEDIES = {
+REMEDIES = {
     UNPROVEN: "rollback-unproven: that node restarted, and too few peers have confirmed that its records are current; "
     "start the other nodes, or run `assent quarantine end` on it, which counts its budgets as used up "
     "(an anchor avoids this wait)",
@@ -169,7 +172,7 @@ class Verdicts:
 
         There is at most one string for the nodes' owners, and one for the approvers that the policies name.
         """
-        asking, command = self._deciding([Decision.ASK]), f"run `assent approve {_short_id(view)}`"
+        asking, command = self._deciding([Decision.ASK]), f"run `assent approve {short_request_id(view)}`"
         by_owner = [name for name, codes in asking if not codes or not set(codes) <= APPROVER_CODES]
         by_approvers = [name for name, codes in asking if APPROVER_CODES & set(codes)]
         missing = view.subject.route.approvals - len(self.names(Decision.APPROVE))
@@ -188,7 +191,7 @@ class Verdicts:
         codes = {
             code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
         }
-        remedies = _REMEDIES | ({UNPROVEN: _CLOCK_REMEDY} if self.wrong_clocks() else {})
+        remedies = REMEDIES | ({UNPROVEN: _CLOCK_REMEDY} if self.wrong_clocks() else {})
         return [remedy for code, remedy in remedies.items() if code in codes]
 
     def reached(self, *reaches: str) -> list[str]:
@@ -283,78 +286,9 @@ def report_news(progress: Progress, verdicts: Verdicts, view: SigningView) -> No
         progress(event)
 
 
-def outcome_error(
-    view: SigningView, verdicts: Verdicts, silence: str, *, heard: bool, resume: str = RESUME
-) -> ClusterError:
-    """Return the exception that tells the user why a signing request was not signed.
-
-    Args:
-        silence: the error text to use if neither the coordinator nor any node answered.
-        heard: True if the coordinator answered.
-        resume: what to do about a request that is still open, or "".
-    """
-    if (error := _ended_error(view, verdicts)) is not None:
-        return error
-    if misbehaved := verdicts.reached("misbehaved"):
-        return Misbehaviour(
-            f"{', '.join(misbehaved)} misbehaved by sending an invalid partial signature, and the other nodes are "
-            "too few to sign",
-            code="invalid-partial-signature",
-        )
-    if not heard and not view.nodes:
-        return PeerError(silence, code="coordinator-unreachable")
-    asking = [*verdicts.names(Decision.ASK), *verdicts.named(Decision.WAIT)]
-    advice = [*verdicts.approval_advice(view), *verdicts.remedies(), *filter(None, [resume])]
-    if asking and verdicts.willing() >= view.subject.route.approvals:
-        reasons = [count.describe() for count in verdicts.approvals_missing(view)]
-        reasons += (
-            [f"waiting for {', '.join(delaying)}"] if (delaying := verdicts.named(Decision.WAIT)) else []
-        )
-        return Waiting("; ".join([*reasons, *advice]), code="awaiting-approval")
-    groups = (
-        ("refused by ", verdicts.named(Decision.REFUSE)),
-        ("waiting for ", asking),
-        ("cannot reach ", verdicts.reached("unreachable", "version-mismatch")),
-        ("", verdicts.wrong_clocks()),
-    )
-    causes = "; ".join(lead + ", ".join(nodes) for lead, nodes in groups if nodes) or "no signature in time"
-    return NoQuorum("; ".join([f"no quorum for request {_short_id(view)}: {causes}", *advice]))
-
-
-def _short_id(view: SigningView) -> str:
+def short_request_id(view: SigningView) -> str:
+    """Return the first digits of a request's id, as `assent approve` takes them."""
     return view.subject.request_id.hex()[:16]
-
-
-def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
-    codes = ", ".join(view.codes) or "no code"
-    match view.state:
-        case StatusState.CLOSED | StatusState.REJECTED if WITHDRAWN in view.codes:
-            return Refused("the request was withdrawn by another command", code="request-withdrawn")
-        case StatusState.REFUSED if not view.is_over(now().wall_ms):
-            return Refused(
-                "the coordinator says that the nodes refused, but does not show enough signed refusals",
-                code="refusal-unproven",
-            )
-        case StatusState.REFUSED:
-            refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
-            return Refused(f"refused by {refusing}{_policy_advice(view)}", code="refused-by-nodes")
-        case StatusState.REJECTED:
-            remedies = "".join(f"; {_REMEDIES[code]}" for code in view.codes if code in _REMEDIES)
-            return Refused(
-                f"the coordinator rejected the request ({codes}){remedies}", code="request-rejected"
-            )
-        case StatusState.EXPIRED:
-            return NoQuorum(
-                "the request expired before enough nodes approved; run the command again",
-                code="request-expired",
-            )
-        case StatusState.CLOSED:
-            return NoQuorum(
-                f"the request was closed without a signature ({codes}); run the command again",
-                code="request-closed",
-            )
-        case _:
-            return None
 
 
 def gap_limit_advice(code: str) -> str:
@@ -369,20 +303,6 @@ def decided(decision: Decision, codes: Collection[str]) -> str:
     if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
         return _DECISIONS[Decision(decision)]
     return "asks the approvers" if set(codes) <= APPROVER_CODES else "asks its owner and the approvers"
-
-
-def _policy_advice(view: SigningView) -> str:
-    """Return advice for a refusal by policy: the commands that show the reason and that allow a new payee."""
-    refusals = [node.verdict for node in view.nodes.values() if node.verdict is not None and node.refuses]
-    codes = {code for verdict in refusals for code in verdict.codes if code.startswith("policy-")}
-    if not codes:
-        return ""
-    explain = f"; for the reason, run `assent explain {_short_id(view)}` on a node that refused"
-    payees = [place(output) for output in view.subject.spend.outputs_to_others if output.address]
-    if "policy-destination" not in codes or not payees:
-        return explain
-    payee = payees[0] if len(payees) == 1 else "ADDRESS"
-    return f"{explain}; its owner can allow the payee with `assent policy allow {payee} --name WHO`"
 
 
 def _may_sign_at_once(view: SigningView) -> bool:
