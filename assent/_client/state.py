@@ -15,8 +15,6 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.swaps import restore_swaps
 from assent._client.payment_state.upgrade import migrate_old_tables, restore_old_requests
 from assent._client.payment_state.upkeep import refresh
-from assent._client.records import wallet_of
-from assent._client.session import ClientSession
 from assent._client.swap_proofs import with_swap_proofs
 from assent._client.sync_progress import SyncProgress
 from assent.events import Progress
@@ -40,7 +38,6 @@ __all__ = [
     "KnownWallet",
     "SyncedWallet",
     "backend_unreachable",
-    "client_wallet",
     "open_wallet",
     "synced_wallet",
 ]
@@ -242,12 +239,4 @@ def synced_wallet(
     """Open a wallet as `open_wallet` does, sync it with the chain, and yield it."""
     with open_wallet(progress, datadir, known, party) as wallet:
         wallet.sync()
-        yield wallet
-
-
-@contextmanager
-def client_wallet(client: ClientSession, name: str) -> Iterator[SyncedWallet]:
-    """Open and sync the client's wallet with this name, or its only wallet if `name` is empty."""
-    known = KnownWallet.of(wallet_of(client.book, name))
-    with synced_wallet(client.progress, client.party.datadir, known, client.party) as wallet:
         yield wallet

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 
+from worlds.client_wallet import client_wallet
 from worlds.paper_money import Pocket
 from worlds.phones import STRANGER
 
@@ -14,7 +15,6 @@ from assent._client.payments.driver import Driver
 from assent._client.payments.requesting import CommandSigner
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
-from assent._client.state import client_wallet
 from assent.events import ignore
 from assent.phone.wallet_service import PhoneWalletService
 from cluster.errors import ClusterError

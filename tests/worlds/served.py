@@ -14,10 +14,11 @@ from typing import Any
 from e2e.tour import REPOSITORY
 from e2e.warm import WarmCluster
 from worlds.btcd import MINER, Btcd
+from worlds.client_wallet import client_wallet
 
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
-from assent._client.state import SyncedWallet, client_wallet
+from assent._client.state import SyncedWallet
 from assent.demo.local_cluster import CLIENT, Done
 from assent.events import ignore
 from cluster.process.control_socket import process_at
