@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.errors import stop_error
+from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.results import outcome_of, payment_info
 from assent._client.records import wallets_of_client
 from assent._client.state import KnownWallet, open_wallet
@@ -27,6 +28,7 @@ class RequestedAttempt:
     wallet: KnownWallet
     payment_id: bytes
     txid: bytes
+    was_broadcast: bool
 
 
 def find_wanted(datadir: DataDir, request_prefix: str) -> RequestedAttempt | None:
@@ -51,7 +53,7 @@ def find_wanted(datadir: DataDir, request_prefix: str) -> RequestedAttempt | Non
                 info = payment_info(wallet, state, state.payments[payment_id])
                 error.facts = {"payment": info, "outcome": outcome_of(info, was_broadcast=True)}
                 raise error
-            return RequestedAttempt(known, payment_id, txid)
+            return RequestedAttempt(known, payment_id, txid, was_broadcast(state, state.payments[payment_id]))
     return None
 
 

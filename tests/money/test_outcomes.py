@@ -1,6 +1,7 @@
 """A script can tell paid now, paid earlier, pending and not paid; keys, retries and withdrawals never pay twice."""
 
 import time
+from dataclasses import replace
 
 import pytest
 from worlds.btcd import MINER
@@ -8,9 +9,12 @@ from worlds.paper_money import Pocket, a_home
 from worlds.spends import RESCUE, STRANGER
 
 from assent._client import signing
+from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.command import PaymentCommand
+from assent._client.payments.driver import Driver
 from assent._client.payments.plan import StalePlan
 from assent.cli.commands import run
+from assent.events import ignore
 from chain.source import ChainTx
 from cluster.errors import NoQuorum, PeerError, Refused, Waiting
 from taproot import Network, address_to_script, script_to_address
@@ -220,6 +224,20 @@ def test_a_waiting_bump_does_not_suggest_cancelling_the_payment(pocket):
     pocket.fault = Waiting("for an owner")
     text = pocket("bump", "--fee", "9sat/vB", *NOW, fails=5)["error"]["text"]
     assert ("earlier transaction stands" in text, "assent cancel" in text) == (True, False)
+
+
+@pytest.mark.parametrize("is_elsewhere", [False, True])
+def test_a_broadcast_is_reported_once_whichever_process_makes_it(pocket, monkeypatch, is_elsewhere):
+    def advance(driver, payment_id, _):
+        driver.seek_signature(payment_id)
+        Broadcaster(replace(driver.wallet, progress=ignore)).broadcast(payment_id)
+
+    if is_elsewhere:
+        monkeypatch.setattr(Driver, "advance", advance)
+    txid = pocket(*PAY)["txid"]
+    assert pocket.said.count(f"broadcast: {txid}") == 1
+    pocket(*PAY)
+    assert "broadcast: " not in pocket.said
 
 
 def test_a_refused_cancellation_does_not_lock_the_coins_for_ever(pocket):

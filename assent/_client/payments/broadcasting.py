@@ -32,11 +32,12 @@ class Broadcaster:
     """One round of broadcasts, in which no transaction is sent twice.
 
     With `force`, send even what the same backend has accepted since the last block. Without `patient`, wait only
-    briefly for evidence.
+    briefly for evidence. `reported` has the txids for which this round has reported a `Broadcast`.
     """
 
     def __init__(self, wallet: SyncedWallet, *, force: bool = False, patient: bool = True) -> None:
         self._wallet, self._ledger, self._force, self._patient = wallet, wallet.ledger, force, patient
+        self.reported: set[bytes] = set()
         self._results: dict[bytes, ChainError | None] = {}
         self._refreshed: tuple[object, PaymentState] | None = None
 
@@ -156,6 +157,7 @@ class Broadcaster:
             return self._unreachable(attempt, fault)
         self._ledger.index.store_evidence(attempt.txid, wallet.backend_and_tip, has_evidence=True)
         if not attempt.has_evidence:
+            self.reported.add(attempt.txid)
             wallet.progress(Broadcast(shown_txid(attempt.txid)))
         return None
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from assent._client.events import BackendLost, ConfirmationAwaited
+from assent._client.events import BackendLost, Broadcast, ConfirmationAwaited
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
 from assent._client.payment_state.upkeep import refresh
@@ -60,6 +60,7 @@ class Wait:
     deadline: float
     is_again: bool = False
     collects: bool = False
+    _reported: set[bytes] = field(default_factory=set)
 
     def settle(self, *, until_confirmed: bool = True) -> PaymentResult:
         """Drive the plan until its transaction is broadcast and then, while time is left, until it confirms.
@@ -77,6 +78,7 @@ class Wait:
                 self._check_time_is_left(state, payment, is_driven=is_driven)
                 self._await_block() if is_driven else time.sleep(WATCH_EVERY_S)
                 continue
+            self._report_broadcast(state, payment)
             if (
                 not until_confirmed
                 or state.status(payment) not in HOLDING
@@ -116,23 +118,34 @@ class Wait:
         if not wallet.locks.take(payment_id):
             driver.close_requests()
             return False
+        broadcaster = Broadcaster(wallet, force=is_first)
         try:
-            driver.advance(payment_id, Broadcaster(wallet, force=is_first))
+            driver.advance(payment_id, broadcaster)
         except Refused:
             driver.close_requests()
             if not self._pays_and_is_signed():  # otherwise only another command's bump was refused
                 raise
-            Broadcaster(wallet, force=is_first).broadcast(payment_id)
+            broadcaster.broadcast(payment_id)
         except ClusterError as error:
             if not self._only_a_bump_waits():
                 raise self._with_advice(error) from None
-            Broadcaster(wallet, force=is_first).broadcast(payment_id)
+            broadcaster = Broadcaster(wallet, force=is_first)  # the first remembers its failures
+            broadcaster.broadcast(payment_id)
         finally:
+            self._reported |= broadcaster.reported
             wallet.locks.release(payment_id)
         if is_first and self.collects and not has_service(wallet):
             collect_signatures(self.client, wallet, [payment_id])
             Broadcaster(wallet).resend_all([payment_id])
         return True
+
+    def _report_broadcast(self, state: PaymentState, payment: Payment) -> None:
+        """Report a broadcast that another process, such as the wallet service, has made for this command."""
+        sent = state.best(payment) or state.attempt(self._txid)
+        is_news = self.plan.attempt is not None or not self.plan.was_broadcast
+        if is_news and sent is not None and sent.has_evidence and sent.txid not in self._reported:
+            self._reported.add(sent.txid)
+            self.wallet.progress(Broadcast(shown_txid(sent.txid)))
 
     def _only_a_bump_waits(self) -> bool:
         """Return True if the command is `pay`, its payment is signed, and another command's bump is not."""

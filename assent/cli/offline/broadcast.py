@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from assent._client.bundles import SignedByOffline
 from assent._client.offline_payments import find_wanted
 from assent._client.payments.plan import following
@@ -11,11 +13,12 @@ from assent.cli.money.results import print_payment
 from assent.events import Level
 
 
-def finish_payment(call: Call, signed: SignedByOffline) -> None:
+def finish_payment(call: Call, signed: SignedByOffline, *, was_broadcast: bool) -> None:
     """Finish a payment after an air-gapped signer has added the last signature.
 
     If the payment was started on this device, its driver fetches the signatures again, verifies them, and broadcasts
-    it. Otherwise only print the transaction.
+    it. Otherwise only print the transaction. `was_broadcast` is from before the import, since the wallet service may
+    broadcast right after it.
     """
     attempt = find_wanted(call.locate("client"), signed.request_id.hex())
     if attempt is None:
@@ -30,4 +33,4 @@ def finish_payment(call: Call, signed: SignedByOffline) -> None:
         command.payment_id = attempt.payment_id
         plan = following(command.wallet, attempt.payment_id, attempt.txid)
         command.wallet.sync()
-        print_payment(call.output, command.settle(plan))
+        print_payment(call.output, command.settle(replace(plan, was_broadcast=was_broadcast)))

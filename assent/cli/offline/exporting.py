@@ -75,11 +75,15 @@ def export(
     give_bundle(call, giving, bundle)
 
 
-def check_request_wanted(call: Call, request_prefix: str) -> None:
-    """Raise if the request is for a payment that this device has stopped, so that no signature is completed."""
+def check_request_wanted(call: Call, request_prefix: str) -> bool:
+    """Raise if the request is for a payment that this device has stopped, so that no signature is completed.
+
+    Return True if that payment has already been broadcast.
+    """
     from assent._client.offline_payments import find_wanted
 
-    find_wanted(call.locate("client"), request_prefix)
+    attempt = find_wanted(call.locate("client"), request_prefix)
+    return attempt is not None and attempt.was_broadcast
 
 
 def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle) -> None:

@@ -51,8 +51,8 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
 
 
 def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
-    if (request_id := answered_request(answer)) is not None:
-        check_request_wanted(call, request_id.hex())
+    request_id = answered_request(answer)
+    was_broadcast = request_id is not None and check_request_wanted(call, request_id.hex())
     with open_relay(call) as relay:
         result = import_answer(relay, answer, call.output.report)
     if isinstance(result, ExportedBundle):
@@ -61,7 +61,7 @@ def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
     if result.signed is not None:
         from assent.cli.offline.broadcast import finish_payment
 
-        finish_payment(call, result.signed)
+        finish_payment(call, result.signed, was_broadcast=was_broadcast)
     else:
         facts = {"state": "taken", "from": result.signer, "drill": result.drill}
         call.output.give(facts, f"the answer of {result.signer} is taken")
