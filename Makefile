@@ -112,7 +112,7 @@ check: $(READY)
 	@$(PY) -m ruff format --quiet --check . && echo "ruff format: clean"
 	@$(PY) -m mypy
 	@.venv/bin/lint-imports --no-cache
-	@.venv/bin/uv pip install --quiet --python $(PY) --dry-run --offline --no-build-isolation -e '.[dev,demo,vss]' && \
+	@.venv/bin/uv pip install --quiet --python $(PY) --dry-run --offline --no-build-isolation -e '.[dev,demo,vss,http]' && \
 		echo "lock: in step with pyproject.toml" || { echo "the lock is out of step: run make lock" >&2; exit 1; }
 
 # Its inputs are fetched and compiled once, then cached.
