@@ -16,7 +16,7 @@ from cluster.records.journal import (
     note,
 )
 from cluster.records.log import Body
-from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord, StopRecord
+from cluster.records.payments import AttemptRecord, PaymentRecord, QueuedRecord, SettledRecord, StopRecord
 from cluster.records.snapshots import EVERY, SnapshotRecord
 from cluster.records.standing import Needs, snapshot_of
 from cluster.storage.store import Store
@@ -38,6 +38,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | FinalRecord
         | AddressRecord
         | PaymentRecord
+        | QueuedRecord
         | AttemptRecord
         | StopRecord
         | SettledRecord

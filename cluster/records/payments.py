@@ -9,6 +9,7 @@ from msgspec import Meta, Struct
 
 from cluster.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
 from cluster.records.log import Body
+from cluster.records.tokens import TOKEN_KINDS
 
 MAX_KEY_CHARS = 128
 MAX_NAME_CHARS = 255
@@ -89,6 +90,23 @@ class PaymentRecord(Body, frozen=True):
     is_named_retry: bool = False
 
 
+class QueuedRecord(Body, frozen=True):
+    """A payment was accepted without a transaction, which the wallet service drafts.
+
+    `token` is the id of the token that asked, or empty. `within` is the confirmation target in blocks, used if the
+    payment names no fee rate. With `batch`, the payment waits to share a transaction with others. If `members` is not
+    empty, the payment is such a batch, and pays their outputs in this order. `instruction` is the client key's
+    signature of this record and its payment.
+    """
+
+    payment: Bytes16
+    token: bytes
+    within: Count
+    batch: bool
+    members: tuple[Bytes16, ...]
+    instruction: SignedMessage | None
+
+
 class AttemptRecord(Body, frozen=True):
     """A transaction was drafted for a payment. The fields from `txid` to `change_index` repeat facts of the PSBT.
 
@@ -139,8 +157,10 @@ class SettledRecord(Body, frozen=True):
 
 RECORD_KINDS: dict[str, type[Body]] = {
     "payment": PaymentRecord,
+    "payment-queued": QueuedRecord,
     "payment-attempt": AttemptRecord,
     "payment-stop": StopRecord,
     "payment-settled": SettledRecord,
+    **TOKEN_KINDS,
 }
-"""The stored name of each kind of record above."""
+"""The stored name of each kind of record that only a client has."""
