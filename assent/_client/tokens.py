@@ -1,0 +1,277 @@
+"""Create, list, revoke and check the tokens with which programs use a client's wallet service.
+
+Only the hash of a token is stored, in a record that the client's key signs, so adding records can neither create a
+token nor widen one.
+
+A running service does not read the record log for each request. It reads the small file `tokens.stamp`, which is
+replaced under the client's lock before any record about a token is added. That file also lists the revoked tokens, so
+a revocation outlasts a crash before its record, an older copy of the log, and a snapshot that leaves the record out.
+"""
+
+from __future__ import annotations
+
+import hmac
+import os
+import re
+import threading
+import time
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from assent._client.records import reading_records, wallet_of, wallets_of_client
+from cluster.errors import AuthenticationError, StateError, UsageError
+from cluster.keys.seed import ConnectionKeys
+from cluster.messages.codec import decode, encode
+from cluster.process.party import Party, opened
+from cluster.records.log import NO_WALLET
+from cluster.records.tokens import Scope, TokenRecord, TokenRevokedRecord
+from cluster.requests.instructions import is_instruction, sign_instruction
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import read_private, write_private
+from curve import tagged_hash
+
+__all__ = [
+    "MAX_QUEUED",
+    "MAX_UNSIGNED",
+    "NewToken",
+    "StoredToken",
+    "TokenOrder",
+    "TokenStore",
+    "check_token_order",
+    "create_token",
+    "list_tokens",
+    "revoke_token",
+]
+
+MAX_UNSIGNED = 100
+MAX_QUEUED = 20_000
+"""A token's default limits on its payments that wait for a signature, and on those that wait to be drafted."""
+
+_HIGHEST_LIMIT = 1_000_000
+_ID_BYTES = 16
+_TEXT = re.compile(r"assent_([0-9a-f]{32})_([0-9a-f]{64})")
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+_ID_PREFIX = re.compile(r"[0-9a-f]{8,32}")
+
+
+@dataclass(frozen=True, slots=True)
+class TokenOrder:
+    """The token to create. `wallet` is a wallet's name, or "" for all. Raises UsageError if a value is invalid."""
+
+    name: str
+    scopes: Collection[Scope]
+    wallet: str = ""
+    max_unsigned: int = MAX_UNSIGNED
+    max_queued: int = MAX_QUEUED
+
+    def __post_init__(self) -> None:
+        if not _NAME.fullmatch(self.name) or _ID_PREFIX.fullmatch(self.name):
+            raise UsageError(
+                "a token's name must have 1 to 64 letters, digits, dots, hyphens or underscores, start with a "
+                "letter or digit, and not look like an id (8 to 32 hex digits)",
+                code="invalid-token-name",
+            )
+        if not self.scopes:
+            raise UsageError(f"a token needs at least one scope ({', '.join(Scope)})", code="invalid-scope")
+        if not all(1 <= limit <= _HIGHEST_LIMIT for limit in (self.max_unsigned, self.max_queued)):
+            raise UsageError(
+                f"a token's limits must be between 1 and {_HIGHEST_LIMIT:,}", code="invalid-token-limit"
+            )
+
+
+class StoredToken(Struct, frozen=True):
+    """A token's record, and the time of its revocation or None."""
+
+    record: TokenRecord
+    revoked_ms: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class NewToken:
+    """A token that was just created. `text` is the secret, which cannot be shown again."""
+
+    record: TokenRecord
+    text: str = field(repr=False)
+
+
+def check_token_order(party: Party, order: TokenOrder) -> bytes:
+    """Return the id of the order's wallet, or b"" for all. Raise if it is unknown, or if the name is in use."""
+    if any(token.record.name == order.name and token.revoked_ms is None for token in _read_tokens(party)):
+        raise UsageError(
+            f"a token named {order.name} exists; choose another name, or revoke that token first",
+            code="token-exists",
+        )
+    return wallet_of(wallets_of_client(party), order.wallet).charter.wallet_id if order.wallet else b""
+
+
+def create_token(party: Party, keys: ConnectionKeys, order: TokenOrder) -> NewToken:
+    """Store a new token, and return it. The client's data directory is locked when this returns."""
+    wallet_id = check_token_order(party, order)
+    token_id, secret = os.urandom(_ID_BYTES), os.urandom(32)
+    unsigned = TokenRecord(
+        _now_ms(),
+        id=token_id,
+        name=order.name,
+        secret_hash=_secret_hash(token_id, secret),
+        scopes=tuple(scope for scope in Scope if scope in order.scopes),
+        wallet_id=wallet_id,
+        max_unsigned=order.max_unsigned,
+        max_queued=order.max_queued,
+        instruction=None,
+    )
+    cluster_id = party.need_roster().cluster_id
+    signed = sign_instruction(keys.identity(), cluster_id, NO_WALLET, _digest(unsigned), lasting=True)
+    record = replace(unsigned, instruction=signed)
+    _write_stamp(party.datadir, _stamped_revocations(party.datadir))
+    party.append_records(record)
+    return NewToken(record, f"assent_{token_id.hex()}_{secret.hex()}")
+
+
+def list_tokens(datadir: DataDir) -> list[StoredToken]:
+    """Return the client's tokens, revoked ones included, oldest first."""
+    with opened(datadir, "client") as party:
+        return _read_tokens(party)
+
+
+def revoke_token(datadir: DataDir, name: str) -> tuple[StoredToken, bool]:
+    """Revoke the newest token with this name, or the one whose id starts with it. This can be repeated.
+
+    Return the token, and True unless it was revoked before.
+    """
+    with opened(datadir, "client") as party:
+        token = _find(_read_tokens(party), name)
+        _write_stamp(datadir, {*_stamped_revocations(datadir), token.record.id})
+        # Reading stores the record of each revocation in the stamp.
+        return _find(_read_tokens(party), token.record.id.hex()), token.revoked_ms is None
+
+
+class TokenStore:
+    """Checks the tokens that programs present. Safe to use from several threads."""
+
+    def __init__(self, datadir: DataDir, keys: ConnectionKeys) -> None:
+        self._datadir, self._client = datadir, keys.identity().public
+        self._loading = threading.Lock()
+        self._loaded: tuple[object, dict[bytes, StoredToken]] = (None, {})
+
+    def authenticate(self, text: str) -> TokenRecord:
+        """Return the record of the token `text`.
+
+        The first call, and the first after a token was created or revoked, waits for the client's lock. The caller
+        must not hold it.
+
+        Raises:
+            AuthenticationError: `invalid-token`, or `token-revoked` for the exact text of a revoked token.
+            StateError: the tokens have changed and cannot be read, so none is accepted.
+        """
+        if parts := _TEXT.fullmatch(text):
+            token_id, secret = bytes.fromhex(parts[1]), bytes.fromhex(parts[2])
+            token = self._tokens().get(token_id)
+            expected = token.record.secret_hash if token else bytes(32)
+            if hmac.compare_digest(_secret_hash(token_id, secret), expected) and token:
+                if token.revoked_ms is None:
+                    return token.record
+                raise AuthenticationError(
+                    "this token was revoked; create another with `assent token create`", code="token-revoked"
+                )
+        raise AuthenticationError(
+            "the token is not valid; use the text that `assent token create` printed", code="invalid-token"
+        )
+
+    def _tokens(self) -> dict[bytes, StoredToken]:
+        if not self._is_current():
+            with self._loading:
+                if not self._is_current():
+                    self._load()
+        return self._loaded[1]
+
+    def _is_current(self) -> bool:
+        try:
+            return self._version() == self._loaded[0]
+        except (OSError, StateError):
+            return False
+
+    def _version(self) -> tuple[bytes, int]:
+        """Return a value that changes with the tokens, and when the log is replaced by a recovery."""
+        return read_private(_stamp_file(self._datadir)), self._datadir.database.stat().st_ino
+
+    def _load(self) -> None:
+        with opened(self._datadir, "client") as party:
+            if not _stamp_file(self._datadir).exists():
+                _write_stamp(self._datadir, ())
+            tokens = {token.record.id: token for token in _read_tokens(party, self._client)}
+            self._loaded = self._version(), tokens
+
+
+def _read_tokens(party: Party, client: bytes = b"") -> list[StoredToken]:
+    """Return the tokens that the identity key `client` signed (default: the directory's own), oldest first.
+
+    This locks the data directory, and stores the record of any revocation that only the stamp has.
+    """
+    created: dict[bytes, TokenRecord] = {}
+    revoked: dict[bytes, int] = {}
+    with reading_records(party):
+        for stored in party.standing:
+            if stored.kind == "token":
+                record = decode(stored.body, TokenRecord)
+                if _is_signed(record, client or party.part.identity, party.need_roster().cluster_id):
+                    created.setdefault(record.id, record)
+            elif stored.kind == "token-revoked":
+                revocation = decode(stored.body, TokenRevokedRecord)
+                revoked.setdefault(revocation.id, revocation.at_ms)
+    unrecorded = (_stamped_revocations(party.datadir) & created.keys()) - revoked.keys()
+    now_ms = _now_ms()
+    party.append_records(*(TokenRevokedRecord(now_ms, token_id) for token_id in sorted(unrecorded)))
+    revoked |= dict.fromkeys(unrecorded, now_ms)
+    return [StoredToken(record, revoked.get(record.id)) for record in created.values()]
+
+
+def _find(tokens: list[StoredToken], name: str) -> StoredToken:
+    if whole := _TEXT.fullmatch(name):  # whoever finds a leaked token may have nothing else
+        name = whole[1]
+    if _ID_PREFIX.fullmatch(name):
+        matches = [token for token in tokens if token.record.id.hex().startswith(name)]
+    else:
+        named = [token for token in tokens if token.record.name == name]
+        matches = ([token for token in named if token.revoked_ms is None] or named)[-1:]
+    if len(matches) != 1:
+        # The name is not repeated, because it may be most of a token.
+        raise UsageError("no single token has this name or id; see `assent token list`", code="unknown-token")
+    return matches[0]
+
+
+def _is_signed(record: TokenRecord, client: bytes, cluster_id: bytes) -> bool:
+    signed = record.instruction
+    return signed is not None and is_instruction(
+        signed, client, cluster_id, NO_WALLET, _digest(record), lasting=True
+    )
+
+
+def _digest(record: TokenRecord) -> bytes:
+    return tagged_hash("assent/token/instruction", encode(replace(record, instruction=None)))
+
+
+def _secret_hash(token_id: bytes, secret: bytes) -> bytes:
+    return tagged_hash("assent/token/secret", token_id, secret)
+
+
+def _stamp_file(datadir: DataDir) -> Path:
+    return datadir.path / "tokens.stamp"
+
+
+def _write_stamp(datadir: DataDir, revoked: Iterable[bytes]) -> None:
+    """Replace the stamp with 16 random bytes and the ids of the revoked tokens. The caller holds the client's lock."""
+    write_private(_stamp_file(datadir), os.urandom(_ID_BYTES) + b"".join(sorted(revoked)))
+
+
+def _stamped_revocations(datadir: DataDir) -> set[bytes]:
+    path = _stamp_file(datadir)
+    stamp = read_private(path) if path.exists() else b""
+    return {stamp[start : start + _ID_BYTES] for start in range(_ID_BYTES, len(stamp), _ID_BYTES)}
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000
