@@ -11,8 +11,9 @@ import time
 
 from msgspec import Struct
 
+from assent._client.payment_state.address_keys import index_of_key
 from assent._client.records import wallet_of, wallets_of_client
-from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
 from assent._client.wallets import require_complete, running_wallet
 from assent.events import Progress
 from cluster.admin.facts import address_window
@@ -21,8 +22,10 @@ from cluster.devices.client_wallets import NO_REQUEST, Proposed
 from cluster.errors import ChainError, UsageError
 from cluster.process.party import Party, opened
 from cluster.records.journal import AddressRecord, UsedRecord
+from cluster.records.payments import MAX_KEY_CHARS, AddressKeyRecord
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.database import WalletDb
+from cluster.walletdb.labels import MAX_LABEL_CHARS
 from cluster.wallets.lanes import Lane
 from cluster.wallets.wallet import Wallet
 from taproot import RECEIVE, PublicWallet, WalletPath
@@ -30,12 +33,19 @@ from taproot import RECEIVE, PublicWallet, WalletPath
 __all__ = [
     "NewAddress",
     "address_at",
+    "address_for_key",
     "hand_out_address",
+    "keyed_address",
     "last_address",
     "mark_used",
     "new_address",
     "process_address",
 ]
+
+_GAP_ADVICE = (
+    "known keys still work; for new ones, pay any amount to an address from `assent receive` and wait for one "
+    "confirmation; if your program did not ask for so many, revoke its token"
+)
 
 
 class NewAddress(Struct, frozen=True):
@@ -74,7 +84,7 @@ def hand_out_address(
                 code="used-addresses-unknown",
             )
         if for_device:
-            _check_some_are_left(party, entry, wallet.book)
+            _check_some_are_left(party, entry, wallet.book, "run `assent receive` on the first device")
         return _hand_out(party, entry, wallet.book, wallet.trouble)
     finally:
         party.leave()
@@ -89,11 +99,48 @@ def new_address(
         with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
             if not sync:
                 return _hand_out(party, entry, book, "the wallet was not synced")
-            if book.height < 0 and not party.config.chain and not _is_imported(entry):
-                # A first sync with public peers downloads every header, which a new wallet need not wait for.
+            if _may_skip_sync(party, entry, book):
                 return _hand_out(party, entry, book, "`assent balance` syncs it")
         with synced_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
             return hand_out_address(party, wallet, strict=strict)
+
+
+def address_for_key(
+    party: Party, wallet: SyncedWallet, key: str, label: str = "", *, for_program: bool = True
+) -> tuple[NewAddress, bool]:
+    """Return the receiving address that has this key, and True if this call handed it out. This uses no network.
+
+    `wallet` must have been opened with `party`. The address gets `label` unless it has one. With `for_program`, the
+    last tenth of the gap limit is not used, so that a stolen token cannot leave this client without addresses.
+
+    Raises:
+        ChainError: the wallet was recovered or imported and never synced, so any address may have been paid.
+        UsageError: the key or the label is invalid, or the address would be beyond the gap limit.
+        StateError: an owner has not confirmed a backup of the wallet yet.
+    """
+    _check_key_and_label(key, label)
+    with wallet.ledger.locked():
+        known = _known_address(wallet, key)
+        new = known or _hand_out_for_key(party, wallet, key, for_program=for_program)
+    if label and not wallet.labels.get("addr", new.address):
+        wallet.labels.put("addr", new.address, label)
+    return new, known is None
+
+
+def keyed_address(
+    progress: Progress, datadir: DataDir, name: str, key: str, *, sync: bool = True
+) -> tuple[NewAddress, bool]:
+    """Act as `address_for_key` for the owner of the client's wallet `name`. With `sync`, sync it if the key is new."""
+    _check_key_and_label(key, "")
+    with opened(datadir, "client") as party:
+        entry = wallet_of(wallets_of_client(party), name)
+        require_complete(entry.wallet)
+        with open_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
+            if not sync:
+                wallet.trouble = "the wallet was not synced"
+            elif _known_address(wallet, key) is None and not _may_skip_sync(party, entry, wallet.book):
+                wallet.sync()
+            return address_for_key(party, wallet, key, for_program=False)
 
 
 def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:
@@ -142,29 +189,74 @@ def _is_imported(entry: Proposed) -> bool:
     return entry.request == NO_REQUEST
 
 
+def _may_skip_sync(party: Party, entry: Proposed, book: WalletDb) -> bool:
+    # A first sync with public peers downloads every header, which a new wallet need not wait for.
+    return book.height < 0 and not party.config.chain and not _is_imported(entry)
+
+
+def _check_key_and_label(key: str, label: str) -> None:
+    if not (0 < len(key) <= MAX_KEY_CHARS and key.isprintable()):
+        raise UsageError(f"a key must have 1 to {MAX_KEY_CHARS} printable characters", code="invalid-key")
+    if len(label) > MAX_LABEL_CHARS or not label.isprintable():
+        raise UsageError(
+            f"a label must have at most {MAX_LABEL_CHARS} printable characters", code="invalid-label"
+        )
+
+
+def _known_address(wallet: SyncedWallet, key: str) -> NewAddress | None:
+    index = index_of_key(wallet.book, key)
+    return (
+        None if index is None else NewAddress(wallet.book.wallet.address(WalletPath(RECEIVE, index)), index)
+    )
+
+
+def _hand_out_for_key(party: Party, wallet: SyncedWallet, key: str, *, for_program: bool) -> NewAddress:
+    entry, book = wallets_of_client(party).of_wallet(wallet.ledger.wallet_id), wallet.book
+    never_synced = wallet.ledger.synced_s is None
+    if never_synced and _is_imported(entry):
+        raise ChainError(
+            "this wallet was recovered or imported, and only the chain shows which of its addresses were paid; "
+            "sync it with `assent balance` first",
+            code="used-addresses-unknown",
+        )
+    if for_program:
+        _check_some_are_left(party, entry, book, _GAP_ADVICE)
+    complete, index, now_ms = (
+        require_complete(entry.wallet),
+        _next_index(party, entry, book),
+        wallet.ledger.now_ms(),
+    )
+    address = _address_within_gap(complete.public, index, _gap_start(complete, book))
+    wallet.ledger.append([AddressRecord(now_ms, index), AddressKeyRecord(now_ms, key, index)])
+    why_unsynced = wallet.trouble or ("`assent balance` syncs it" if never_synced else "")
+    return NewAddress(address, index, _warning(book, why_unsynced))
+
+
 def _next_index(party: Party, entry: Proposed, book: WalletDb) -> int:
     unused = max(entry.next_address, require_complete(entry.wallet).next_receive, book.next_index(RECEIVE))
     return Lane.of(party.need_roster(), party.part.identity).first(unused)
 
 
-def _check_some_are_left(party: Party, entry: Proposed, book: WalletDb) -> None:
+def _check_some_are_left(party: Party, entry: Proposed, book: WalletDb, advice: str) -> None:
     wallet = require_complete(entry.wallet)
     unpaid, limit = _next_index(party, entry, book) - _gap_start(wallet, book), wallet.public.gap_limit
     if unpaid >= limit - limit // 10:
         raise UsageError(
-            f"{unpaid:_} addresses in a row are unpaid, which is close to the gap limit of {limit:_}; "
-            "run `assent receive` on the first device",
+            f"{unpaid:_} addresses in a row are unpaid, which is close to the gap limit of {limit:_}; {advice}",
             code="index-beyond-gap",
         )
 
 
 def _hand_out(party: Party, entry: Proposed, book: WalletDb, why_unsynced: str) -> NewAddress:
     index = _next_index(party, entry, book)
-    address = _record(party, entry, book, index)
+    return NewAddress(_record(party, entry, book, index), index, _warning(book, why_unsynced))
+
+
+def _warning(book: WalletDb, why_unsynced: str) -> str:
     if not why_unsynced:
-        return NewAddress(address, index)
+        return ""
     when = f" after block {book.height}" if book.height >= 0 else ", because the wallet was never synced"
-    return NewAddress(address, index, f"cannot tell whether this address was paid{when} ({why_unsynced})")
+    return f"cannot tell whether this address was paid{when} ({why_unsynced})"
 
 
 def _record(party: Party, entry: Proposed, book: WalletDb, index: int) -> str:

@@ -16,7 +16,14 @@ from cluster.records.journal import (
     note,
 )
 from cluster.records.log import Body
-from cluster.records.payments import AttemptRecord, PaymentRecord, QueuedRecord, SettledRecord, StopRecord
+from cluster.records.payments import (
+    AddressKeyRecord,
+    AttemptRecord,
+    PaymentRecord,
+    QueuedRecord,
+    SettledRecord,
+    StopRecord,
+)
 from cluster.records.snapshots import EVERY, SnapshotRecord
 from cluster.records.standing import Needs, snapshot_of
 from cluster.storage.store import Store
@@ -37,6 +44,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | ClosedRecord
         | FinalRecord
         | AddressRecord
+        | AddressKeyRecord
         | PaymentRecord
         | QueuedRecord
         | AttemptRecord

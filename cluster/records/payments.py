@@ -155,12 +155,20 @@ class SettledRecord(Body, frozen=True):
     is_refunded: bool = False
 
 
+class AddressKeyRecord(Body, frozen=True):
+    """The receiving address at `index` was handed out under `key`. It is stored together with its `address` record."""
+
+    key: Annotated[str, Meta(min_length=1, max_length=MAX_KEY_CHARS)]
+    index: Count
+
+
 RECORD_KINDS: dict[str, type[Body]] = {
     "payment": PaymentRecord,
     "payment-queued": QueuedRecord,
     "payment-attempt": AttemptRecord,
     "payment-stop": StopRecord,
     "payment-settled": SettledRecord,
+    "address-key": AddressKeyRecord,
     **TOKEN_KINDS,
 }
 """The stored name of each kind of record that only a client has."""

@@ -5,12 +5,20 @@ from __future__ import annotations
 import hashlib
 from sqlite3 import Connection
 
+from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_address_key
 from assent._client.payment_state.model import fingerprint
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind, Request
 from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord, read
 from cluster.records.log import Record
-from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord, StopReason, StopRecord
+from cluster.records.payments import (
+    AddressKeyRecord,
+    AttemptRecord,
+    PaymentRecord,
+    SettledRecord,
+    StopReason,
+    StopRecord,
+)
 from taproot.swap_fields import may_have_swap
 
 __all__ = ["INDEXED_KINDS", "TABLES", "clear", "index_record"]
@@ -55,18 +63,18 @@ _SWAP_PSBTS = (
 )
 """A queue of the PSBTs whose swaps have not been compared with the stored ones yet."""
 
-TABLES = _TABLES + _NEW_SPENDS + _SWAP_PSBTS
+TABLES = _TABLES + _NEW_SPENDS + _SWAP_PSBTS + ADDRESS_KEY_TABLE
 """The SQL schema. Only broadcast evidence and verdicts are not rebuilt from the record log; the driver fetches them."""
 
 _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final"})
 """The kinds of record after which a payment that was planned earlier must be planned again."""
 
-INDEXED_KINDS = _PAYMENT_KINDS | {"payment-settled", "request", "closed", "address", "used"}
+INDEXED_KINDS = _PAYMENT_KINDS | {"payment-settled", "request", "closed", "address", "address-key", "used"}
 
 
 def clear(db: Connection) -> None:
     """Empty the tables, so that the record log is indexed from its start."""
-    for table in ("payment_log", "payment_record", "payment_attempt", "payment_request"):
+    for table in ("payment_log", "payment_record", "payment_attempt", "payment_request", "address_key"):
         db.execute(f"DELETE FROM {table}")  # noqa: S608
     db.execute("INSERT INTO payment_log VALUES (1, 0, zeroblob(32), 0, 0, 0, 0)")
     db.execute("INSERT OR IGNORE INTO new_spend SELECT by FROM spend")
@@ -105,6 +113,8 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
             db.execute("UPDATE payment_request SET is_open = 0 WHERE id = ?", (entry.request_id,))
         case AddressRecord():
             db.execute("UPDATE payment_log SET next_address = max(next_address, ?)", (entry.index + 1,))
+        case AddressKeyRecord():
+            index_address_key(db, entry)
         case _:
             pass
     if isinstance(entry, FinalRecord | UsedRecord):

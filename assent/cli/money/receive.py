@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._client.addresses import NewAddress, new_address
+from assent._client.addresses import NewAddress, keyed_address, new_address
 from assent._client.labels import set_label
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir
@@ -27,9 +27,14 @@ no_sync_option = click.option(
 @common
 @wallet_option
 @click.option("--label", "name", default="", help="Label for the address, such as rent.")
+@click.option(
+    "--key",
+    metavar="KEY",
+    help="Your own name for the address, such as an order number. The same key always shows the same address.",
+)
 @click.option("--qr", is_flag=True, help="Also show the address as a QR code.")
 @no_sync_option
-def receive(call: Call, *, wallet: str, name: str, qr: bool, no_sync: bool) -> None:
+def receive(call: Call, *, wallet: str, name: str, key: str | None, qr: bool, no_sync: bool) -> None:
     """Show a new receiving address.
 
     It is one that no client has handed out, and that comes after every address that the chain shows as paid.
@@ -38,8 +43,16 @@ def receive(call: Call, *, wallet: str, name: str, qr: bool, no_sync: bool) -> N
     Examples:
       assent receive
       assent receive --label rent --qr
+      assent receive --key order-1042
     """
-    if is_relayed(call):
+    keyed: dict[str, object] = {}
+    if key is not None:
+        datadir = client_datadir(call)
+        new, is_new = keyed_address(call.output.report, datadir, wallet, key, sync=not no_sync)
+        keyed = {"key": key, "is_new": is_new}
+        if new.warning:
+            call.output.talk(new.warning, Level.WARNING)
+    elif is_relayed(call):
         from assent._client.relayed.reading import take_address
         from assent.cli.money.relayed import first_device
 
@@ -55,7 +68,7 @@ def receive(call: Call, *, wallet: str, name: str, qr: bool, no_sync: bool) -> N
     if qr:
         call.output.talk(qr_text(f"bitcoin:{address}"))
     call.output.give(
-        {"address": address, "index": new.index, "label": name, "synced": not new.warning}, address
+        {"address": address, "index": new.index, "label": name, "synced": not new.warning, **keyed}, address
     )
 
 
