@@ -80,7 +80,7 @@ def hand_out_address(
         if strict and wallet.trouble and is_unknown:
             raise ChainError(
                 "this wallet was recovered or imported, and only the chain shows which of its addresses were "
-                f"paid: {wallet.trouble}; to take an address that may have been used, add --no-sync",
+                f"paid: {wallet.trouble}",
                 code="used-addresses-unknown",
             )
         if for_device:

@@ -38,13 +38,9 @@ def _only_network(root: Path | None) -> str:
     networks = [name for name in NETWORKS if (root / name / "config.yaml").exists()]
     if not networks:
         raise StateError(
-            f"no data directory in {root}; create a wallet with `assent start` or `assent join`, "
-            "or name the directory with --datadir",
+            f"no data directory in {root}; create a wallet with `assent start` or `assent join`",
             code="no-datadir",
         )
     if len(networks) > 1:
-        raise UsageError(
-            f"{root} has several networks ({', '.join(networks)}); choose one with --network",
-            code="ambiguous-network",
-        )
+        raise UsageError(f"{root} has several networks ({', '.join(networks)})", code="ambiguous-network")
     return networks[0]

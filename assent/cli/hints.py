@@ -13,12 +13,14 @@ _FEE = "--fee RATE sets the fee rate"
 
 _HINTS = {
     "already-started": "run the command without --dry-run to resume the payment",
+    "ambiguous-network": "choose one with --network",
     "ambiguous-wallet": "choose a wallet with --wallet",
     "broadcast-uncertain": _FEE,
     "earlier-attempt-pending": "--again pays anyway, possibly twice",
     "fee-below-relay-minimum": _FEE,
     "fee-estimate-too-high": _FEE,
     "lockup-unknown": "with --lockup TX and --fee RATE, no backend is needed",
+    "no-datadir": "--datadir chooses another directory",
     "no-payee": "give PAYEE AMOUNT, --batch FILE, or --all PAYEE",
     "no-provider": "give --provider URL, which is saved for later payments",
     "offer-failed": "choose the provider with --provider URL",
@@ -26,6 +28,7 @@ _HINTS = {
     "refund-not-broadcast": _FEE,
     "replacement-fee-too-low": _FEE,
     "sweep-to-several": "with --all, give one payee and no amount",
+    "used-addresses-unknown": "to take an address that may have been used, add --no-sync",
 }
 
 

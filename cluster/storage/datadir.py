@@ -146,9 +146,7 @@ class DataDir:
         """Raise StateError unless the directory exists and only its owner can access it."""
         if not self.path.is_dir():
             raise StateError(
-                f"{self.path}: no data directory here; create one with `assent init`, or choose another "
-                "with `--datadir`",
-                code="no-datadir",
+                f"{self.path}: no data directory here; create one with `assent init`", code="no-datadir"
             )
         check_private_directory(self.path)
 

@@ -200,7 +200,7 @@ def _connection(url: str, connector: Connector, timeout_s: float) -> HttpConnect
             address = address_of(url)
     except ValueError:
         raise UsageError(
-            f"invalid --provider {url[:80]}: give the provider's https address, including any path",
+            f"invalid provider {url[:80]}: give the provider's https address, including any path",
             code="invalid-provider",
         ) from None
     return HttpConnection(
