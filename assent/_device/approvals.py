@@ -14,15 +14,40 @@ from cluster.messages.states import UNPROVEN, Stage
 from cluster.roster.roster import match_words
 from policy.judging.tags import ASK_NUMBER
 
-__all__ = ["approve_matter", "check_approval", "not_yet_approved", "only_match", "with_fingerprint"]
+__all__ = [
+    "approve_matter",
+    "check_approval",
+    "find_matter",
+    "hex_prefix",
+    "not_yet_approved",
+    "only_match",
+    "with_fingerprint",
+]
 
 T = TypeVar("T")
 
 _ADVICE = {
-    ASK_NUMBER: "approve again with --number and the number that the requesting device shows",
+    ASK_NUMBER: "approve again with {number} and the number that the requesting device shows",
     UNPROVEN: "the node continues once enough peers have replied; `assent status` names them and the alternatives",
 }
 """Advice for the owner, by verdict code, for the codes that an approval alone does not clear."""
+
+
+def hex_prefix(text: str, list_command: str, argument: str = "ID") -> str:
+    """Return a typed id prefix in lower case. Raise UsageError unless it has 8 to 64 hex digits."""
+    prefix = text.lower()
+    if not 8 <= len(prefix) <= 64 or set(prefix) - set("0123456789abcdef"):
+        raise UsageError(
+            f"{argument} must be at least 8 hex digits of an id; `{list_command}` lists the ids",
+            code="invalid-id",
+        )
+    return prefix
+
+
+def find_matter(node: Node, typed_id: str) -> Matter:
+    """Return the request, wallet or policy change with this id, or its first digits. Raise UsageError if unclear."""
+    prefix = hex_prefix(typed_id, "assent pending")
+    return only_match(node.find(prefix), prefix, "assent pending")
 
 
 def only_match(matches: Sequence[T], prefix: str, list_command: str) -> T:
@@ -71,7 +96,7 @@ def approve_matter(
     return node.approve(matter.id, get_signer(), number=number)
 
 
-def check_approval(reply: DecisionResult) -> None:
+def check_approval(reply: DecisionResult, *, number_option: str = "--number") -> None:
     """Raise an error if the node's `reply` shows that the owner's approval was not enough.
 
     Raises:
@@ -84,13 +109,14 @@ def check_approval(reply: DecisionResult) -> None:
             "this wallet proposal has already ended; propose the wallet again", code="proposal-ended"
         )
     if isinstance(matter, RequestShown) and matter.decision != "approve":
-        raise not_yet_approved(matter.decision, matter.codes)
+        raise not_yet_approved(matter.decision, matter.codes, number_option)
 
 
-def not_yet_approved(decision: str, tags: Sequence[str]) -> Refused | Waiting:
+def not_yet_approved(
+    decision: str, tags: Sequence[str], number_option: str = "--number"
+) -> Refused | Waiting:
     """Return the error for when a node has stored its owner's approval, but its policy still does not let it sign."""
-    advice = (
-        "".join(f"; {_ADVICE[tag]}" for tag in tags if tag in _ADVICE) or "; `assent explain ID` shows why"
-    )
+    steps = (_ADVICE[tag].format(number=number_option) for tag in tags if tag in _ADVICE)
+    advice = "".join(f"; {step}" for step in steps) or "; `assent explain ID` shows why"
     text = f"your approval is stored, but this node's verdict is still {decision} ({', '.join(tags)}){advice}"
     return (Refused if decision == "refuse" else Waiting)(text, code="approval-not-enough")

@@ -9,10 +9,10 @@ import time
 
 import click
 
-from assent._device.approvals import approve_matter, check_approval, only_match, with_fingerprint
+from assent._device.approvals import approve_matter, check_approval, find_matter, with_fingerprint
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Output, words_table
-from assent.cli.owner import confirm, hex_prefix, owner_signer
+from assent.cli.owner import confirm, owner_signer
 from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
 from assent.cli.request_rows import after_rejection, approval_rows, spend_rows_of, status_rows
 from assent.events import Level
@@ -73,7 +73,7 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
         return
     _reject_rescue_option(gatherer)
     node = Node(datadir)
-    matter = with_fingerprint(_find(node, subject))
+    matter = with_fingerprint(find_matter(node, subject))
     for text, level in _rows(matter):
         call.output.talk(text, level)
     interactive = call.passphrase.asks
@@ -115,7 +115,7 @@ def refuse(call: Call, *, subject: str, gatherer: str) -> None:
         return
     _reject_rescue_option(gatherer)
     node = Node(datadir)
-    matter = _find(node, subject)
+    matter = find_matter(node, subject)
     if isinstance(matter, RequestShown):
         call.output.talk("\n".join([f"request {matter.id}", *spend_rows_of(matter)]))
     reply, approvals = node.refuse(matter.id), _approvals_now(node, matter)
@@ -165,11 +165,6 @@ def _reject_rescue_option(gatherer: str) -> None:
             "--rescue works here only on an approver's device; on a node, use `assent node run --rescue`",
             code="wrong-role",
         )
-
-
-def _find(node: Node, typed_id: str) -> Matter:
-    prefix = hex_prefix(typed_id, "assent pending")
-    return only_match(node.find(prefix), prefix, "assent pending")
 
 
 def _approvals_now(node: Node, matter: Matter) -> Approvals | None:

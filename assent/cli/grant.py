@@ -5,10 +5,10 @@ from __future__ import annotations
 import click
 
 from assent._client.values import payee_of, until_ms
+from assent._device.approvals import hex_prefix
 from assent._device.grants import draft_grant, list_grants, make_grant, revoke_grant, wallet_for_grant
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import Output
-from assent.cli.owner import hex_prefix
 from assent.events import Level
 from cluster.admin.replies import GrantShown
 from cluster.inputs.amounts import amount_sats

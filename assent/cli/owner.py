@@ -1,4 +1,4 @@
-"""Helpers for commands that a node's owner runs: unlock the node's key, ask for confirmation, and check typed ids."""
+"""Helpers for commands that a node's owner runs: unlock the node's key, and ask for confirmation."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import click
 
 from assent.cli.call import Call
 from assent.node import Node, Signer
-from cluster.errors import Refused, UsageError
+from cluster.errors import Refused
 
-__all__ = ["confirm", "hex_prefix", "owner_signer"]
+__all__ = ["confirm", "owner_signer"]
 
 
 def owner_signer(call: Call, node: Node) -> Signer:
@@ -30,14 +30,3 @@ def confirm(call: Call, question: str, outcome: str, *, skip: bool) -> None:
     """
     if not skip and call.passphrase.asks and not click.confirm(question, err=True):
         raise Refused(f"{outcome}; nothing was changed", code="not-confirmed")
-
-
-def hex_prefix(text: str, list_command: str, argument: str = "ID") -> str:
-    """Return a typed id prefix in lower case. Raise UsageError unless it has 8 to 64 hex digits."""
-    prefix = text.lower()
-    if not 8 <= len(prefix) <= 64 or set(prefix) - set("0123456789abcdef"):
-        raise UsageError(
-            f"{argument} must be at least 8 hex digits of an id; `{list_command}` lists the ids",
-            code="invalid-id",
-        )
-    return prefix

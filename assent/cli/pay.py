@@ -12,9 +12,9 @@ from assent._client.dry_run import preview_plan
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.payees import read_payees
+from assent._client.paying import preview_order, start_payment
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
-from assent._client.payments.starting import PaymentPlanner
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.swap_view import swap_facts
@@ -22,7 +22,7 @@ from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_optio
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
-from cluster.errors import AlreadyPaid, UsageError
+from cluster.errors import UsageError
 from cluster.records.payments import PaymentKind
 
 __all__ = ["pay"]
@@ -153,19 +153,10 @@ def pay(
 
 
 def _pay_on_chain(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:
-    planner = PaymentPlanner(command.wallet, order)
-    command.prepare(planner, is_dry_run=dry_run)
-    if not dry_run:
-        print_payment(call.output, command.settle(command.instruct(planner)))
-        return
-    try:
-        plan = planner()
-    except AlreadyPaid as paid:
-        if order.again or order.replaces is not None:
-            raise
-        call.output.talk(str(paid), Level.WARNING)
-        plan = PaymentPlanner(command.wallet, replace(order, again=True))()
-    print_preview(call.output, preview_plan(command.unlock(), command.wallet, plan))
+    if dry_run:
+        print_preview(call.output, preview_order(command, order))
+    else:
+        print_payment(call.output, command.settle(start_payment(command, order)))
 
 
 def _pay_invoice(call: Call, command: PaymentCommand, payment: InvoicePayment, *, dry_run: bool) -> None:

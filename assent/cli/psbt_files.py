@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import base64
-import json
 from dataclasses import dataclass
 from pathlib import Path
 
+from assent._client.psbt_text import decode_psbt
 from cluster.errors import StateError, UsageError
 from cluster.settings.user_files import STANDARD_INPUT, read_user_file
 from cluster.storage.files import write_public
 from taproot import MAX_WITH_PREVIOUS_BYTES, PsbtRefused, without_previous
 
 __all__ = ["PsbtFile", "need_free"]
-
-_MAGIC = b"psbt\xff"
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +31,7 @@ class PsbtFile:
         """Read a PSBT as binary, base64, hex or Bitcoin Core's JSON output. Raise UsageError for any other file."""
         try:
             data = read_user_file(path, max_bytes=3 * MAX_WITH_PREVIOUS_BYTES)
-            psbt, form = _decoded(data)
+            psbt, form = decode_psbt(data)
             return cls(path, without_previous(psbt), form)
         except StateError as error:
             raise UsageError(str(error), code=error.code) from None
@@ -72,29 +70,3 @@ def need_free(target: Path | None, data: bytes | None = None) -> None:
 
 def _has_content(target: Path, data: bytes) -> bool:
     return target.is_file() and target.stat().st_size == len(data) and target.read_bytes() == data
-
-
-def _decoded(data: bytes) -> tuple[bytes, str]:
-    """Return the binary PSBT and the name of its encoding. Raise ValueError if the data is not a PSBT."""
-    if data.startswith(_MAGIC):
-        return data, "binary"
-    text = b"".join((_in_json(data) if data.lstrip().startswith(b"{") else data).split())
-    try:
-        if text[:10].lower() == _MAGIC.hex().encode():
-            return bytes.fromhex(text.decode("ascii")), "hex"
-        psbt = base64.b64decode(text + b"=" * (-len(text) % 4), validate=True)
-    except ValueError:
-        psbt = b""
-    if not psbt.startswith(_MAGIC):
-        raise ValueError("this is not a PSBT (binary, base64 or hex)")
-    return psbt, "base64"
-
-
-def _in_json(data: bytes) -> bytes:
-    """Return the `psbt` field of Bitcoin Core's JSON output, as from `walletprocesspsbt`. Raise ValueError if
-    absent.
-    """
-    try:
-        return str(json.loads(data)["psbt"]).encode("ascii")
-    except (ValueError, KeyError, RecursionError):
-        raise ValueError("this is JSON without a PSBT: the field `psbt` is missing") from None

@@ -27,7 +27,7 @@ from worlds.spends import payment
 from worlds.vss_double import blob, item, number
 from worlds.world import World
 
-from assent.cli.psbt_files import _decoded
+from assent._client.psbt_text import decode_psbt
 from cluster.errors import StateError, WrongPassphrase
 from cluster.keys import sealed
 from cluster.messages.codec import SIGNATURE_DOMAIN, BadMessage, encode, open_message
@@ -165,7 +165,7 @@ def brought_psbt_door() -> Parser:
     text = base64.b64encode(psbt)
 
     def read_brought(data: bytes) -> object:
-        return read_spend(without_previous(_decoded(unwrapped(data))[0]), signer.wallet)
+        return read_spend(without_previous(decode_psbt(unwrapped(data))[0]), signer.wallet)
 
     good = (
         psbt,

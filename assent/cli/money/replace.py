@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import click
 
+from assent._client.paying import start_bump, start_cancel, start_payment
 from assent._client.payments.order import Order
-from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
-from assent._client.payments.starting import PaymentPlanner
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment
-from cluster.records.payments import PaymentKind, Role
+from cluster.records.payments import PaymentKind
 from cluster.requests.wallet_payloads import DraftCancel
 
 __all__ = ["bump", "cancel", "consolidate"]
@@ -40,10 +39,7 @@ def bump(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str
     with paying(
         call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes, replacing=True
     ) as command:
-        command.sync()
-        command.payment_id = payment_to_bump(command.wallet, txid)
-        plan = command.instruct(ReplacementPlanner(command.wallet, command.payment_id, Role.BUMP, wanted_fee))
-        print_payment(call.output, command.settle(plan))
+        print_payment(call.output, command.settle(start_bump(command, txid, wanted_fee)))
 
 
 @click.command()
@@ -84,10 +80,7 @@ def cancel(
     with paying(
         call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes, replacing=True
     ) as command:
-        command.sync()
-        command.payment_id = payment_to_cancel(command.wallet, txid)
-        planner = ReplacementPlanner(command.wallet, command.payment_id, Role.CANCEL, wanted_fee, on_chain)
-        print_payment(call.output, command.settle(command.instruct(planner)))
+        print_payment(call.output, command.settle(start_cancel(command, txid, wanted_fee, on_chain=on_chain)))
 
 
 @click.command()
@@ -118,6 +111,4 @@ def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wa
         wait_s = duration_s(wait, "--wait", zero=True)
         order = Order(PaymentKind.CONSOLIDATE, fee=fee_of(fee, within), most=most)
     with paying(call, wallet, wait_s=wait_s, confirms=not yes) as command:
-        planner = PaymentPlanner(command.wallet, order)
-        command.prepare(planner)
-        print_payment(call.output, command.settle(command.instruct(planner)))
+        print_payment(call.output, command.settle(start_payment(command, order)))

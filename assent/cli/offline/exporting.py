@@ -7,11 +7,11 @@ import time
 import click
 
 from assent._client.bundles import ExportedBundle, export_bundle
+from assent._device.approvals import hex_prefix
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
-from assent.cli.owner import hex_prefix
 from cluster.errors import UsageError
 from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number

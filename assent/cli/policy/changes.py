@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import click
 
-from assent._device.approvals import only_match
+from assent._device.approvals import hex_prefix, only_match
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.owner import hex_prefix, owner_signer
+from assent.cli.owner import owner_signer
 from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent
 from assent.events import Level
 from assent.node import Node

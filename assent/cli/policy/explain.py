@@ -10,11 +10,11 @@ from pathlib import Path
 import click
 from msgspec import to_builtins
 
-from assent._device.approvals import only_match
+from assent._device.approvals import hex_prefix, only_match
 from assent._device.policies import active_texts, simulate
 from assent._device.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.owner import hex_prefix, owner_signer
+from assent.cli.owner import owner_signer
 from assent.cli.policy.options import base_option, policy_wallet_option
 from assent.cli.request_rows import spend_rows_of, status_rows
 from assent.events import Level

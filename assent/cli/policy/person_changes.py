@@ -9,8 +9,8 @@ from assent._client.policy_changes import (
     list_changes,
     reply_to_change,
 )
+from assent._device.approvals import hex_prefix
 from assent.cli.call import Call
-from assent.cli.owner import hex_prefix
 from assent.cli.people import as_person
 from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent
 from assent.events import Level

@@ -1,0 +1,67 @@
+"""The steps of paying, previewing, bumping and cancelling, for a caller that waits for the result."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import ClassVar
+
+from assent._client.dry_run import Preview, preview_plan
+from assent._client.fees import Fee
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.order import Order
+from assent._client.payments.plan import Plan
+from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
+from assent._client.payments.starting import PaymentPlanner
+from assent.events import Event, Level
+from cluster.errors import AlreadyPaid
+from cluster.records.payments import Role
+
+__all__ = ["PreviewRepeats", "preview_order", "start_bump", "start_cancel", "start_payment"]
+
+
+class PreviewRepeats(Event, frozen=True):
+    """The previewed payment equals one that is already paid, so the preview shows a second payment."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return the error that the real payment would get."""
+        return self.reason
+
+
+def start_payment(command: PaymentCommand, order: Order) -> Plan:
+    """Sync, and store the order or find the payment that it repeats. Pass the plan to `command.settle`."""
+    planner = PaymentPlanner(command.wallet, order)
+    command.prepare(planner)
+    return command.instruct(planner)
+
+
+def preview_order(command: PaymentCommand, order: Order) -> Preview:
+    """Sync, draft the order, and ask the nodes how they would decide. Nothing is stored."""
+    planner = PaymentPlanner(command.wallet, order)
+    command.prepare(planner, is_dry_run=True)
+    try:
+        plan = planner()
+    except AlreadyPaid as paid:
+        if order.again or order.replaces is not None:
+            raise
+        command.wallet.progress(PreviewRepeats(str(paid)))
+        plan = PaymentPlanner(command.wallet, replace(order, again=True))()
+    return preview_plan(command.unlock(), command.wallet, plan)
+
+
+def start_bump(command: PaymentCommand, name: str, fee: Fee) -> Plan:
+    """Sync, and store a fee bump of the payment that `payment_to_bump` finds."""
+    command.sync()
+    command.payment_id = payment_to_bump(command.wallet, name)
+    return command.instruct(ReplacementPlanner(command.wallet, command.payment_id, Role.BUMP, fee))
+
+
+def start_cancel(command: PaymentCommand, name: str, fee: Fee, *, on_chain: bool) -> Plan:
+    """Sync, and store the withdrawal or cancellation of the payment that `payment_to_cancel` finds."""
+    command.sync()
+    command.payment_id = payment_to_cancel(command.wallet, name)
+    return command.instruct(
+        ReplacementPlanner(command.wallet, command.payment_id, Role.CANCEL, fee, on_chain)
+    )
