@@ -8,6 +8,7 @@ from assent._client.payment_state.labels import move_output_labels
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment
+from assent._client.payment_state.reporting import record_events
 from chain.source import ChainTx
 from cluster.records.payments import PaymentKind, SettledRecord
 from taproot import Network, OutPoint
@@ -37,6 +38,7 @@ def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
         ledger.index.store_mined(
             a.txid for a in attempts if a.raw and not a.was_broadcast and state.graph.confirmations(a.txid)
         )
+        record_events(ledger, state)
         if state.graph.is_current:
             _close_final(ledger, state)
         return state

@@ -1,0 +1,101 @@
+"""Logs what has changed in a wallet's payments and deposits, unless the state is only temporarily wrong."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from assent._client.payment_state.deposit_events import (
+    has_deposit_changes,
+    skip_final_deposits,
+    take_deposit_changes,
+)
+from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.graph import TxGraph
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import FINAL_DEPTH, Payment
+from assent._client.payment_state.payment_events import payment_updates, store_updates
+from assent._client.records import wallets_of_client
+from taproot import Network
+
+__all__ = ["Reporter", "record_events"]
+
+_PAGE = 500
+
+
+def record_events(ledger: Ledger, state: PaymentState) -> None:
+    """Log what changed since the last call of any process. Hold the client's lock, and load `state` under it."""
+    reporter = Reporter(ledger)
+    reporter.report(state, (p for p in state.payments.values() if p.settled is None or not state.is_final(p)))
+    reporter.report_closed(state)
+    reporter.report_chain(state.graph)
+
+
+class Reporter:
+    """Writes a wallet's event log. Use one only while the client's lock is held."""
+
+    def __init__(self, ledger: Ledger) -> None:
+        self._ledger, self._book, self._log = ledger, ledger.book, EventLog(ledger.book)
+        self._epoch = self._log.epoch
+
+    def report(self, state: PaymentState, payments: Iterable[Payment]) -> None:
+        """Log how these payments of `state` differ from their last report, in one transaction or with no write."""
+        listed = list(payments)
+        updates = list(payment_updates(self._book, state, listed, trusts_chain=self._trusts(state.graph)))
+        if not updates:
+            return
+        with self._book.writing():
+            started_ms = self._start(state.now_ms)
+            if self._epoch.height is None:  # an import or a migration may have brought a long history
+                old = {p.id for p in listed if p.is_imported or p.record.at_ms < started_ms}
+                updates = [u._replace(changes=()) if u.is_final and u.id in old else u for u in updates]
+            store_updates(self._book, updates)
+            self._log.append([change for update in updates for change in update.changes], state.now_ms)
+
+    def report_closed(self, state: PaymentState) -> None:
+        """Report the payments that were closed unreported, as when the database is older than the record log."""
+        query = "SELECT id FROM unreported_payment LIMIT ?"
+        while self._trusts(state.graph) and (ids := [row[0] for row in self._book.rows(query, _PAGE)]):
+            closed, wanted = self._ledger.state(*ids), set(ids)
+            if not self._trusts(closed.graph):
+                return
+            with self._book.writing() as db:
+                self.report(closed, (payment for payment in closed.payments.values() if payment.id in wanted))
+                db.executemany("DELETE FROM unreported_payment WHERE id = ?", zip(ids))
+
+    def report_chain(self, graph: TxGraph) -> None:
+        """Report the deposits, and store the tip. The first such call of an epoch skips those that are final."""
+        tip = graph.height
+        if not self._trusts(graph) or (
+            tip == self._epoch.height and not has_deposit_changes(self._book, tip)
+        ):
+            return
+        with self._book.writing() as db:
+            if self._book.height != tip:  # another process has scanned or undone blocks meanwhile
+                return
+            now_ms = self._ledger.now_ms()
+            self._start(now_ms)
+            if self._epoch.height is None:
+                skip_final_deposits(self._book, tip)
+            self._log.append(take_deposit_changes(self._ledger, tip), now_ms)
+            db.execute("UPDATE event_epoch SET height = ?", (tip,))
+        self._epoch = self._log.epoch
+
+    def _trusts(self, graph: TxGraph) -> bool:
+        """Return False during a rescan or a reorg, and while the chain is shorter than it has been."""
+        highest = self._epoch.height
+        if highest is None or not graph.is_current:
+            return graph.is_current or graph.height == highest
+        is_new_chain = self._book.wallet.network is Network.REGTEST and graph.height <= highest - FINAL_DEPTH
+        return graph.height >= highest or is_new_chain
+
+    def _start(self, now_ms: int) -> int:
+        """Start the epoch unless it has started, and return when that was. Call this inside `writing`."""
+        if self._epoch.started_ms is not None:
+            return self._epoch.started_ms
+        assert self._ledger.party is not None  # only a client logs events
+        wallets = wallets_of_client(self._ledger.party).wallets.items()
+        names = (name for name, entry in wallets if entry.charter.wallet_id == self._ledger.wallet_id)
+        self._book.rows("UPDATE event_epoch SET wallet_name = ?, started_ms = ?", next(names, ""), now_ms)
+        self._epoch = self._log.epoch
+        return now_ms
