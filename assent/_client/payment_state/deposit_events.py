@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.event_log import Change, EventDeposit, EventType
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import FINAL_DEPTH
@@ -91,7 +92,7 @@ def _facts(ledger: Ledger, kind: EventType, deposit: _Deposit, tip: int) -> Even
         vout=deposit.vout,
         address=address,
         address_index=deposit.address_index,
-        key=None,
+        key=key_of_address(ledger.book, deposit.address_index) or None,
         label=ledger.labels.get("addr", address),
         sats=deposit.sats,
         height=deposit.height,

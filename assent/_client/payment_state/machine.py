@@ -158,6 +158,13 @@ class PaymentState:
             return None
         return self.best(payment) or next(reversed(self.exposed(payment)), None)
 
+    def paying_txid(self, payment: Payment) -> bytes:
+        """Return the txid of the attempt that paid, or else of the one most likely to; empty bytes if there is none."""
+        mined = next((a for a in payment.paying if self.graph.confirmations(a.txid)), None)
+        standing = self.standing(payment)
+        attempt = mined or (standing if standing and standing.pays else next(reversed(payment.paying), None))
+        return b"" if attempt is None else attempt.txid
+
     def guards(self, payment: Payment) -> list[Attempt]:
         """Return the attempts with which a new attempt must conflict, so that the payees are paid at most once."""
         return self._minable(self.line(payment))

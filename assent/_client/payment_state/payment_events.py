@@ -11,7 +11,6 @@ from msgspec.structs import replace
 from assent._client.payment_state.event_log import Change, EventApproval, EventPayment, EventType
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment, Status
-from assent._client.payments.errors import paying_txid
 from assent._client.verdicts import NodeVerdict
 from cluster.messages.states import UNPROVEN
 from cluster.records.payments import StopReason
@@ -83,7 +82,7 @@ def _facts(state: PaymentState, payment: Payment) -> _Facts:
         state.status(payment),
         None if payment.stop is None else payment.stop.reason,
         state.is_final(payment),
-        payment.paying[0].txid if len(payment.paying) == 1 else paying_txid(state, payment),
+        payment.paying[0].txid if len(payment.paying) == 1 else state.paying_txid(payment),
         b"" if newest is None or newest.request is None else newest.request.id,
         () if newest is None else newest.verdicts,
     )

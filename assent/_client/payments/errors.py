@@ -8,15 +8,7 @@ from assent._client.payments.wording import date_of, explain_stage, explain_stop
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused
 from cluster.records.payments import StopReason, StopRecord
 
-__all__ = ["already_paid", "paying_txid", "stop_error"]
-
-
-def paying_txid(state: PaymentState, payment: Payment) -> bytes:
-    """Return the txid of the attempt that paid, or else of the one most likely to; empty bytes if there is none."""
-    mined = next((a for a in payment.paying if state.graph.confirmations(a.txid)), None)
-    standing = state.standing(payment)
-    attempt = mined or (standing if standing and standing.pays else next(reversed(payment.paying), None))
-    return b"" if attempt is None else attempt.txid
+__all__ = ["already_paid", "stop_error"]
 
 
 def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: str = "") -> ClusterError:
@@ -32,7 +24,7 @@ def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: st
         )
     return AlreadyPaid(
         f"{lead}this was already paid, by payment {payment.short_id} of {date_of(payment.record.at_ms)}, in "
-        f"{shown_txid(paying_txid(state, payment))}; {advice}"
+        f"{shown_txid(state.paying_txid(payment))}; {advice}"
     )
 
 

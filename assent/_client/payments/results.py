@@ -10,7 +10,6 @@ from assent._client.payment_state.invoices import preimage_of
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Attempt, InvoiceStage, Payment, Status
-from assent._client.payments.errors import paying_txid
 from assent._client.payments.wording import describe, explain_stage, explain_stop, shown_txid
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import NodeVerdict
@@ -140,7 +139,7 @@ def outcome_of(info: PaymentInfo, *, was_broadcast: bool) -> Outcome:
 
 def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> PaymentInfo:
     """Return the facts of a payment."""
-    record, status, txid = payment.record, state.status(payment), paying_txid(state, payment)
+    record, status, txid = payment.record, state.status(payment), state.paying_txid(payment)
     stop, stage = None if state.confirmations(payment) else payment.stop, state.stage(payment)
     reason = None if stop is None else stop.reason
     newest, unsigned = next(reversed(payment.attempts), None), state.to_request(payment)

@@ -19,7 +19,7 @@ from assent._client.payments.drafting import (
     record_of,
     selector_for,
 )
-from assent._client.payments.errors import already_paid, paying_txid
+from assent._client.payments.errors import already_paid
 from assent._client.payments.events import (
     AttemptSuperseded,
     FundsLeft,
@@ -117,7 +117,7 @@ class PaymentPlanner:
         return self._with_attempt(unprotected, state, terms, None, earlier)
 
     def _continue(self, state: PaymentState, payment: Payment, revision: int, earlier: Plan | None) -> Plan:
-        is_sent, txid = was_broadcast(state, payment), paying_txid(state, payment)
+        is_sent, txid = was_broadcast(state, payment), state.paying_txid(payment)
         resumed = PaymentResumed(
             payment.short_id, shown_txid(txid) if is_sent else "", self.order.key is not None
         )
