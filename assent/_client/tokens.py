@@ -43,7 +43,7 @@ __all__ = [
     "TokenStore",
     "check_token_order",
     "create_token",
-    "list_tokens",
+    "read_tokens",
     "revoke_token",
 ]
 
@@ -60,11 +60,11 @@ _ID_PREFIX = re.compile(r"[0-9a-f]{8,32}")
 
 @dataclass(frozen=True, slots=True)
 class TokenOrder:
-    """The token to create. `wallet` is a wallet's name, or "" for all. Raises UsageError if a value is invalid."""
+    """The token to create. `wallet` is a wallet's name, or None for all. Raises UsageError if a value is invalid."""
 
     name: str
     scopes: Collection[Scope]
-    wallet: str = ""
+    wallet: str | None = None
     max_unsigned: int = MAX_UNSIGNED
     max_queued: int = MAX_QUEUED
 
@@ -75,6 +75,8 @@ class TokenOrder:
                 "letter or digit, and not look like an id (8 to 32 hex digits)",
                 code="invalid-token-name",
             )
+        if self.wallet == "":  # usually a script's unset variable, which must not silently mean all wallets
+            raise UsageError("the name of the token's wallet is empty", code="unknown-wallet")
         if not self.scopes:
             raise UsageError(f"a token needs at least one scope ({', '.join(Scope)})", code="invalid-scope")
         if not all(1 <= limit <= _HIGHEST_LIMIT for limit in (self.max_unsigned, self.max_queued)):
@@ -100,7 +102,7 @@ class NewToken:
 
 def check_token_order(party: Party, order: TokenOrder) -> bytes:
     """Return the id of the order's wallet, or b"" for all. Raise if it is unknown, or if the name is in use."""
-    if any(token.record.name == order.name and token.revoked_ms is None for token in _read_tokens(party)):
+    if any(token.record.name == order.name and token.revoked_ms is None for token in read_tokens(party)):
         raise UsageError(
             f"a token named {order.name} exists; choose another name, or revoke that token first",
             code="token-exists",
@@ -124,17 +126,11 @@ def create_token(party: Party, keys: ConnectionKeys, order: TokenOrder) -> NewTo
         instruction=None,
     )
     cluster_id = party.need_roster().cluster_id
-    signed = sign_instruction(keys.identity(), cluster_id, NO_WALLET, _digest(unsigned), lasting=True)
+    signed = sign_instruction(keys.identity(), cluster_id, NO_WALLET, _digest(party, unsigned), lasting=True)
     record = replace(unsigned, instruction=signed)
     _write_stamp(party.datadir, _stamped_revocations(party.datadir))
     party.append_records(record)
     return NewToken(record, f"assent_{token_id.hex()}_{secret.hex()}")
-
-
-def list_tokens(datadir: DataDir) -> list[StoredToken]:
-    """Return the client's tokens, revoked ones included, oldest first."""
-    with opened(datadir, "client") as party:
-        return _read_tokens(party)
 
 
 def revoke_token(datadir: DataDir, name: str) -> tuple[StoredToken, bool]:
@@ -143,10 +139,10 @@ def revoke_token(datadir: DataDir, name: str) -> tuple[StoredToken, bool]:
     Return the token, and True unless it was revoked before.
     """
     with opened(datadir, "client") as party:
-        token = _find(_read_tokens(party), name)
+        token = _find(read_tokens(party), name)
         _write_stamp(datadir, {*_stamped_revocations(datadir), token.record.id})
         # Reading stores the record of each revocation in the stamp.
-        return _find(_read_tokens(party), token.record.id.hex()), token.revoked_ms is None
+        return _find(read_tokens(party), token.record.id.hex()), token.revoked_ms is None
 
 
 class TokenStore:
@@ -202,11 +198,11 @@ class TokenStore:
         with opened(self._datadir, "client") as party:
             if not _stamp_file(self._datadir).exists():
                 _write_stamp(self._datadir, ())
-            tokens = {token.record.id: token for token in _read_tokens(party, self._client)}
+            tokens = {token.record.id: token for token in read_tokens(party, self._client)}
             self._loaded = self._version(), tokens
 
 
-def _read_tokens(party: Party, client: bytes = b"") -> list[StoredToken]:
+def read_tokens(party: Party, client: bytes = b"") -> list[StoredToken]:
     """Return the tokens that the identity key `client` signed (default: the directory's own), oldest first.
 
     This locks the data directory, and stores the record of any revocation that only the stamp has.
@@ -217,7 +213,7 @@ def _read_tokens(party: Party, client: bytes = b"") -> list[StoredToken]:
         for stored in party.standing:
             if stored.kind == "token":
                 record = decode(stored.body, TokenRecord)
-                if _is_signed(record, client or party.part.identity, party.need_roster().cluster_id):
+                if _is_signed(party, record, client or party.part.identity):
                     created.setdefault(record.id, record)
             elif stored.kind == "token-revoked":
                 revocation = decode(stored.body, TokenRevokedRecord)
@@ -243,15 +239,18 @@ def _find(tokens: list[StoredToken], name: str) -> StoredToken:
     return matches[0]
 
 
-def _is_signed(record: TokenRecord, client: bytes, cluster_id: bytes) -> bool:
-    signed = record.instruction
+def _is_signed(party: Party, record: TokenRecord, client: bytes) -> bool:
+    signed, cluster_id = record.instruction, party.need_roster().cluster_id
     return signed is not None and is_instruction(
-        signed, client, cluster_id, NO_WALLET, _digest(record), lasting=True
+        signed, client, cluster_id, NO_WALLET, _digest(party, record), lasting=True
     )
 
 
-def _digest(record: TokenRecord) -> bytes:
-    return tagged_hash("assent/token/instruction", encode(replace(record, instruction=None)))
+def _digest(party: Party, record: TokenRecord) -> bytes:
+    # The first record's hash ties the token to this log: a recovered client has the same key, but no revocations.
+    return tagged_hash(
+        "assent/token/instruction", party.store.hash_at(1), encode(replace(record, instruction=None))
+    )
 
 
 def _secret_hash(token_id: bytes, secret: bytes) -> bytes:

@@ -11,17 +11,22 @@ from msgspec.structs import replace
 from worlds.paper_money import a_home
 
 from assent._client import tokens
-from assent._client.tokens import NewToken, TokenOrder, TokenStore, create_token, list_tokens, revoke_token
+from assent._client.token_use import list_tokens
+from assent._client.tokens import NewToken, TokenOrder, TokenStore, create_token, revoke_token
 from cluster.admin.sessions import Sessions
 from cluster.errors import ClusterError, StorageFault
 from cluster.keys.seed import Keys
+from cluster.messages.codec import encode
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.lending import LentKeys
 from cluster.process.party import Party, opened
+from cluster.records.journal import RosterRecord, note
 from cluster.records.log import Body
 from cluster.records.tokens import Scope, TokenRevokedRecord
 from cluster.requests.instructions import sign_instruction
 from cluster.storage.datadir import DataDir
+from cluster.storage.store import Store
+from cluster.storage.witness import Witness
 
 
 class Client:
@@ -156,7 +161,7 @@ def test_added_records_neither_make_nor_widen_a_token(client):
     assert client.store.authenticate(new.text).scopes == (Scope.READ,)
     assert client.refusal(foreign.text) == "invalid-token"
     assert client.refusal(f"assent_{own_id.hex()}_{secret.hex()}") == "invalid-token"
-    assert [token.record for token in list_tokens(client.datadir)] == [new.record]
+    assert [token.scopes for token in list_tokens(client.datadir)] == [(Scope.READ,)]
 
 
 def test_an_unlocked_terminal_cannot_sign_a_token(home, client, monkeypatch):
@@ -166,7 +171,8 @@ def test_an_unlocked_terminal_cannot_sign_a_token(home, client, monkeypatch):
         lent = LentKeys(node, b"t" * 32, client.keys.identity().public)
         assert code_of(client.create, keys=lent) == "passphrase-required"
         unsigned = replace(client.create().record, id=bytes(16), instruction=None)
-        as_for_a_payment = sign_instruction(lent, cluster_id, bytes(32), tokens._digest(unsigned))
+        with opened(client.datadir) as party:
+            as_for_a_payment = sign_instruction(lent, cluster_id, bytes(32), tokens._digest(party, unsigned))
     client.append(replace(unsigned, instruction=as_for_a_payment))
     assert len(list_tokens(client.datadir)) == 1
 
@@ -180,6 +186,17 @@ def test_added_records_do_not_restore_a_revoked_token(client):
         write_snapshot(party.store, lambda body, _: not isinstance(body, TokenRevokedRecord))
     client.restart()
     assert client.refusal(new.text) == "token-revoked"
+
+
+def test_a_recovered_client_accepts_no_token_of_its_lost_log(home, client):
+    new = client.create()
+    client.store.authenticate(new.text)
+    recovered = client.datadir.path / "recovered"
+    with Store.create(recovered) as store:
+        store.append([note(RosterRecord(1, encode(home.world.roster))), note(new.record)])
+    Witness.beside(recovered).replace(Witness.beside(client.datadir.database))
+    recovered.replace(client.datadir.database)
+    assert client.refusal(new.text) == "invalid-token"
 
 
 def test_tokens_and_revocations_outlast_a_snapshot(client):
@@ -208,5 +225,5 @@ def test_an_invalid_order_creates_nothing(client):
     assert code_of(TokenOrder, "shop", []) == "invalid-scope"
     assert code_of(client.create, max_unsigned=0) == "invalid-token-limit"
     assert code_of(client.create, max_queued=2**64) == "invalid-token-limit"
-    assert code_of(client.create, wallet="absent") == "unknown-wallet"
+    assert {code_of(client.create, wallet=name) for name in ("absent", "")} == {"unknown-wallet"}
     assert list_tokens(client.datadir) == []
