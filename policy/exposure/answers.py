@@ -143,7 +143,7 @@ def facts_for(
         initiator_roles=now.roles,
         clock=ClockReading(now.now_ms, in_doubt=False),
         book=_book(place, now) if book is None else book,
-        intent=intent,
+        intent=None if now.by_token else intent,
         listed_since_ms=dict.fromkeys(member.profile.listed_scripts, _LONG_AGO),
     )
 

@@ -28,7 +28,10 @@ _PATH = WalletPath(0, 0)
 
 @dataclass(frozen=True, slots=True)
 class Circumstance:
-    """One combination of requester, time, coin and number of outputs. The defaults describe an ordinary spend."""
+    """One combination of requester, time, coin and number of outputs. The defaults describe an ordinary spend.
+
+    `by_token` means that the thief has only a token: he cannot sign an intent, nor request as any other client.
+    """
 
     now_ms: int
     client: str = "client"
@@ -39,6 +42,7 @@ class Circumstance:
     paid_before: bool = False
     replaceable: bool = True
     outputs: int = 1
+    by_token: bool = False
 
 
 def circumstances_of(profiles: Iterable[Profile], now_ms: int) -> tuple[tuple[Circumstance, ...], bool]:

@@ -9,12 +9,12 @@ use up the budgets of its honest nodes, and `policy.exposure.packing` maximises 
 The resulting plan is replayed against the real judge and real books. If the replay falls short, the figure is
 reported as an upper bound. Limits on fees, on the number of recipients and per initiator are ignored, because a
 thief pays the minimum fee, pays one address and may control every client. Each payment goes to one destination
-class. Grants are ignored, since they are manual approvals.
+class. Grants are ignored, since they are manual approvals. Limits per initiator do count against a token's thief.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import product
 
@@ -28,6 +28,7 @@ from policy.exposure.rehearsal import Rehearsal
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import node_part
 from policy.profile.profile import Clause, Deny, Profile, Tier
+from policy.profile.setting import FEE_MAX
 from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Velocity, Window
 from taproot.spend import MAX_MONEY_SATS
 
@@ -156,8 +157,13 @@ def _without(tier: Tier, names: set[str]) -> Iterator[Tier]:
 # Budgets.
 
 
-def _budgets(member: Member, cell: Cell, wallet: WalletFacts, horizon: Window) -> Iterator[Budget]:
-    """Yield every spending limit of the node `member` that a payment of the kind in `cell` counts against."""
+def _budgets(
+    member: Member, cell: Cell, wallet: WalletFacts, horizon: Window, *, of_fees: bool
+) -> Iterator[Budget]:
+    """Yield every spending limit of the node `member` that a payment of the kind in `cell` counts against.
+
+    With `of_fees`, the sums are what the limits allow in fees.
+    """
     facts = facts_for(member, cell.place, cell.up_to, cell.now, wallet)
     for depth, layer in enumerate(layers(member.profile)):
         tier = fitting_tier(layer, facts)
@@ -165,18 +171,28 @@ def _budgets(member: Member, cell: Cell, wallet: WalletFacts, horizon: Window) -
         rules = [("", rule) for rule in layer.velocity or ()]
         if tier is not None:
             rules += [(tier.name, c.value) for c in of_tier if isinstance(c.value, Velocity)]
-        for number, (where, rule) in enumerate(rules):
-            scope = member.role if rule.per is None else f"{member.role}/{cell.place.name}"
+        for number, (where, written) in enumerate(rules):
+            if (written.per is Per.INITIATOR and not cell.now.by_token) or (
+                written.per is Per.RECIPIENT and of_fees
+            ):
+                continue
+            rule = _for_fees(written) if of_fees else written
+            scope = f"{member.role}/{cell.place.name}" if rule.per is Per.RECIPIENT else member.role
             name = f"{member.role}/{depth}/{where}/{number}"
             for budget in _of_rule(name, rule, layer, cell.place, wallet, horizon):
                 yield replace(budget, scope=scope, of_tier=bool(where))
+
+
+def _for_fees(rule: Velocity) -> Velocity:
+    """Return `rule` with the most that it allows in fees as its sum. A limit on the sum includes the fees."""
+    return replace(rule, sum_sats=min(filter(None, (rule.sum_sats, rule.fees_sats)), default=None))
 
 
 def _of_rule(
     name: str, rule: Velocity, layer: Profile, place: Place, wallet: WalletFacts, horizon: Window
 ) -> Iterator[Budget]:
     times = times_within(rule.window, horizon)
-    if times is None or rule.per is Per.INITIATOR:
+    if times is None:
         return
     if rule.per is Per.RECIPIENT:
         if place.scripts is None:
@@ -213,29 +229,20 @@ class Thefts:
             variants, left_out = faces(member.profile)
             self.complete = self.complete and not left_out
             self._faces[member.role] = tuple(replace(member, profile=face) for face in variants)
-        payable = [place for place in places if not place.own]
         every = [
             replace(face, role=f"{role}#{number}", is_unaided=True)
             for role, variants in self._faces.items()
             for number, face in enumerate(variants)
         ]
-        self._cells = tuple(cells(every, wallet, payable, nows))
+        self._cells = tuple(cells(every, wallet, places, nows))
 
     def worst(self, stolen: Quorum, window: Window, place: str = "") -> Loss:
         """Return the most that a thief with the `stolen` nodes can take in `window`. `place` restricts the
         destination.
         """
-        budgets: dict[str, Budget] = {}
-        seen: dict[Way, tuple[Cell, Quorum, bool]] = {}
-        for cell in self._cells:
-            if place in {"", cell.place.name}:
-                for way, honest, waits in self._ways(cell, stolen, window, budgets):
-                    seen.setdefault(way, (cell, honest, waits))
-        ways = _joined(seen)
-        taken = in_phases(tuple(ways), budgets)
+        taken, ways, waits = self._take(stolen, window, lambda payee: place in {"", payee.name})
         names = tuple(sorted(stolen))
-        waits = any(source[2] for source in seen.values())
-        if taken is None or taken.sats >= MAX_MONEY_SATS:
+        if taken is None:
             return Loss(names, window, place, None, self.complete, waits)
         plan = tuple(
             Payments(ways[p.way][0].place.name, tuple(sorted(ways[p.way][1])), p.payments, p.sats)
@@ -243,6 +250,47 @@ class Thefts:
         )
         exact = self.complete and taken.exact and self._rehearsed(taken, ways, stolen, window)
         return Loss(names, window, place, taken.sats, exact, waits, plan)
+
+    def most_paid(self, window: Window, *, with_listed: bool) -> int | None:
+        """Return an upper bound on what honest nodes pay in `window` unasked, or None if there is none.
+
+        Without `with_listed`, only addresses that no policy names are paid.
+        """
+        taken, _, _ = self._take(frozenset(), window, lambda payee: with_listed or not payee.listed)
+        return None if taken is None else taken.sats
+
+    def most_fees(self, window: Window) -> int | None:
+        """Return an upper bound on the fees that honest nodes sign in `window` unasked, or None if there is none.
+
+        Payments to the wallet itself count too. Limits on a fee's rate and share are ignored.
+        """
+        budgets: dict[str, Budget] = {}
+        ways = dict.fromkeys(
+            Way(way.budgets, 1, self._highest_fee(signers))
+            for cell in self._cells
+            for way, signers, _ in self._ways(cell, frozenset(), window, budgets, of_fees=True)
+        )
+        burnt = in_phases(tuple(ways), budgets)
+        return None if burnt is None or burnt.sats >= MAX_MONEY_SATS else burnt.sats
+
+    def _take(
+        self, stolen: Quorum, window: Window, is_paid: Callable[[Place], bool]
+    ) -> tuple[Packed | None, dict[Way, tuple[Cell, Quorum, bool]], bool]:
+        """Return the best theft (None if it is unlimited), the ways to sign, and whether any of them has a delay."""
+        budgets: dict[str, Budget] = {}
+        seen: dict[Way, tuple[Cell, Quorum, bool]] = {}
+        for cell in self._cells:
+            if not cell.place.own and is_paid(cell.place):
+                for way, honest, waits in self._ways(cell, stolen, window, budgets):
+                    seen.setdefault(way, (cell, honest, waits))
+        ways = _joined(seen)
+        taken = in_phases(tuple(ways), budgets)
+        is_limited = taken is not None and taken.sats < MAX_MONEY_SATS
+        return taken if is_limited else None, ways, any(source[2] for source in seen.values())
+
+    def _highest_fee(self, signers: Quorum) -> int:
+        limits = (layer.value(FEE_MAX) for role in signers for layer in layers(self._members[role].profile))
+        return min(filter(None, limits), default=MAX_MONEY_SATS)
 
     def _rehearsed(
         self, taken: Packed, ways: Mapping[Way, tuple[Cell, Quorum, bool]], stolen: Quorum, window: Window
@@ -255,7 +303,7 @@ class Thefts:
         return theft.reaches(taken.sats, length_ms(window))
 
     def _ways(
-        self, cell: Cell, stolen: Quorum, window: Window, budgets: dict[str, Budget]
+        self, cell: Cell, stolen: Quorum, window: Window, budgets: dict[str, Budget], *, of_fees: bool = False
     ) -> Iterator[tuple[Way, Quorum, bool]]:
         """Yield the smallest sets of honest co-signers that let a thief get the kind of payment in `cell`
         signed.
@@ -278,7 +326,7 @@ class Thefts:
                     budget.name: budget
                     for role in group
                     for face in [self._faces[role][int(chosen[role].rpartition("#")[2])]]
-                    for budget in _budgets(face, cell, self._wallet, window)
+                    for budget in _budgets(face, cell, self._wallet, window, of_fees=of_fees)
                 }
                 budgets |= uses
                 waits = any((need := cell.answers[chosen[r]].need) is not None and need.wait for r in group)

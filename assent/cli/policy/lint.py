@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import textwrap
 import time
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -14,6 +13,8 @@ import click
 
 from assent._device.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common
+from assent.cli.policy.thefts import loss_lines, token_report
+from assent.cli.policy.wrapping import WIDTH, wrapped
 from cluster.errors import ConfigError, UsageError, one_line
 from cluster.node.tickets import MAX_REQUEST_LIFE_MS
 from policy.judging.facts import WalletFacts
@@ -21,13 +22,11 @@ from policy.profile.profile import Profile
 
 if TYPE_CHECKING:
     from policy.exposure.bands import Quorum
-    from policy.exposure.losses import Loss
     from policy.exposure.survey import Band, Survey
     from policy.linting.remarks import Names, Remark
 
 __all__ = ["TOOLS", "read_profiles"]
 
-WIDTH = 80
 _FILES = click.argument("files", nargs=-1, required=True, type=click.Path(path_type=Path))
 _BASE = click.option(
     "--base",
@@ -205,15 +204,9 @@ def _remark_lines(name: str, remarks: Iterable[Remark]) -> list[str]:
         position = f"line {remark.line}, {remark.path}" if remark.line else remark.path
         if remark.path == "set":
             position = "together"
-        lines += _wrapped(f"{remark.severity.name.lower()}: {position}: {remark.text}", "  ", "    ")
-        lines += _wrapped(f"mend: {remark.mend}", "    ", "      ")
+        lines += wrapped(f"{remark.severity.name.lower()}: {position}: {remark.text}", "  ", "    ")
+        lines += wrapped(f"mend: {remark.mend}", "    ", "      ")
     return lines if len(lines) > 1 else [f"{one_line(name)}: nothing to say"]
-
-
-def _wrapped(text: str, first: str, rest: str) -> list[str]:
-    return textwrap.wrap(
-        one_line(text), WIDTH, initial_indent=first, subsequent_indent=rest, break_on_hyphens=False
-    )
 
 
 @click.command("who-can", short_help="Show who can sign what, and what a thief could take.")
@@ -239,13 +232,16 @@ def who_can(
     stolen: tuple[str, ...],
     base: Path | None,
 ) -> None:
-    """Show which nodes can sign which payments, and the worst loss if devices are stolen.
+    """Show which nodes can sign which payments, and the worst loss if devices or a token are stolen.
 
     Give one policy file for each node of the wallet.
     """
     named = _by_role(read_profiles(files, base), roles)
     survey = _survey(named, threshold, stolen)
-    call.output.give(_facts(survey), "\n".join(_survey_lines(survey)))
+    token_facts, token_lines = token_report(call, named, threshold)
+    call.output.give(
+        {**_facts(survey), "stolen_token": token_facts}, "\n".join(_survey_lines(survey, token_lines))
+    )
 
 
 def _facts(survey: Survey) -> dict[str, object]:
@@ -303,7 +299,7 @@ def _lists(quorums: Iterable[Quorum]) -> list[list[str]]:
     return [sorted(quorum) for quorum in quorums]
 
 
-def _survey_lines(survey: Survey) -> list[str]:
+def _survey_lines(survey: Survey, token_lines: Sequence[str]) -> list[str]:
     lines = [f"{survey.t} of {len(survey.roles)} sign: {', '.join(survey.roles)}. Amounts in sat."]
     for place in dict.fromkeys(band.place for band in survey.bands):
         lines += ["", f"Pay {place.name}" if not place.own else "Move coins within the wallet"]
@@ -316,13 +312,13 @@ def _survey_lines(survey: Survey) -> list[str]:
             if max_sats != 0 and name != "the wallet itself"
         ]
         lost = " and ".join(remaining.lost) or "nothing"
-        lines += _wrapped(f"without {lost}: {'; '.join(limits) or 'nobody can be paid'}", "  ", "      ")
+        lines += wrapped(f"without {lost}: {'; '.join(limits) or 'nobody can be paid'}", "  ", "      ")
     if survey.rescue.always:
-        lines += _wrapped(f"Rescue: everything can always go to {', '.join(survey.rescue.always)}.", "", "  ")
+        lines += wrapped(f"Rescue: everything can always go to {', '.join(survey.rescue.always)}.", "", "  ")
     else:
-        lines += _wrapped(f"No rescue path: {survey.rescue.gap}.", "", "  ")
-    lines += ["", *_loss_lines(survey)]
-    return [*lines, *(line for note in survey.notes for line in _wrapped(f"Note: {note}.", "", "  "))]
+        lines += wrapped(f"No rescue path: {survey.rescue.gap}.", "", "  ")
+    lines += ["", *loss_lines(survey), "", *token_lines]
+    return [*lines, *(line for note in survey.notes for line in wrapped(f"Note: {note}.", "", "  "))]
 
 
 def _band_lines(survey: Survey, bands: Sequence[Band]) -> list[str]:
@@ -338,7 +334,7 @@ def _band_lines(survey: Survey, bands: Sequence[Band]) -> list[str]:
             for answer in band.answers.values()
         )
         lines.append(f"  {top:<20}{words}".rstrip())
-        lines += _wrapped(_quorum_words(survey, band), "      ", "        ")
+        lines += wrapped(_quorum_words(survey, band), "      ", "        ")
     return lines
 
 
@@ -370,29 +366,6 @@ def _groups(survey: Survey, quorums: Sequence[Quorum]) -> str:
         return f"any {min(sizes)}"
     names = ["+".join(role for role in survey.roles if role in quorum) for quorum in quorums]
     return ", ".join(names[:6]) + (f" and {len(names) - 6} more" if len(names) > 6 else "")
-
-
-def _loss_lines(survey: Survey) -> list[str]:
-    if not any(loss.stolen for loss in survey.losses):
-        return ["Whoever steals one node can sign anything: one signature is enough."]
-    lines = ["The most that can leave without an approval, if a thief has"]
-    for stolen in dict.fromkeys(loss.stolen for loss in survey.losses):
-        lines.append(f"  {' and '.join(stolen)}")
-        losses = [loss for loss in survey.losses if loss.stolen == stolen]
-        for window in dict.fromkeys(str(loss.window) for loss in losses):
-            by_payee = {loss.place: loss for loss in losses if str(loss.window) == window}
-            anywhere, stranger = by_payee[""], by_payee["a stranger"]
-            summary = f"in {window}: {_loss(anywhere)}; to an address of his own: {_loss(stranger)}"
-            lines += _wrapped(summary, "    ", "      ")
-    return lines
-
-
-def _loss(loss: Loss) -> str:
-    if loss.sats is None:
-        return "everything"
-    if not loss.sats:
-        return "nothing"
-    return f"{'' if loss.exact else 'at most '}{loss.sats:_}{', some after a wait' if loss.waits else ''}"
 
 
 TOOLS: tuple[click.Command, ...] = (lint, who_can)

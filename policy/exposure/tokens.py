@@ -1,0 +1,139 @@
+"""The worst-case loss from a stolen token of the wallet service, while every node is honest and nobody approves.
+
+A token requests as one client, on the key path, without an intent, and pays only addresses. It cannot choose coins,
+but the wallet may select the most favourable ones for it, so rules about coins are assumed not to stop it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from policy.exposure.answers import Member
+from policy.exposure.circumstances import Circumstance, circumstances_of
+from policy.exposure.losses import Thefts, length_ms, windows_of
+from policy.exposure.places import clauses_of, layers, places_of
+from policy.judging.facts import WalletFacts
+from policy.profile.profile import Clause, Profile
+from policy.profile.setting import AMOUNT_KEEP, AMOUNT_SHARE, MIN_BLOCKS
+from policy.profile.windows import Velocity, Window
+from taproot.spend import MAX_MONEY_SATS, node_of
+
+__all__ = ["Requester", "TokenLoss", "TokenSurvey", "survey_token"]
+
+_NEVER_VARIED = frozenset({
+    "balance_share_up_to", "balance_share_above", "keeps", "confirmations", "coin_age", "tip_within",
+    "before", "since", "locked", "bump",
+})  # fmt: skip
+"""Conditions on facts that the sample spends lack, or of which they show only one value."""
+
+_FALSE_OF_SAMPLES = frozenset({
+    "pays_any", "recipients_above", "inputs_above", "fee_above", "fee_rate_above", "fee_share_above",
+})  # fmt: skip
+_TRUE_OF_SAMPLES = frozenset(
+    {"recipients_up_to", "inputs_up_to", "fee_up_to", "fee_rate_up_to", "fee_share_up_to"}
+)
+"""Conditions that a thief could turn the other way with more outputs, more inputs or a higher fee."""
+
+
+@dataclass(frozen=True, slots=True)
+class Requester:
+    """A client's name in the roster, and the roles of the approver who owns it."""
+
+    name: str
+    roles: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class TokenLoss:
+    """Upper bounds on what a token can spend within `window`, also after a delay. None means the whole balance.
+
+    Attributes:
+        to_strangers_sats: paid to addresses that no policy lists.
+        to_anyone_sats: paid to those and to listed payees together.
+        fees_sats: burnt in fees, instead or as well.
+    """
+
+    window: Window
+    to_strangers_sats: int | None
+    to_anyone_sats: int | None
+    fees_sats: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class TokenSurvey:
+    """A token's losses, shortest window first. They may be higher if `unchecked` names any keys of the profiles."""
+
+    losses: tuple[TokenLoss, ...]
+    unchecked: tuple[str, ...]
+
+
+def survey_token(
+    profiles: Mapping[str, Profile], *, threshold: int, now_ms: int, requester: Requester | None = None
+) -> TokenSurvey:
+    """Return what a token of the client `requester` can take, or by default of whichever client can take the most.
+
+    `profiles` has each node's profile by its role, and must be a set that `survey` accepts.
+    """
+    roles, every = tuple(profiles), tuple(profiles.values())
+    members = [Member.of(role, profile) for role, profile in profiles.items()]
+    wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, (1, 1), roles)
+    places = [place for place in places_of(every)[0] if not node_of(place.script)]
+    thefts = [Thefts(members, wallet, places, nows) for nows in _by_client(every, now_ms, requester)]
+    losses = tuple(_worst(thefts, window) for window in _windows(every))
+    return TokenSurvey(losses, tuple(sorted({key for profile in every for key in _unchecked(profile)})))
+
+
+def _by_client(
+    profiles: tuple[Profile, ...], now_ms: int, requester: Requester | None
+) -> list[list[Circumstance]]:
+    """Return the circumstances of a token's payments, in one list for each client that it might belong to."""
+    nows = [now for now in circumstances_of(profiles, now_ms)[0] if now.replaceable]
+    requesters = [requester] if requester else dict.fromkeys(Requester(now.client, now.roles) for now in nows)
+    return [
+        list(
+            dict.fromkeys(
+                replace(now, client=r.name, roles=r.roles, device="", by_token=True) for now in nows
+            )
+        )
+        for r in requesters
+    ]
+
+
+def _windows(profiles: tuple[Profile, ...]) -> list[Window]:
+    values = (clause.value for profile in profiles for clause in clauses_of(profile))
+    of_tiers = (value.window for value in values if isinstance(value, Velocity))
+    return sorted(dict.fromkeys((*windows_of(profiles), *of_tiers)), key=length_ms)
+
+
+def _worst(thefts: list[Thefts], window: Window) -> TokenLoss:
+    return TokenLoss(
+        window,
+        max((theft.most_paid(window, with_listed=False) for theft in thefts), key=_size),
+        max((theft.most_paid(window, with_listed=True) for theft in thefts), key=_size),
+        max((theft.most_fees(window) for theft in thefts), key=_size),
+    )
+
+
+def _size(sats: int | None) -> int:
+    return MAX_MONEY_SATS if sats is None else sats
+
+
+def _unchecked(profile: Profile) -> Iterator[str]:
+    """Yield the keys of a profile under which a real payment may pass although the sample spends do not."""
+    for layer in layers(profile):
+        settings = (AMOUNT_SHARE, AMOUNT_KEEP, MIN_BLOCKS)
+        yield from (setting.key for setting in settings if layer.value(setting) is not None)
+        for rule in layer.deny:
+            yield from _keys(permitting=rule.unless, forbidding=rule.clauses)
+        for tier in layer.tiers:
+            if tier.then.words in {"approve", "wait"}:
+                yield from _keys(permitting=(*tier.clauses, *tier.limits), forbidding=tier.unless)
+            else:
+                yield from _keys(permitting=tier.unless, forbidding=tier.clauses)
+
+
+def _keys(*, permitting: Iterable[Clause], forbidding: Iterable[Clause]) -> set[str]:
+    return ({clause.key for clause in permitting} & (_NEVER_VARIED | _FALSE_OF_SAMPLES)) | (
+        {clause.key for clause in forbidding} & (_NEVER_VARIED | _TRUE_OF_SAMPLES)
+    )
