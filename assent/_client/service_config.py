@@ -24,7 +24,6 @@ from cluster.storage.files import check_private_file
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, nearest, need_items, need_text
 
 __all__ = [
-    "EVENT_TYPES",
     "SECRET_PREFIX",
     "EventFilter",
     "HttpConfig",
@@ -41,13 +40,6 @@ __all__ = [
 _T = TypeVar("_T")
 
 SECRET_PREFIX = "whsec_"  # noqa: S105 -- not a secret
-
-EVENT_TYPES = (
-    *("payment.queued", "payment.awaiting_approval", "payment.signed", "payment.broadcast"),
-    *("payment.confirmed", "payment.cancelling", "payment.cancelled", "payment.withdrawn", "payment.failed"),
-    *("payment.approval", "payment.final", "payment.paid_after_stop"),
-    *("deposit.confirmed", "deposit.reverted"),
-)
 
 _KEYS = ("http", "batch_every", "batch_size", "webhooks", "notify")
 _HTTP_KEYS = ("listen", "certificate", "key", "requests_per_second")
@@ -208,9 +200,9 @@ def _entries(node: Node | None, parse: Callable[[Node], _T], hint: str) -> tuple
 def _check_distinct(fields: Fields, key: str, destinations: list[object]) -> None:
     """Refuse a repeated destination, because what has been delivered is stored by destination."""
     node = fields.get(key)
-    for item, destination in zip(node.items if isinstance(node, Sequence) else (), destinations, strict=True):
-        if destinations.count(destination) > 1:
-            raise ProfileError(item.line, item.path, "has the same destination as a later entry; merge them")
+    for index, item in enumerate(node.items if isinstance(node, Sequence) else ()):
+        if (first := destinations.index(destinations[index])) < index:
+            raise ProfileError(item.line, item.path, f"is there already, as entry {first + 1}; edit that one")
 
 
 def _number(node: Node | None, highest: int) -> int | None:
@@ -331,13 +323,18 @@ def _filter(fields: Fields) -> EventFilter:
 
 
 def _event_types(node: Node) -> tuple[str, ...]:
+    # Imported late, because `assent run` reads this file too, and otherwise needs no payment code.
+    from assent._client.payment_state.event_log import EventType
+
     hint = "write a list of event types, like [payment.confirmed, deposit.*]"
     types: list[str] = []
     for item in need_items(node, hint):
         name = need_text(item, hint)
-        matching = [known for known in EVENT_TYPES if name in (known, f"{known.partition('.')[0]}.*")]
+        matching = [known.value for known in EventType if name in (known, f"{known.partition('.')[0]}.*")]
         if not matching:
-            raise ProfileError(item.line, item.path, f"unknown event type{nearest(name, EVENT_TYPES)}")
+            raise ProfileError(
+                item.line, item.path, f"unknown event type{nearest(name, map(str, EventType))}"
+            )
         types += matching
     return tuple(dict.fromkeys(types))
 

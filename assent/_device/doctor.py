@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -12,9 +13,11 @@ from msgspec import Struct
 
 from assent._client.backend_advice import uses_private_chain
 from assent._client.backup_copies import has_copy_outside
+from assent._client.service_config import read_service_config, service_file
 from assent._client.sync_progress import SyncProgress
 from assent._device.anchors import is_on_data_disk
 from assent._device.processes import ServiceState, is_service_running
+from assent._device.service_settings import RESTART_ADVICE, needs_restart, settings_fault
 from assent.events import Progress
 from assent.node import Node
 from chain.source import ChainFault
@@ -44,6 +47,8 @@ class ProblemCode(StrEnum):
     ANCHOR_ON_DATA_DISK = "anchor-beside"
     STOPPED = "stopped"
     SERVICE_STOPPED = "service-stopped"
+    SERVICE_SETTINGS = "service-settings"
+    SERVICE_OUTDATED = "service-restart-needed"
     COORDINATOR_UNREACHABLE = "coordinator-away"
     WRONG_CLOCK = "clock"
     NO_POLICY = "no-policy"
@@ -76,6 +81,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     if config.role == "node":
         problems += _check_anchor(datadir, config)
         problems += _check_node(Node(datadir), config)
+    problems += _check_service_settings(datadir if config.role == "client" else datadir.beside("client"))
     problems += _check_service(datadir, progress)
     problems += _check_backend(datadir, progress)
     client = datadir.beside("client")
@@ -96,6 +102,24 @@ def _check_service(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
         )
     elif is_running is not None:
         progress(ServiceState(is_running))
+
+
+def _check_service_settings(client: DataDir) -> Iterator[Problem]:
+    if fault := settings_fault(client):
+        fix = "correct the file, and check it with `assent service configure`"
+        yield Problem(ProblemCode.SERVICE_SETTINGS, f"the wallet service cannot start: {fault}", fix)
+        return
+    file, config = service_file(client), read_service_config(client)
+    tls_files = () if config.http is None else (config.http.certificate, config.http.key)
+    needed = [(path, os.R_OK, "read") for path in tls_files if path is not None]
+    needed += [(Path(entry.command[0]), os.X_OK, "run") for entry in config.notify if entry.command]
+    for path, mode, verb in needed:
+        if not os.access(path, mode):
+            text = f"{file} names {path}, which this user cannot {verb}"
+            yield Problem(ProblemCode.SERVICE_SETTINGS, text, "correct the path, or that file's permissions")
+    if needs_restart(client):
+        text = f"{file} has changed since the wallet service started"
+        yield Problem(ProblemCode.SERVICE_OUTDATED, text, RESTART_ADVICE)
 
 
 def _check_anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:

@@ -15,6 +15,7 @@ from typing import ClassVar
 from msgspec import Struct
 
 from assent._device.program import started
+from assent._device.service_settings import settings_fault
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError, WrongPassphrase
 from cluster.process.config import read_config
@@ -41,6 +42,8 @@ _WAKE_SIGNALS = (signal.SIGCHLD, signal.SIGALRM)
 
 _LONGEST_RESTART_S = 300
 _TAKE_OVER_S = 5
+
+_ONCE_CORRECTED = "the service starts by itself once the file is corrected"
 
 _READY = b'"ready": true'
 
@@ -169,6 +172,7 @@ class _Service:
         self._progress, self._client = progress, client
         self.process: subprocess.Popen[bytes] | None = None
         self._started_at = self._delay_s = 0.0
+        self._fault = ""
         try:
             self._seed = b"" if client is None else _secret("client", client, passphrase)[1]
         except ClusterError as error:
@@ -176,10 +180,10 @@ class _Service:
             progress(ServiceEnded(str(error)))
 
     def start(self) -> None:
-        """Start the process. If `assent service run` has started one already, look again later."""
+        """Start the process. If one is running already, or service.yaml is invalid, look again later."""
         if self._client is None or self.process is not None:
             return
-        if process_at(self._client.control_socket):
+        if process_at(self._client.control_socket) or not self._has_valid_settings(self._client):
             signal.alarm(_TAKE_OVER_S)
             return
         self._started_at = time.monotonic()
@@ -187,6 +191,12 @@ class _Service:
             self.process = _spawn("client", self._client, "--seed-fd", self._seed)
         except OSError as error:
             self._start_later(f"it could not be started ({error.strerror})")
+
+    def _has_valid_settings(self, client: DataDir) -> bool:
+        earlier, self._fault = self._fault, settings_fault(client)
+        if self._fault and self._fault != earlier:
+            self._progress(ServiceEnded(f"{self._fault}; {_ONCE_CORRECTED}"))
+        return not self._fault
 
     def is_ready(self) -> bool:
         """Wait until the process is ready and return True, or return False if it did not start."""
@@ -280,7 +290,7 @@ def log_file(datadir: DataDir) -> Path:
     return datadir.root / "run.log"
 
 
-def in_background(datadir: DataDir, passphrase: bytes) -> list[str]:
+def in_background(progress: Progress, datadir: DataDir, passphrase: bytes) -> list[str]:
     """Start `assent run` detached from this terminal, logging to `run.log`, and return the roles once they are ready.
 
     Raises:
@@ -298,7 +308,10 @@ def in_background(datadir: DataDir, passphrase: bytes) -> list[str]:
             f"this device's processes did not start: {_first_error(log, offset)} (full log: {log})",
             code="start-failed",
         )
-    return list(json.loads(report)["parties"])
+    roles = list(json.loads(report)["parties"])
+    if "client" not in roles and (fault := settings_fault(datadir.beside("client"))):
+        progress(ServiceEnded(f"{fault}; {_ONCE_CORRECTED}"))
+    return roles
 
 
 def _first_error(log: Path, offset: int) -> str:

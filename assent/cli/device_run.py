@@ -6,6 +6,7 @@ import click
 
 from assent._device.processes import in_background, is_service_running, log_file, run_device, stop_device
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.service_configure import configure
 from cluster.errors import ConfigError, StateError
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
@@ -42,6 +43,9 @@ def device_run(call: Call, *, background: bool) -> None:
 @click.group()
 def service() -> None:
     """Run the wallet service, which finishes payments."""
+
+
+service.add_command(configure)
 
 
 @service.command("run")
@@ -84,7 +88,7 @@ def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
     if background:
         passphrase, seed = call.open_seed(datadir)
         seed.wipe()
-        report_ready(in_background(datadir, passphrase))
+        report_ready(in_background(call.output.report, datadir, passphrase))
         return
     ended = run_device(call.output.report, datadir, lambda: _passphrase(call, datadir), report_ready)
     if ended.interrupted:

@@ -68,7 +68,7 @@ def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, propos
     """
     if not Node(device.datadir).is_running():
         report(StartingProcesses())
-        in_background(device.datadir, device.passphrase)
+        in_background(report, device.datadir, device.passphrase)
     report(GeneratingKey(tuple(node.name for node in plan.roster.nodes)))
     return _concurrently(
         lambda: _follow_keygen(device, plan, report),

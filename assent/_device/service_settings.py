@@ -1,0 +1,192 @@
+"""Changes and summarises service.yaml, the settings of the wallet service."""
+
+from __future__ import annotations
+
+import base64
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from msgspec import Struct
+
+from assent._client.service_config import (
+    SECRET_PREFIX,
+    HttpConfig,
+    NotifyConfig,
+    parse_service_config,
+    read_service_config,
+    read_service_text,
+    service_file,
+)
+from assent._device.yaml_edit import is_mapping_at, with_item, with_value
+from chain.connector import join_address
+from cluster.errors import ClusterError, ConfigError, UsageError
+from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
+from cluster.settings.strict_yaml import SettingsError
+from cluster.state_store.config import quoted
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private
+
+__all__ = [
+    "RESTART_ADVICE",
+    "Receiver",
+    "ServiceSettings",
+    "configure_service",
+    "needs_restart",
+    "settings_fault",
+]
+
+RESTART_ADVICE = (
+    "restart it: run `assent stop` and then `assent run` (or `assent service run`), "
+    "or restart its systemd or launchd unit if it has one"
+)
+
+_HEAD = "# Settings of the wallet service (`assent pages config`). It reads them when it starts.\n"
+_SECRET_BYTES = 32
+_LOCK_WAIT_S = 60
+
+
+class Receiver(Struct, frozen=True):
+    """An entry under `webhooks` or `notify`, without its secrets.
+
+    Attributes:
+        number: its position in the list, from 1. The service's log uses the same number.
+        kind: `webhook`, `ntfy` or `command`.
+        where: the host, or the program.
+        events: the event types that the entry names, if any. `wallets` is likewise.
+    """
+
+    number: int
+    kind: str
+    where: str
+    events: tuple[str, ...]
+    wallets: tuple[str, ...]
+
+
+class ServiceSettings(Struct, frozen=True):
+    """What service.yaml says.
+
+    Attributes:
+        http: the base URL of the HTTP API, or None if it is off.
+        restart_needed: the service is running, and the file has changed since it started.
+        secret: the secret of the webhook that this call has added, or None.
+    """
+
+    file: str
+    exists: bool
+    http: str | None
+    batch_every_s: int
+    batch_size: int
+    webhooks: tuple[Receiver, ...]
+    notify: tuple[Receiver, ...]
+    restart_needed: bool
+    secret: str | None
+
+
+def configure_service(
+    datadir: DataDir, *, http: str | None = None, webhook: str | None = None, batch_every: str | None = None
+) -> ServiceSettings:
+    """Make the given changes to a client's service.yaml, all or none, and return its settings.
+
+    Args:
+        datadir: the client's data directory.
+        http: the address or port for the HTTP API. "" turns it on, and keeps any address that it has.
+        webhook: the URL of an endpoint to add, with a new secret.
+        batch_every: a duration with its unit.
+
+    Raises:
+        ConfigError: the file is invalid, or the directory is not a client's.
+        UsageError: a new value is invalid, or the webhook is there already.
+    """
+    if read_config(datadir).role != "client":
+        raise ConfigError(
+            f"{datadir.path}: this device has no client; configure the wallet service on the device that pays",
+            code="wrong-role",
+        )
+    edits: dict[str, Callable[[str], str]] = {}
+    secret = None
+    if http is not None:
+        edits["http"] = partial(_with_http, address=http)
+    if batch_every is not None:
+        edits["batch_every"] = partial(with_value, keys=["batch_every"], value=_scalar(batch_every))
+    if webhook is not None:
+        secret = SECRET_PREFIX + base64.b64encode(os.urandom(_SECRET_BYTES)).decode()
+        entries = [f"url: {_scalar(webhook)}", f"secret: {secret}"]
+        edits["webhook"] = partial(with_item, key="webhooks", entries=entries)
+    if edits:
+        with datadir.lock(_LOCK_WAIT_S):
+            _edit_file(datadir, edits)
+    return _settings(datadir, secret)
+
+
+def settings_fault(client: DataDir) -> str:
+    """Return why a client's service.yaml cannot be used, or "" if it can or does not exist."""
+    try:
+        read_service_config(client)
+    except ClusterError as error:
+        return str(error)
+    return ""
+
+
+def needs_restart(client: DataDir) -> bool:
+    """Return True if the wallet service is running, and service.yaml has been written since it started."""
+    with suppress(OSError):
+        is_newer = service_file(client).stat().st_mtime_ns > client.control_socket.stat().st_mtime_ns
+        return is_newer and bool(process_at(client.control_socket))
+    return False
+
+
+def _edit_file(datadir: DataDir, edits: dict[str, Callable[[str], str]]) -> None:
+    file, old = service_file(datadir), read_service_text(datadir)
+    parse_service_config(old, str(file))
+    text = old.replace("\r\n", "\n") or _HEAD
+    for name, edit in edits.items():
+        text = edit(text)
+        try:
+            parse_service_config(text, str(file))
+        except SettingsError as wrong:
+            raise UsageError(f"{name}: {wrong.text} ({file} is unchanged)", code="invalid-setting") from None
+    new = text.replace("\n", "\r\n") if "\r\n" in old else text
+    if new != old:
+        write_private(file.resolve(), new.encode())
+
+
+def _with_http(text: str, address: str) -> str:
+    if address:
+        return with_value(
+            text, ["http", "listen"] if is_mapping_at(text, "http") else ["http"], _scalar(address)
+        )
+    return text if parse_service_config(text, "").http else with_value(text, ["http"], "true")
+
+
+def _scalar(text: str) -> str:
+    return f'"{quoted(text)}"'
+
+
+def _settings(datadir: DataDir, secret: str | None) -> ServiceSettings:
+    config, file = read_service_config(datadir), service_file(datadir)
+    return ServiceSettings(
+        file=str(file),
+        exists=file.exists(),
+        http=None if config.http is None else _base_url(config.http),
+        batch_every_s=config.batch_every_s,
+        batch_size=config.batch_size,
+        webhooks=tuple(
+            Receiver(number, "webhook", webhook.url.host, webhook.only.events, webhook.only.wallets)
+            for number, webhook in enumerate(config.webhooks, 1)
+        ),
+        notify=tuple(_notified(number, entry) for number, entry in enumerate(config.notify, 1)),
+        restart_needed=needs_restart(datadir),
+        secret=secret,
+    )
+
+
+def _base_url(http: HttpConfig) -> str:
+    return f"{'http' if http.certificate is None else 'https'}://{join_address(http.host, http.port)}"
+
+
+def _notified(number: int, entry: NotifyConfig) -> Receiver:
+    kind, where = ("command", entry.command[0]) if entry.ntfy is None else ("ntfy", entry.ntfy.host)
+    return Receiver(number, kind, where, entry.only.events, entry.only.wallets)
