@@ -5,6 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import stat
+from collections.abc import Iterator
 from pathlib import Path
 
 from cluster.errors import ConfigError, StateError
@@ -39,7 +40,7 @@ def read_file(path: Path, *, max_bytes: int = MAX_FILE_BYTES) -> bytes:
     return _read(path, max_bytes, private=False)
 
 
-def write_private(path: Path, data: bytes, *, replace: bool = True) -> None:
+def write_private(path: Path, data: bytes | Iterator[bytes], *, replace: bool = True) -> None:
     """Atomically write a file that only its owner can read.
 
     Raises:
@@ -130,7 +131,7 @@ def _read(path: Path, max_bytes: int, *, private: bool) -> bytes:
     return data
 
 
-def _write(path: Path, data: bytes, mode: int, *, replace: bool) -> None:
+def _write(path: Path, data: bytes | Iterator[bytes], mode: int, *, replace: bool) -> None:
     """Write to a temporary file, sync it and rename it, so that neither a reader nor a crash sees a partial file."""
     temporary = path.with_name(f".{path.name}.{os.getpid()}.new")
     try:
@@ -139,7 +140,7 @@ def _write(path: Path, data: bytes, mode: int, *, replace: bool) -> None:
         try:
             with os.fdopen(descriptor, "wb") as file:
                 os.fchmod(descriptor, mode)
-                file.write(data)
+                file.writelines(data if isinstance(data, Iterator) else [data])
                 file.flush()
                 sync(descriptor)
             move(temporary, path, replace=replace)

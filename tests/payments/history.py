@@ -13,6 +13,7 @@ from hashlib import sha256
 from payments.bitcoin import Bitcoin
 from payments.computer import Computer, Crash, Power
 from payments.coordinator import Coordinator
+from payments.follower import Follower, check_books
 from payments.oracle import FINAL, Noted, Oracle
 from payments.stand_ins import Setting
 from worlds.world import TestIdentity
@@ -76,6 +77,7 @@ class History:
             Computer(name, self.coordinator, self.power, lambda records: self.oracle.stored(records))
             for name in setting.world.clients
         ]
+        self.followers = [Follower(self.bitcoin) for _ in setting.world.clients]
         self.lost_logs, self.handed_out, self.deposits = [0, 0], dict[int, int](), []
 
     @property
@@ -346,6 +348,7 @@ class History:
             assert sums.ready_sats + sums.waiting_sats == total_sats, (
                 f"the chain has {total_sats} sat, but {sums}"
             )
+            check_books(self.computers[who].start(), self.oracles[who], total_sats)
         self.reached.add("balances compared with the chain")
 
     # Running a command.
@@ -367,7 +370,10 @@ class History:
             self.oracle.command_ended(has_crashed=False)
             if wallet.source is not None:
                 payments = list(self.oracle.payments.values())
-                self.oracle.check_state(wallet.ledger.state(*self.oracle.payments), payments)
+                state = wallet.ledger.state(*self.oracle.payments)
+                self.oracle.check_state(state, payments)
+                self.power.left = None
+                self.followers[who].check(wallet, state)
         finally:
             self.power.left = None
 

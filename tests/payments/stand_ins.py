@@ -196,6 +196,9 @@ class MemoryStore:
     def read(self, first: int = 0) -> Iterator[Record]:
         return iter(self.records[first:])
 
+    def placed(self, first: int, end: int) -> Iterator[tuple[Record, Head]]:
+        return map(self.at, range(first, end))
+
     def at(self, height: int) -> tuple[Record, Head]:
         return self.records[height], self.heads[height + 1]
 

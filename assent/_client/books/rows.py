@@ -1,0 +1,61 @@
+"""A row of the books."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from msgspec import Struct
+
+from cluster.records.payments import PaymentKind
+
+__all__ = ["Row", "RowKind", "RowStatus"]
+
+
+class RowKind(StrEnum):
+    """The kinds of row besides those of `PaymentKind`. The values appear in output that scripts parse."""
+
+    DEPOSIT = "deposit"
+    COINBASE = "coinbase"
+    CANCEL = "cancel"
+    SHARED = "shared"  # the wallet's part of a transaction that also has inputs of others
+    PRUNED = "pruned"  # coins that came or went in blocks that the chain backend no longer has
+    OPENING = "opening"
+
+
+class RowStatus(StrEnum):
+    """The statuses of a row besides those of a payment. The values appear in output that scripts parse."""
+
+    UNCONFIRMED = "unconfirmed"
+    REVERTED = "reverted"
+
+
+class Row(Struct, frozen=True, kw_only=True):
+    """One output, or another change of the balance. The balance changes by `sats` minus `fee_sats`.
+
+    Attributes:
+        time_s: Unix time, or None if it is not known.
+        sats: positive if the wallet received them.
+        fee_sats: set on one row of each transaction whose fee the wallet paid.
+        unpaid_sats: the amount of a payment or deposit that moved no money.
+    """
+
+    kind: PaymentKind | RowKind
+    time_s: int | None = None
+    id: str = ""
+    key: str = ""
+    txid: str = ""
+    status: str = ""
+    name: str = ""
+    address: str = ""
+    sats: int = 0
+    fee_sats: int | None = None
+    note: str = ""
+    origin: str = ""
+    approvers: tuple[str, ...] = ()
+    confirmations: int | None = None
+    unpaid_sats: int | None = None
+
+    @property
+    def change_sats(self) -> int:
+        """The row's effect on the balance."""
+        return self.sats - (self.fee_sats or 0)

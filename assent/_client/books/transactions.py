@@ -1,0 +1,211 @@
+"""Turns one transaction into rows of the books, which add up to its effect on the wallet's coins."""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from assent._client.books.rows import Row, RowKind, RowStatus
+from assent._client.books.signers import signers_of
+from assent._client.payment_state.address_keys import key_of_address
+from assent._client.payment_state.labels import payment_label
+from assent._client.payment_state.model import Attempt, Payment, Status
+from assent._client.state import SyncedWallet
+from chain.source import ChainTx
+from cluster.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
+from cluster.wallets.charter_summary import participant_names
+from taproot import RECEIVE, WalletPath, script_to_address
+
+__all__ = ["RowMaker", "StoredTx"]
+
+_COINS = """
+SELECT vout, branch, place, sats, (SELECT script FROM script s WHERE s.branch = c.branch AND s.place = c.place)
+FROM coin c WHERE txid = ? ORDER BY vout
+"""
+
+_SPENT = "SELECT coalesce(sum(sats), 0) FROM spend CROSS JOIN coin USING (txid, vout) WHERE by = ?"
+
+
+class StoredTx(NamedTuple):
+    """A wallet transaction. `fee_sats` is None unless all its inputs are the wallet's."""
+
+    txid: bytes
+    height: int | None
+    time_s: int
+    fee_sats: int | None
+    is_coinbase: int
+    is_stand_in: int
+
+
+class _Coin(NamedTuple):
+    vout: int
+    branch: int
+    place: int
+    sats: int
+    script: bytes | None
+
+
+class RowMaker:
+    """Makes the rows of one wallet's transactions and payments. Use it inside one `reading` of the database."""
+
+    def __init__(self, wallet: SyncedWallet) -> None:
+        self._book, self._index, self._labels = wallet.book, wallet.ledger.index, wallet.labels
+        self._tip, party = wallet.book.height, wallet.ledger.party
+        charter = wallet.known.wallet.charter
+        self._participants = () if party is None else participant_names(charter, party.need_roster())
+
+    def of_transaction(self, tx: StoredTx) -> list[Row]:
+        """Return the rows of a transaction that the balance counts, or that a pruned backend could not show."""
+        coins, spent_sats = self._coins(tx.txid), self._book.scalar(_SPENT, tx.txid)
+        payment = self._index.load(self._index.owner(tx.txid) or b"")
+        base, missing = self._base(tx), RowKind.PRUNED
+        if payment is not None:
+            rows = self._of_attempt(
+                base, payment, next(a for a in payment.attempts if a.txid == tx.txid), coins
+            )
+        elif not spent_sats:
+            rows = [self._deposit(base, tx, coin) for coin in coins]
+        else:
+            rows = [] if tx.fee_sats is None or tx.is_stand_in else self._of_unrecorded(base, tx, coins)
+            rows += (self._deposit(base, tx, coin) for coin in coins if coin.branch == RECEIVE)
+            missing = RowKind.SHARED if tx.fee_sats is None else missing
+        rest_sats = sum(coin.sats for coin in coins) - spent_sats - sum(row.change_sats for row in rows)
+        return [replace(base, kind=missing, sats=rest_sats), *rows] if rest_sats or not rows else rows
+
+    def of_reverted(self, tx: StoredTx) -> list[Row]:
+        """Return the rows of a deposit that a reorg took back."""
+        base = replace(self._base(tx), status=RowStatus.REVERTED)
+        coins = (coin for coin in self._coins(tx.txid) if coin.branch == RECEIVE)
+        return [replace(self._deposit(base, tx, coin), sats=0, unpaid_sats=coin.sats) for coin in coins]
+
+    def of_unlisted(self, txid: bytes, vout: int) -> Row:
+        """Return the row of a coin that was spent in a pruned block."""
+        coin = next(coin for coin in self._coins(txid) if coin.vout == vout)
+        return Row(
+            kind=RowKind.PRUNED,
+            id=f"{txid[::-1].hex()}:{vout}",
+            status=Status.CONFIRMED,
+            address=self._own_address(coin),
+            sats=-coin.sats,
+            origin=Origin.CHAIN,
+        )
+
+    def of_unpaid(self, payment: Payment, status: Status, txid: bytes) -> list[Row]:
+        """Return the rows of a payment that has moved no money to its payees."""
+        base = Row(kind=payment.record.kind, time_s=payment.record.at_ms // 1000, txid=txid[::-1].hex())
+        base = self._named(replace(base, status=status), payment)
+        drafted = {
+            script: sats for a in payment.paying if a.txid == txid for script, sats in a.record.outputs
+        }
+        return [
+            replace(self._to_payee(base, output), unpaid_sats=output.sats or drafted.get(output.script, 0))
+            for output in payment.record.outputs
+        ] or [replace(base, unpaid_sats=0)]
+
+    def members(self, payment: Payment) -> list[Payment]:
+        """Return the members of a batch in the order of its outputs, or only the payment itself."""
+        return [payment]
+
+    def _base(self, tx: StoredTx) -> Row:
+        """Return what all rows of a transaction share."""
+        txid = tx.txid[::-1].hex()
+        return Row(
+            kind=RowKind.DEPOSIT,
+            time_s=tx.time_s,
+            txid=txid,
+            status=RowStatus.UNCONFIRMED if tx.height is None else Status.CONFIRMED,
+            note=self._labels.get("tx", txid),
+            origin=Origin.CHAIN,
+            confirmations=0 if tx.height is None else max(1, self._tip - tx.height + 1),
+        )
+
+    def _of_attempt(self, base: Row, payment: Payment, attempt: Attempt, coins: Sequence[_Coin]) -> list[Row]:
+        status = _status(payment, attempt, is_confirmed=bool(base.confirmations))
+        sent = replace(base, status=status, approvers=self._approvers(attempt))
+        members, fee_sats = self.members(payment), attempt.record.fee_sats
+        first = self._named(sent, members[0])
+        if payment.record.kind is PaymentKind.REFUND:  # the fee comes out of the swap's coins
+            return [replace(first, sats=sum(coin.sats for coin in coins) + fee_sats, fee_sats=fee_sats)]
+        paid = dict(self._paid(sent, members, attempt)) if attempt.pays else {}
+        rows = [*paid.values()] or [first if attempt.pays else replace(first, kind=RowKind.CANCEL)]
+        rows[0] = replace(rows[0], fee_sats=fee_sats)
+        back = (coin for coin in coins if coin.branch == RECEIVE or coin.vout in paid)
+        return rows + [self._received(base, RowKind.DEPOSIT, coin) for coin in back]
+
+    def _paid(self, sent: Row, members: Sequence[Payment], attempt: Attempt) -> Iterator[tuple[int, Row]]:
+        """Yield the index and the row of each output that pays a payee. Equal addresses are matched in order."""
+        payees: dict[bytes, deque[Row]] = defaultdict(deque)
+        for member in members:
+            named = self._named(sent, member)
+            for output in member.record.outputs:
+                payees[output.script].append(self._to_payee(named, output))
+        for vout, (script, sats) in enumerate(attempt.record.outputs):
+            if payees[script]:
+                yield vout, replace(payees[script].popleft(), sats=-sats)
+
+    def _of_unrecorded(self, base: Row, tx: StoredTx, coins: Sequence[_Coin]) -> list[Row]:
+        """Return the payees of a spend that has no payment, as on a node that only watches the wallet."""
+        change = {coin.vout for coin in coins if coin.branch != RECEIVE}
+        rows = [
+            replace(self._to_payee(base, PaymentOutput(script, sats)), kind=PaymentKind.PAY, sats=-sats)
+            for vout, (script, sats) in enumerate(ChainTx.read(self._book.raw(tx.txid) or b"").pays)
+            if vout not in change
+        ] or [replace(base, kind=PaymentKind.CONSOLIDATE)]
+        return [replace(rows[0], fee_sats=tx.fee_sats), *rows[1:]]
+
+    def _named(self, row: Row, payment: Payment) -> Row:
+        record = payment.record
+        return replace(
+            row,
+            kind=record.kind,
+            id=record.id.hex(),
+            key=record.key,
+            note=record.note or payment_label(self._labels, payment) or row.note,
+            origin=f"{record.origin}: {record.device}" if record.device else record.origin,
+        )
+
+    def _to_payee(self, row: Row, output: PaymentOutput) -> Row:
+        address = script_to_address(output.script, self._book.wallet.network) or ""
+        return replace(row, address=address, name=output.name or self._labels.get("addr", address))
+
+    def _deposit(self, base: Row, tx: StoredTx, coin: _Coin) -> Row:
+        is_old_change = tx.is_stand_in and coin.branch != RECEIVE
+        kind = RowKind.COINBASE if tx.is_coinbase else RowKind.PRUNED if is_old_change else RowKind.DEPOSIT
+        return self._received(base, kind, coin)
+
+    def _received(self, base: Row, kind: RowKind, coin: _Coin) -> Row:
+        outpoint, address = f"{base.txid}:{coin.vout}", self._own_address(coin)
+        return replace(
+            base,
+            kind=kind,
+            id=outpoint,
+            key=key_of_address(self._book, coin.place) if coin.branch == RECEIVE else "",
+            name=self._labels.get("output", outpoint) or self._labels.get("addr", address),
+            address=address,
+            sats=coin.sats,
+        )
+
+    def _approvers(self, attempt: Attempt) -> tuple[str, ...]:
+        """Return those who signed, and then the people who approved."""
+        signers = (self._participants[index] for index in signers_of(self._book, attempt.txid))
+        people = (said.node for said in attempt.verdicts if said.approver and said.decision == "approve")
+        return (*signers, *people)
+
+    def _coins(self, txid: bytes) -> list[_Coin]:
+        return [_Coin(*row) for row in self._book.rows(_COINS, txid)]
+
+    def _own_address(self, coin: _Coin) -> str:
+        script = coin.script or self._book.wallet.script(WalletPath(coin.branch, coin.place))
+        return script_to_address(script, self._book.wallet.network) or ""
+
+
+def _status(payment: Payment, attempt: Attempt, *, is_confirmed: bool) -> Status:
+    """Return the status of a payment, given its transaction that is mined or that the balance counts."""
+    if is_confirmed:
+        return Status.CONFIRMED if attempt.pays else Status.CANCELLED
+    if payment.stop is not None and payment.stop.reason is StopReason.CANCEL:
+        return Status.CANCELLING
+    return Status.BROADCAST if attempt.has_evidence else Status.SIGNED

@@ -1,0 +1,148 @@
+"""Exports a wallet's books as CSV: a row for each output, with a running balance that adds up to its coins."""
+
+from __future__ import annotations
+
+import time
+from calendar import timegm
+from collections.abc import Generator, Iterator
+from contextlib import closing
+from datetime import date
+from pathlib import Path
+
+from msgspec import Struct
+
+from assent._client.books.cells import csv_line, escape
+from assent._client.books.journal import Period, journal
+from assent._client.books.rows import Row
+from assent._client.books.signers import index_signers
+from assent._client.payment_state.event_log import EventLog
+from assent._client.state import SyncedWallet
+from cluster.errors import ChainError, StateError, UsageError
+from cluster.storage.files import write_private
+
+__all__ = ["COLUMNS", "Exported", "Period", "check_target", "csv_lines", "period_of", "write_csv"]
+
+COLUMNS = (
+    *("time", "id", "key", "txid", "status", "name", "address", "sats", "fee", "note", "origin", "approvers"),
+    *("balance", "kind", "confirmations", "unpaid_sats"),
+)
+
+_BYTE_ORDER_MARK = "\ufeff"
+"""Without it, Excel reads the file in the computer's legacy encoding."""
+
+_DAY_S = 86_400
+_ALWAYS = Period()
+
+
+class Exported(Struct, frozen=True):
+    """A written file. `rows` does not count the header."""
+
+    file: str
+    rows: int
+
+
+def period_of(first: date | None, last: date | None) -> Period:
+    """Return the period from the start of one day to the end of another, in UTC. Raise UsageError if it is empty."""
+    if first is not None and last is not None and last < first:
+        raise UsageError(f"the period ends on {last}, before it starts on {first}", code="invalid-period")
+    return Period(
+        None if first is None else timegm(first.timetuple()),
+        None if last is None else timegm(last.timetuple()) + _DAY_S,
+    )
+
+
+def csv_lines(
+    wallet: SyncedWallet, period: Period = _ALWAYS, *, with_unpaid: bool = False
+) -> Generator[str, None, None]:
+    """Return the header and the rows as of the last sync, each with its line ending. Encode them as UTF-8.
+
+    `with_unpaid` adds the payments that have moved no money. All rows come from one snapshot, which blocks no other
+    connection. Do not use `wallet` for anything else until the generator has ended or is closed.
+
+    Raises:
+        ChainError: `never-synced` or `scan-unfinished`, before any line.
+    """
+    log = EventLog(wallet.book)
+    _require_complete(wallet, log)
+    return _lines(wallet, log, period, with_unpaid=with_unpaid)
+
+
+def check_target(path: Path, *, replace: bool) -> None:
+    """Raise StateError if `path` exists, unless it is a regular file and may be replaced."""
+    if path.is_symlink() or (path.exists() and not path.is_file()):
+        raise StateError(f"{path}: not a regular file; choose another path", code="not-a-file")
+    if path.exists() and not replace:
+        raise StateError(
+            f"{path}: already exists and was not overwritten; move it or choose another path",
+            code="file-exists",
+        )
+
+
+def write_csv(lines: Generator[str, None, None], path: Path, *, replace: bool) -> Exported:
+    """Write the lines of `csv_lines` to a private file, whole or not at all. Raise StateError on failure."""
+    count = 0
+
+    def encoded() -> Iterator[bytes]:
+        nonlocal count
+        for line in lines:
+            count += 1
+            yield line.encode()
+
+    with closing(lines):
+        check_target(path, replace=replace)
+        write_private(path, encoded(), replace=replace)
+    return Exported(str(path), count - 1)
+
+
+def _lines(
+    wallet: SyncedWallet, log: EventLog, period: Period, *, with_unpaid: bool
+) -> Generator[str, None, None]:
+    index_signers(wallet.ledger)
+    with wallet.book.reading():
+        _require_complete(wallet, log)
+        yield _BYTE_ORDER_MARK + csv_line(COLUMNS)
+        balance_sats = 0
+        for row in journal(wallet, period, with_unpaid=with_unpaid):
+            balance_sats += row.change_sats
+            yield csv_line(_cells(row, balance_sats))
+
+
+def _require_complete(wallet: SyncedWallet, log: EventLog) -> None:
+    """Raise ChainError unless the books have all that the event log leaves out, so that a reader can catch up."""
+    reported = log.epoch.height
+    if wallet.ledger.synced_s is None or (wallet.ledger.party is not None and reported is None):
+        raise ChainError(
+            "the books are unknown until the wallet has been synced; check the chain backend with `assent chain`",
+            code="never-synced",
+        )
+    if wallet.book.height < (known := max(wallet.book.scans.state.reached, reported or 0)):
+        raise ChainError(
+            f"the books are incomplete: the scan is at block {wallet.book.height} of {known}; try again when the "
+            "rescan has finished, or the chain backend has caught up",
+            code="scan-unfinished",
+        )
+
+
+def _cells(row: Row, balance_sats: int) -> tuple[str, ...]:
+    return (
+        "" if row.time_s is None else time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(row.time_s)),
+        escape(row.id),
+        escape(row.key),
+        escape(row.txid),
+        row.status,
+        escape(row.name),
+        row.address,
+        str(row.sats),
+        _number(row.fee_sats),
+        escape(row.note),
+        escape(row.origin),
+        escape(", ".join(row.approvers)),
+        str(balance_sats),
+        row.kind,
+        _number(row.confirmations),
+        _number(row.unpaid_sats),
+    )
+
+
+def _number(value: int | None) -> str:
+    return "" if value is None else str(value)

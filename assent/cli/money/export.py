@@ -1,0 +1,65 @@
+"""`assent export`: write the wallet's books as CSV."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import closing
+from datetime import datetime
+from pathlib import Path
+
+import click
+
+from assent._client.export import check_target, csv_lines, period_of, write_csv
+from assent.cli.call import Call, common
+from assent.cli.money.options import wallet_option, watching
+from assent.events import Level
+from cluster.errors import UsageError
+
+__all__ = ["export"]
+
+_DAY = click.DateTime(["%Y-%m-%d"])
+
+
+@click.command()
+@common
+@wallet_option
+@click.option("--out", type=click.Path(path_type=Path), help="Write to this new file instead of stdout.")
+@click.option("--force", is_flag=True, help="Replace the file if it exists.")
+@click.option("--from", "first", type=_DAY, metavar="DATE", help="Start with this day (YYYY-MM-DD, in UTC).")
+@click.option("--to", "last", type=_DAY, metavar="DATE", help="End with this day.")
+@click.option("--all", "with_unpaid", is_flag=True, help="Also list the payments that have moved no money.")
+def export(
+    call: Call,
+    *,
+    wallet: str,
+    out: Path | None,
+    force: bool,
+    first: datetime | None,
+    last: datetime | None,
+    with_unpaid: bool,
+) -> None:
+    """Write the wallet's books as CSV, for a spreadsheet or an accounting program.
+
+    Each deposit and each payee has a row, with its name, note, approvers and the running balance. Amounts are in sat.
+
+    \b
+    Examples:
+      assent export --out books.csv
+      assent export --from 2026-01-01 --to 2026-03-31 --out first-quarter.csv
+    """
+    period = period_of(first and first.date(), last and last.date())
+    if out is not None:
+        check_target(out, replace=force)
+    elif call.output.as_json:
+        raise UsageError("with --json, name the file for the CSV with --out")
+    with watching(call, wallet) as synced:
+        if synced.trouble:
+            call.output.talk(f"warning: new blocks may be missing: {synced.trouble}", Level.WARNING)
+        lines = csv_lines(synced, period, with_unpaid=with_unpaid)
+        if out is not None:
+            result = write_csv(lines, out, replace=force)
+            call.output.give(result, f"{out}: {result.rows:,} row{'' if result.rows == 1 else 's'}")
+            return
+        with closing(lines):
+            sys.stdout.buffer.writelines(line.encode() for line in lines)
+        sys.stdout.buffer.flush()
