@@ -1,1 +1,11 @@
-"""Assent's application layer: the workflows, and the front ends that call them."""
+"""Assent's Python API (docs/python.md). `__init__.pyi` declares the names, which load on first use."""
+
+
+def __getattr__(name: str) -> object:
+    from assent._loading import public_name
+
+    return public_name(name)
+
+
+def __dir__() -> list[str]:
+    return [*globals(), *__getattr__("__all__")]

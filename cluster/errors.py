@@ -44,6 +44,8 @@ class ClusterError(Exception):
 
     exit_code = 1
     code = "failed"
+    payment: object = None  # the Python API fills in both from `facts`
+    outcome: object = None
 
     def __init__(self, text: str, *, code: str = "") -> None:
         super().__init__(one_line(text))

@@ -128,10 +128,17 @@ def address_for_key(
 
 
 def keyed_address(
-    progress: Progress, datadir: DataDir, name: str, key: str, *, sync: bool = True
+    progress: Progress,
+    datadir: DataDir,
+    name: str,
+    key: str,
+    label: str = "",
+    *,
+    sync: bool = True,
+    for_program: bool = False,
 ) -> tuple[NewAddress, bool]:
-    """Act as `address_for_key` for the owner of the client's wallet `name`. With `sync`, sync it if the key is new."""
-    _check_key_and_label(key, "")
+    """Act as `address_for_key` for the client's wallet `name`. With `sync`, sync it if the key is new."""
+    _check_key_and_label(key, label)
     with opened(datadir, "client") as party:
         entry = wallet_of(wallets_of_client(party), name)
         require_complete(entry.wallet)
@@ -140,7 +147,7 @@ def keyed_address(
                 wallet.trouble = "the wallet was not synced"
             elif _known_address(wallet, key) is None and not _may_skip_sync(party, entry, wallet.book):
                 wallet.sync()
-            return address_for_key(party, wallet, key, for_program=False)
+            return address_for_key(party, wallet, key, label, for_program=for_program)
 
 
 def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:

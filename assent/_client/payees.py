@@ -22,9 +22,10 @@ from cluster.inputs.destinations import (
 from cluster.walletdb.labels import Labels
 from policy.profile.wording import sats, shown
 from taproot import Network, least_sats, script_to_address
+from taproot.spend import MAX_MONEY_SATS
 from taproot.uri import is_link
 
-__all__ = ["Payee", "PayeeList", "read_payees"]
+__all__ = ["Payee", "PayeeList", "listed_payees", "read_payees"]
 
 _MAX_OUTPUTS_VBYTES = 100_000 - 113
 """The largest standard transaction, less its header, one key path input and the change."""
@@ -75,16 +76,45 @@ def read_payees(
         return PayeeList(invoice=parse_invoice(arguments[0], network).text)
     listed, warnings = read_batch(batch, network) if batch else ([], [])
     entries = [*_typed_entries(arguments, network, labels), *listed]
+    payees = _checked(entries, network, labels, everything=everything)
+    return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)))
+
+
+def listed_payees(
+    outputs: Sequence[tuple[str, int | None, str]], network: Network, labels: Labels
+) -> tuple[Payee, ...]:
+    """Check a program's (address, sats, name) triples by the rules of `read_payees`. Raise UsageError if one fails.
+
+    An address may be a `bitcoin:` link, whose amount then makes `sats` optional. It is never looked up as a label.
+    """
+    if len(outputs) > MAX_PAYEES:
+        raise too_many_payees(f"{len(outputs):,}")
+    entries = [_listed_entry(f"payee {n}", *output, network) for n, output in enumerate(outputs, 1)]
+    return _checked(entries, network, labels, everything=False)
+
+
+def _listed_entry(where: str, address: str, amount: int | None, name: str, network: Network) -> Entry:
+    destination = read_destination(address, network, where)
+    if amount is not None and not 0 < amount <= MAX_MONEY_SATS:
+        raise UsageError(
+            f"{where}: the amount must be above 0 and at most 21 million BTC", code="invalid-amount"
+        )
+    agreed = agreed_sats(where, {"the link": destination.sats, "`sats`": amount})
+    return Entry(where, destination.script, agreed, name or destination.label)
+
+
+def _checked(
+    entries: Sequence[Entry], network: Network, labels: Labels, *, everything: bool
+) -> tuple[Payee, ...]:
     if not entries:
         raise UsageError("no payee was given", code="no-payee")
     if everything and len(entries) > 1:
         raise UsageError("sending all funds needs exactly one payee", code="sweep-to-several")
     _check_size(entries)
-    payees = tuple(
+    return tuple(
         Payee(entry.script, _sweep_sats(entry) if everything else _sats(entry), _name(entry, network, labels))
         for entry in entries
     )
-    return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)))
 
 
 def _typed_entries(arguments: Sequence[str], network: Network, labels: Labels) -> Iterator[Entry]:

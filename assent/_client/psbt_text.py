@@ -5,9 +5,20 @@ from __future__ import annotations
 import base64
 import json
 
-__all__ = ["decode_psbt"]
+from cluster.errors import UsageError
+from taproot import PsbtRefused, without_previous
+
+__all__ = ["decode_psbt", "psbt_of"]
 
 _MAGIC = b"psbt\xff"
+
+
+def psbt_of(data: bytes | str) -> bytes:
+    """Return the binary PSBT without its inputs' previous transactions. Raise UsageError if it is none."""
+    try:
+        return without_previous(decode_psbt(data.encode() if isinstance(data, str) else data)[0])
+    except (ValueError, PsbtRefused) as error:
+        raise UsageError(str(error), code="invalid-psbt") from None
 
 
 def decode_psbt(data: bytes) -> tuple[bytes, str]:

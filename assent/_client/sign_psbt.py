@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -13,17 +14,19 @@ from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.signing import SigningResult, obtain_signature
 from assent._client.signing_events import NoteAttached, SwapCheckSkipped
+from assent._client.verdicts import gap_limit_advice
 from cluster.devices.asked import same_request
 from cluster.devices.replaced import signed_before
-from cluster.errors import StateError
+from cluster.errors import StateError, UsageError
 from cluster.messages.kinds import Request
 from cluster.process.device_connection import now
+from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, read_once
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Unusual
 from taproot.swap_fields import without_receipts
 
-__all__ = ["SignedPsbt", "sign_psbt"]
+__all__ = ["SignedPsbt", "as_usage_error", "sign_psbt"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +65,19 @@ def sign_psbt(
         client, subject, timeout_s=timeout_s, life_s=life_s, history=history, before_asking=before_asking
     )
     return SignedPsbt(signatures, unusual)
+
+
+@contextmanager
+def as_usage_error(source: str) -> Iterator[None]:
+    """Report an invalid PSBT (BadRequest) in the `with` block as a UsageError that names its `source`.
+
+    Wrap the whole signing in this, because the PSBT is parsed again after the request is sent and can still
+    fail.
+    """
+    try:
+        yield
+    except BadRequest as bad:
+        raise UsageError(f"{source}: {bad}{gap_limit_advice(bad.code)}", code="invalid-psbt") from None
 
 
 def _prepare(client: ClientSession, wallet_name: str, request: Request, swap_id: str) -> Subject:

@@ -48,6 +48,14 @@ class SigningResult:
         """Return the result of a request that the nodes have answered."""
         return cls(view.subject, verdicts, view.final, view.signed, view.parts)
 
+    @property
+    def missing_cosigners(self) -> tuple[str, ...]:
+        """The names of the external co-signers that have yet to sign."""
+        charter = self.subject.wallet.charter
+        return tuple(
+            charter.outsiders[part.participant - charter.n].name for part in self.parts if not part.psigs
+        )
+
 
 def obtain_signature(
     client: ClientSession,

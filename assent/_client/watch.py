@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Generator, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 
 from assent._client.events import BackendLost
+from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.process.config import Config
 from cluster.walletdb.events import Events
 from cluster.walletdb.incoming import MempoolWatcher
 from taproot import WalletPath
 
-__all__ = ["Activity", "watch"]
+__all__ = ["Activity", "follow_events", "watch"]
+
+_PAGE = 500
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +66,31 @@ def watch(
             wallet.sync()
     if trouble:
         raise backend_unreachable(trouble)
+
+
+def follow_events(
+    wallet: SyncedWallet, after: str | None, every_s: float | None, stop: threading.Event
+) -> Iterator[WalletEvent]:
+    """Sync every `every_s` seconds until `stop` is set, and yield the events of the wallet's log after a cursor.
+
+    With `every_s` None, sync once, and raise ChainError after the stored events if the backend is unreachable.
+    """
+    log, reported = EventLog(wallet.book), ""
+    while not stop.is_set():
+        wallet.sync()
+        while events := log.after(after, _PAGE):
+            for event in events:
+                if stop.is_set():
+                    return
+                yield event
+            after = events[-1].cursor
+        if every_s is None:
+            wallet.online()
+            return
+        if wallet.trouble and wallet.trouble != reported:
+            wallet.progress(BackendLost(wallet.trouble))
+        reported = wallet.trouble
+        stop.wait(every_s)
 
 
 def _with_addresses(

@@ -18,7 +18,7 @@ from policy.profile.tree import Mapping, Node, ProfileError, Scalar
 from policy.reading.profile import extends
 from taproot import Network
 
-__all__ = ["first_policy", "profile_of", "profiles_of", "read_profile_files", "wall_ms"]
+__all__ = ["first_policy", "profile_of", "profiles_of", "read_profile_files", "read_profile_text", "wall_ms"]
 
 
 def read_profile_files(
@@ -45,7 +45,16 @@ def read_profile_files(
     else:
         base_text, base_payees = _read(base or file.parent / f"{name}.yaml")
         texts = Texts(text, base_text, (*payees, *base_payees))
-    profile = profile_of(texts, str(file))
+    return _checked(texts, str(file), network)
+
+
+def read_profile_text(text: str, network: str) -> Texts:
+    """Validate a profile that refers to no other file. Raise ConfigError if it is invalid."""
+    return _checked(Texts(text), "policy", network)
+
+
+def _checked(texts: Texts, file: str, network: str | None) -> Texts:
+    profile = profile_of(texts, file)
     if network is not None and profile.network.value != network:
         raise ConfigError(
             f"{file}: this profile is for {profile.network.value}, but this node runs on {network}; "

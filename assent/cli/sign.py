@@ -2,24 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping
 from pathlib import Path
 
 import click
 
 from assent._client.intents import read_intent_file
-from assent._client.sign_psbt import sign_psbt
+from assent._client.sign_psbt import as_usage_error, sign_psbt
 from assent._client.signing import SigningResult
 from assent._client.values import duration_s
-from assent._client.verdicts import gap_limit_advice
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile, need_free
 from assent.events import Level
-from cluster.errors import UsageError
 from cluster.messages.kinds import NO_ID, Request
-from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import with_parts
 from policy.profile.spend_words import Unusual
 
@@ -117,7 +113,7 @@ def sign(
     source = PsbtFile.read(file)
     request = Request(source.psbt, note, NO_ID, None if intent is None else read_intent_file(intent), leaf)
     target = out or (None if tx else source.beside("signed"))
-    with as_client(call, pays=True) as client, _as_usage_error(file):
+    with as_client(call, pays=True) as client, as_usage_error(str(file)):
         signed = sign_psbt(
             client,
             wallet,
@@ -147,9 +143,7 @@ def write_for_cosigner(
 ) -> None:
     """Write the PSBT with the nodes' partial signatures, and tell the user to have the external co-signer sign it."""
     subject, target = result.subject, out or source.beside("cosign")
-    charter = subject.wallet.charter
-    names = [outsider.name for outsider in charter.outsiders]
-    missing = [names[part.participant - charter.n] for part in result.parts if not part.psigs]
+    charter, missing = subject.wallet.charter, result.missing_cosigners
     psbt = with_parts(subject, result.parts)
     need_free(out, source.formed(psbt))
     source.write(target, psbt)
@@ -175,16 +169,3 @@ def _facts(
         "verdicts": result.verdicts.summary(),
         **unusual.facts(),
     }
-
-
-@contextmanager
-def _as_usage_error(file: Path) -> Iterator[None]:
-    """Report an invalid PSBT (BadRequest) in the `with` block as a UsageError that names the file.
-
-    Wrap the whole signing in this, because the PSBT is parsed again after the request is sent and can still
-    fail.
-    """
-    try:
-        yield
-    except BadRequest as bad:
-        raise UsageError(f"{file}: {bad}{gap_limit_advice(bad.code)}", code="invalid-psbt") from None

@@ -88,7 +88,8 @@ def test_package_is_typed_and_has_a_public_interface(package: str) -> None:
     module = ast.parse((ROOT / package / "__init__.py").read_text(encoding="utf-8"))
     assert ast.get_docstring(module), f"{package}/__init__.py says what the package is and is not"
     allowed = (ast.Expr, ast.Import, ast.ImportFrom, ast.Assign, ast.AnnAssign, ast.If)  # `if TYPE_CHECKING`
-    surprising = [node.lineno for node in module.body if not isinstance(node, allowed)]
+    body = [node for node in module.body if getattr(node, "name", "") not in {"__getattr__", "__dir__"}]
+    surprising = [node.lineno for node in body if not isinstance(node, allowed)]
     assert surprising == [], f"{package}/__init__.py does more than re-export names"
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import re
 from importlib import import_module
+from operator import attrgetter
 from typing import Any
 
 from stored.archives import PROJECT, ROOT
@@ -16,11 +17,14 @@ PACKAGES = PROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
 
 
 def offered() -> list[str]:
-    """List `__all__` of every package that has one, and the names that the pages import."""
+    """List `__all__` of every package that has one, the methods of the API, and the names that the pages import."""
     names = []
     for file in sorted(file for package in PACKAGES for file in (ROOT / package).rglob("__init__.py")):
         module = ".".join(file.parent.relative_to(ROOT).parts)
         names += [f"{module}:{name}" for name in getattr(import_module(module), "__all__", ())]
+    for kind in ("Wallet", "Node"):
+        members = described(getattr(import_module("assent"), kind))["members"]
+        names += [f"assent:{kind}.{member}" for member in members]
     for page in sorted([ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]):
         for module, imported in re.findall(r"from ([\w.]+) import (\w+(?:, \w+)*)", page.read_text()):
             if module.partition(".")[0] in PACKAGES:
@@ -34,7 +38,7 @@ def table_of(names: list[str]) -> Table:
     for name in names:
         module, _, attribute = name.partition(":")
         try:
-            table[name] = described(getattr(import_module(module), attribute))
+            table[name] = described(attrgetter(attribute)(import_module(module)))
         except (ImportError, AttributeError):
             continue
     return table

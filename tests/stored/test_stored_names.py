@@ -16,7 +16,10 @@ def test_every_offered_name_imports_and_takes_the_same_calls(file):
 def test_every_name_that_is_offered_today_imports():
     names = offered()
     assert {"curve:Point", "cluster.audit:audit", "cluster.wallets.backup:read_backup"} <= set(names)
-    assert list(table_of(names)) == names
+    assert {"assent:Waiting", "assent:Node.approve"} <= set(names)
+    table = table_of(names)
+    assert list(table) == names
+    assert "key" in table["assent:Wallet.pay"]["required"]
 
 
 @pytest.mark.parametrize(

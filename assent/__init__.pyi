@@ -1,0 +1,121 @@
+"""Assent's Python API, as type checkers and editors see it. `_public.py` has the same names for the interpreter."""
+
+from assent._client.addresses import NewAddress
+from assent._client.dry_run import Forecast, Preview
+from assent._client.events import BackendLost, Broadcast
+from assent._client.holdings import Balance, HistoryEntry, Utxo
+from assent._client.payment_state.event_log import (
+    EventApproval,
+    EventDeposit,
+    EventPayment,
+    EventType,
+    WalletEvent,
+)
+from assent._client.payment_state.model import InvoiceStage, Status
+from assent._client.payments.results import (
+    AttemptInfo,
+    InvoiceProgress,
+    Outcome,
+    OutputInfo,
+    PaymentInfo,
+    PaymentResult,
+)
+from assent._client.verdicts import NodeVerdict
+from assent._owner import Node
+from assent._results import InvoiceReceipt, SignedPsbt
+from assent.events import Event, Level
+from assent.wallet import Payees, Wallet
+from cluster import errors as _errors
+from cluster.admin.pending import (
+    ChangeShown,
+    CopyAwaited,
+    DecisionResult,
+    PolicySet,
+    RequestShown,
+    WalletProposed,
+)
+from cluster.admin.replies import FreezeState, NodeStatus
+from cluster.records.payments import Origin, PaymentKind, Role, StopReason
+from cluster.walletdb.states import OnChain
+
+__all__ = [
+    "Wallet",
+    "Payees",
+    "Node",
+    "Balance",
+    "Utxo",
+    "HistoryEntry",
+    "NewAddress",
+    "Preview",
+    "Forecast",
+    "PaymentResult",
+    "PaymentInfo",
+    "OutputInfo",
+    "AttemptInfo",
+    "InvoiceProgress",
+    "Outcome",
+    "NodeVerdict",
+    "InvoiceReceipt",
+    "SignedPsbt",
+    "Status",
+    "InvoiceStage",
+    "StopReason",
+    "PaymentKind",
+    "Origin",
+    "Role",
+    "OnChain",
+    "WalletEvent",
+    "EventType",
+    "EventPayment",
+    "EventDeposit",
+    "EventApproval",
+    "Event",
+    "Level",
+    "Broadcast",
+    "BackendLost",
+    "NodeStatus",
+    "FreezeState",
+    "RequestShown",
+    "WalletProposed",
+    "CopyAwaited",
+    "ChangeShown",
+    "DecisionResult",
+    "PolicySet",
+    "ClusterError",
+    "UsageError",
+    "ConfigError",
+    "StateError",
+    "StorageFault",
+    "Refused",
+    "Waiting",
+    "NoQuorum",
+    "PeerError",
+    "AuthenticationError",
+    "WrongPassphrase",
+    "Misbehaviour",
+    "ChainError",
+    "NonceError",
+    "AlreadyPaid",
+]
+
+# At run time these are the classes of `cluster.errors`, a layer that cannot name the types of the two attributes.
+class ClusterError(_errors.ClusterError):
+    """An error with a stable `code`. `payment` and `outcome` are None if unknown, or if it concerns no payment."""
+
+    payment: PaymentInfo | None
+    outcome: Outcome | None
+
+class UsageError(ClusterError, _errors.UsageError): ...
+class ConfigError(ClusterError, _errors.ConfigError): ...
+class StateError(ClusterError, _errors.StateError): ...
+class StorageFault(StateError, _errors.StorageFault): ...
+class Refused(ClusterError, _errors.Refused): ...
+class Waiting(ClusterError, _errors.Waiting): ...
+class NoQuorum(ClusterError, _errors.NoQuorum): ...
+class PeerError(ClusterError, _errors.PeerError): ...
+class AuthenticationError(ClusterError, _errors.AuthenticationError): ...
+class WrongPassphrase(AuthenticationError, _errors.WrongPassphrase): ...
+class Misbehaviour(ClusterError, _errors.Misbehaviour): ...
+class ChainError(ClusterError, _errors.ChainError): ...
+class NonceError(ClusterError, _errors.NonceError): ...
+class AlreadyPaid(ClusterError, _errors.AlreadyPaid): ...

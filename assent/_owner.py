@@ -1,0 +1,124 @@
+"""`assent.Node`: a running node, for a program that acts as its owner."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Self
+
+from assent._calls import UnlockedKeys, check_seconds, check_type, locate, passphrase_required
+from assent._client.freezes import freeze_everywhere
+from assent._device.approvals import check_approval, find_matter, with_fingerprint
+from assent._device.policies import change_waits
+from assent._device.profile_files import read_profile_files, read_profile_text
+from assent.node import Node as ControlledNode
+from assent.node import Signer
+from cluster.admin.pending import DecisionResult, Matter, PolicySet
+from cluster.admin.replies import FreezeState
+from cluster.errors import UsageError
+from cluster.judge.profiles import Texts
+from policy.reading.alarms import MAX_FREEZE_MS
+
+__all__ = ["Node"]
+
+
+class Node(ControlledNode):
+    """A running node on this machine, reached through its control socket. Get one from `Node.open`.
+
+    The node itself enforces the safeguards, such as the number to type and the cooldown of a looser policy. `signer`
+    replaces the key that `open` has unlocked, and is rarely needed.
+    """
+
+    _keys: UnlockedKeys | None = None
+
+    @classmethod
+    def open(
+        cls,
+        datadir: str | os.PathLike[str] | None = None,
+        *,
+        network: str | None = None,
+        passphrase: str | None = None,
+    ) -> Self:
+        """Find a running node. Only `approve`, `thaw` and `set_policy` need the passphrase."""
+        check_type(str, optional=True, passphrase=passphrase)
+        node = cls(locate(datadir, network))
+        node.require_running()
+        node._keys = None if passphrase is None else UnlockedKeys(node.datadir, passphrase)
+        return node
+
+    def close(self) -> None:
+        """Forget the owner's key. The end of a `with` block does this too."""
+        self._keys = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<assent.Node in {self.datadir.path}>"
+
+    def pending(self) -> list[Matter]:
+        """Return the requests, wallets and policy changes that wait for the owner's decision."""
+        return [with_fingerprint(matter) for matter in super().pending()]
+
+    def approve(self, subject_id: str, signer: Signer | None = None, *, number: str = "") -> DecisionResult:
+        """Approve a request or a proposed wallet, by its id from `pending`.
+
+        Some policies require `number`, which the payer sees as `PaymentInfo.number`. Raises Waiting or Refused with
+        the code `approval-not-enough` if the node's policy still does not let it sign.
+        """
+        check_type(str, subject_id=subject_id, number=number)
+        reply = super().approve(find_matter(self, subject_id).id, signer or self._signer(), number=number)
+        check_approval(reply, number_option="`number`")
+        return reply
+
+    def refuse(self, subject_id: str) -> DecisionResult:
+        """Reject a request or a proposed wallet, or cancel a policy change. Other nodes may still sign."""
+        check_type(str, subject_id=subject_id)
+        return super().refuse(find_matter(self, subject_id).id)
+
+    def freeze(self, wallet: str = "", *, everywhere_ms: int = 0) -> FreezeState:
+        """Block spending from a wallet at this node until `thaw`.
+
+        With `everywhere_ms`, the other nodes block it too, for that long (at most 30 days), and nobody can lift
+        that. The call then waits up to 15 seconds for their replies.
+        """
+        check_type(str, wallet=wallet)
+        check_type(int, everywhere_ms=everywhere_ms)
+        if not everywhere_ms:
+            return super().freeze(wallet)
+        if everywhere_ms > MAX_FREEZE_MS:
+            raise UsageError("a freeze lasts at most 30 days", code="duration-too-long")
+        check_seconds(everywhere_ms=everywhere_ms / 1000)
+        return freeze_everywhere(ControlledNode(self.datadir), wallet, everywhere_ms)
+
+    def thaw(self, wallet: str = "", signer: Signer | None = None) -> FreezeState:
+        """Lift the owner's freeze at this node. A freeze by another node or an approver lasts until it expires."""
+        check_type(str, wallet=wallet)
+        return super().thaw(wallet, signer or self._signer())
+
+    def set_policy(
+        self, texts: os.PathLike[str] | str | Texts, signer: Signer | None = None, *, wallet: str = ""
+    ) -> PolicySet:
+        """Propose a policy: the path of its file, or its text of several lines. `wallet` limits it to one wallet.
+
+        A tighter policy applies at once. A looser one raises Waiting with the code `policy-change-pending`, and
+        applies by itself after the consents and the cooldown that the active policy requires.
+        """
+        check_type((os.PathLike, str, Texts), texts=texts)
+        check_type(str, wallet=wallet)
+        if isinstance(texts, str) and "\n" in texts:
+            texts = read_profile_text(texts, self.datadir.network)
+        elif not isinstance(texts, Texts):
+            texts = read_profile_files(Path(texts), None, self.datadir.network)
+        result = super().set_policy(texts, signer or self._signer(), wallet=wallet)
+        if result.change is not None:
+            raise change_waits(result.change)
+        return result
+
+    def _signer(self) -> Signer:
+        if (keys := self._keys) is None:
+            raise passphrase_required("Node")
+        return keys.identity().sign

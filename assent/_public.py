@@ -1,0 +1,115 @@
+"""The names that `import assent` offers. `__init__.pyi` lists the same for type checkers. None is ever removed."""
+
+from assent._client.addresses import NewAddress
+from assent._client.dry_run import Forecast, Preview
+from assent._client.events import BackendLost, Broadcast
+from assent._client.holdings import Balance, HistoryEntry, Utxo
+from assent._client.payment_state.event_log import (
+    EventApproval,
+    EventDeposit,
+    EventPayment,
+    EventType,
+    WalletEvent,
+)
+from assent._client.payment_state.model import InvoiceStage, Status
+from assent._client.payments.results import (
+    AttemptInfo,
+    InvoiceProgress,
+    Outcome,
+    OutputInfo,
+    PaymentInfo,
+    PaymentResult,
+)
+from assent._client.verdicts import NodeVerdict
+from assent._owner import Node
+from assent._results import InvoiceReceipt, SignedPsbt
+from assent.errors import (
+    AlreadyPaid,
+    AuthenticationError,
+    ChainError,
+    ClusterError,
+    ConfigError,
+    Misbehaviour,
+    NonceError,
+    NoQuorum,
+    PeerError,
+    Refused,
+    StateError,
+    StorageFault,
+    UsageError,
+    Waiting,
+    WrongPassphrase,
+)
+from assent.events import Event, Level
+from assent.wallet import Payees, Wallet
+from cluster.admin.pending import (
+    ChangeShown,
+    CopyAwaited,
+    DecisionResult,
+    PolicySet,
+    RequestShown,
+    WalletProposed,
+)
+from cluster.admin.replies import FreezeState, NodeStatus
+from cluster.records.payments import Origin, PaymentKind, Role, StopReason
+from cluster.walletdb.states import OnChain
+
+__all__ = [
+    "Wallet",
+    "Payees",
+    "Node",
+    "Balance",
+    "Utxo",
+    "HistoryEntry",
+    "NewAddress",
+    "Preview",
+    "Forecast",
+    "PaymentResult",
+    "PaymentInfo",
+    "OutputInfo",
+    "AttemptInfo",
+    "InvoiceProgress",
+    "Outcome",
+    "NodeVerdict",
+    "InvoiceReceipt",
+    "SignedPsbt",
+    "Status",
+    "InvoiceStage",
+    "StopReason",
+    "PaymentKind",
+    "Origin",
+    "Role",
+    "OnChain",
+    "WalletEvent",
+    "EventType",
+    "EventPayment",
+    "EventDeposit",
+    "EventApproval",
+    "Event",
+    "Level",
+    "Broadcast",
+    "BackendLost",
+    "NodeStatus",
+    "FreezeState",
+    "RequestShown",
+    "WalletProposed",
+    "CopyAwaited",
+    "ChangeShown",
+    "DecisionResult",
+    "PolicySet",
+    "ClusterError",
+    "UsageError",
+    "ConfigError",
+    "StateError",
+    "StorageFault",
+    "Refused",
+    "Waiting",
+    "NoQuorum",
+    "PeerError",
+    "AuthenticationError",
+    "WrongPassphrase",
+    "Misbehaviour",
+    "ChainError",
+    "NonceError",
+    "AlreadyPaid",
+]

@@ -1,0 +1,368 @@
+"""`assent.Wallet`: one wallet of a client's data directory, for programs. docs/python.md is the guide."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import NoReturn, Self
+
+from assent._calls import UnlockedKeys, check_seconds, check_type, locate, passphrase_required, with_outcome
+from assent._client import holdings
+from assent._client.addresses import NewAddress, keyed_address, new_address
+from assent._client.client_device import reject_node
+from assent._client.dry_run import Preview
+from assent._client.fees import Fee
+from assent._client.holdings import Balance, HistoryEntry, Utxo
+from assent._client.labels import set_label
+from assent._client.lightning.invoices import parse_invoice
+from assent._client.lightning.payment import InvoicePayment, pay_invoice
+from assent._client.payees import listed_payees
+from assent._client.paying import exact_id, preview_order, start_bump, start_cancel, start_payment
+from assent._client.payment_state.event_log import EventLog, WalletEvent
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.listing import find_payment, list_payments
+from assent._client.payments.order import Order, output_of
+from assent._client.payments.results import PaymentInfo, PaymentResult
+from assent._client.psbt_text import psbt_of
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.sign_psbt import as_usage_error, sign_psbt
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
+from assent._client.values import rate_kvb
+from assent._client.watch import follow_events
+from assent._results import InvoiceReceipt, SignedPsbt, receipt_of, signed_psbt_of
+from assent.events import Progress, ignore
+from cluster.messages.kinds import NO_ID, Request
+from cluster.process.party import opened
+from cluster.records.payments import PaymentKind
+from cluster.storage.datadir import DataDir
+
+__all__ = ["Payees", "Wallet"]
+
+Payees = str | Sequence[tuple[str, int] | tuple[str, int, str]]
+"""One address or `bitcoin:` link, or a list of `(address, sats)` or `(address, sats, name)`."""
+
+_Listed = list[tuple[str, int | None, str]]
+
+_MAX_WITHIN = 1008
+_REQUEST_LIFE_S = 24 * 3600
+
+
+class Wallet:
+    """One wallet of a client on this machine. Get one from `Wallet.open`.
+
+    Each call opens the data directory anew and holds no lock afterwards, so threads may share a `Wallet`.
+    """
+
+    def __init__(
+        self, _datadir: DataDir, _known: KnownWallet, _keys: UnlockedKeys | None, _progress: Progress
+    ) -> None:
+        self._datadir, self._wallet, self._keys, self._progress = _datadir, _known.wallet, _keys, _progress
+        self._closed = threading.Event()
+
+    @classmethod
+    def open(
+        cls,
+        datadir: str | os.PathLike[str] | None = None,
+        *,
+        network: str | None = None,
+        passphrase: str | None = None,
+        name: str = "",
+        progress: Progress = ignore,
+    ) -> Self:
+        """Open a wallet. Without the passphrase it can read, watch and hand out addresses, but not spend.
+
+        `network` and `name` are needed only if there are several. `progress` gets each `Event`, in the thread of the
+        call that it belongs to.
+        """
+        check_type(str, optional=True, passphrase=passphrase)
+        check_type(str, name=name)
+        if not callable(progress):
+            raise TypeError("progress must be a function that takes an event")
+        client = locate(datadir, network, "client")
+        reject_node(client)
+        with opened(client, "client") as party:
+            party.need_roster()
+            known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
+        keys = None if passphrase is None else UnlockedKeys(client, passphrase, party)
+        return cls(client, known, keys, progress)
+
+    @property
+    def name(self) -> str:
+        """The wallet's name."""
+        return self._wallet.charter.name
+
+    @property
+    def network(self) -> str:
+        """The wallet's network."""
+        return self._datadir.network
+
+    def close(self) -> None:
+        """Forget the keys and end every `watch`. Payments go on. The end of a `with` block does this too."""
+        self._closed.set()
+        self._keys = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        state = "closed" if self._closed.is_set() else "unlocked" if self._keys else "read-only"
+        return f"<assent.Wallet {self.name} in {self._datadir.path}, {state}>"
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a Wallet cannot be copied or pickled; call `Wallet.open` in each process")
+
+    # Reading.
+
+    def balance(self, *, sync: bool = True) -> Balance:
+        """Return the balance. A new payment can spend `available_sats`."""
+        with self._reading(sync) as wallet:
+            return holdings.balance(wallet)
+
+    def utxos(self, *, sync: bool = True) -> tuple[Utxo, ...]:
+        """Return the unspent outputs."""
+        with self._reading(sync) as wallet:
+            return holdings.utxos(wallet)
+
+    def history(self, *, sync: bool = True) -> tuple[HistoryEntry, ...]:
+        """Return the transactions, oldest first."""
+        with self._reading(sync) as wallet:
+            return holdings.history(wallet).entries
+
+    def payments(self, most: int = 20, *, sync: bool = True) -> tuple[PaymentInfo, ...]:
+        """Return the newest `most` payments and all open ones, oldest first."""
+        check_type(int, most=most)
+        if most < 0:
+            raise ValueError("most must not be negative")
+        with self._reading(sync) as wallet:
+            return list_payments(wallet, most)
+
+    def payment(self, payment: str, *, sync: bool = True) -> PaymentInfo:
+        """Return the payment with this key, whole id or whole txid, or raise UsageError (`unknown-payment`)."""
+        check_type(str, payment=payment)
+        with self._reading(sync) as wallet:
+            return find_payment(wallet, exact_id(wallet, payment))
+
+    # Receiving.
+
+    def new_address(self, *, key: str | None = None, label: str = "", sync: bool = True) -> NewAddress:
+        """Hand out a receiving address. The same `key` always returns the same address, and its deposits name it."""
+        check_type(str, optional=True, key=key)
+        check_type(str, label=label)
+        check_type(bool, sync=sync)
+        self._check_open()
+        datadir = self._datadir
+        if key is not None:
+            return keyed_address(self._progress, datadir, self.name, key, label, sync=sync, for_program=True)[
+                0
+            ]
+        new = new_address(self._progress, datadir, self.name, sync=sync)
+        if label:
+            set_label(datadir, self._wallet, new.address, label)
+        return new
+
+    def watch(
+        self, *, after: str | None = None, follow: bool = True, every_s: float = 10
+    ) -> Generator[WalletEvent, None, None]:
+        """Yield the events after the cursor `after`, or all of them, and sync every `every_s` seconds for more.
+
+        It ends when the wallet is closed or, without `follow`, after one sync. Iterate in one thread only. A cursor
+        that the event log no longer has raises StateError (`cursor-expired`).
+        """
+        check_type(str, optional=True, after=after)
+        check_type(bool, follow=follow)
+        check_seconds(every_s=every_s)
+        self._check_open()
+        return self._events(after, every_s if follow else None)
+
+    def latest_cursor(self, *, sync: bool = True) -> str:
+        """Return the cursor after which `watch` yields only future events."""
+        with self._reading(sync) as wallet:
+            return EventLog(wallet.book).latest()
+
+    # Paying.
+
+    def preview(self, to: Payees, sats: int | None = None, *, fee: str = "", within: int = 6) -> Preview:
+        """Return the coins and the fee of a new payment, and how each node would decide. Nothing is stored."""
+        listed, wanted_fee = _listed(to, sats), _fee(fee, within)
+        with self._paying() as command:
+            # With a new key, the order is no repeat of an equal payment.
+            order = Order(PaymentKind.PAY, fee=wanted_fee, key=os.urandom(16).hex())
+            return preview_order(command, _completed(order, command.wallet, listed))
+
+    def pay(
+        self,
+        to: Payees,
+        sats: int | None = None,
+        *,
+        key: str,
+        note: str = "",
+        fee: str = "",
+        within: int = 6,
+        replaces: str | None = None,
+        wait_s: float = 0,
+    ) -> PaymentResult:
+        """Pay one or many payees in one transaction, once for this `key`, and return when it is broadcast.
+
+        Raises Waiting if an approval is still missing after `wait_s` seconds; call again with the same key.
+        """
+        listed, order = _listed(to, sats), _order(key, note, fee, within, replaces)
+        with self._paying(wait_s, key=key) as command:
+            plan = start_payment(command, _completed(order, command.wallet, listed))
+            return command.settle(plan, until_confirmed=False)
+
+    def pay_invoice(
+        self,
+        invoice: str,
+        *,
+        key: str,
+        provider: str = "",
+        note: str = "",
+        fee: str = "",
+        within: int = 6,
+        wait_s: float = 0,
+    ) -> InvoiceReceipt:
+        """Pay a Lightning invoice through the swap provider at the URL `provider`, or the last one used.
+
+        The receipt takes at least one block. Raises Waiting if it is still missing after `wait_s` seconds.
+        """
+        check_type(str, invoice=invoice, provider=provider)
+        order = replace(_order(key, note, fee, within, None), kind=PaymentKind.INVOICE)
+        with self._paying(wait_s, key=key) as command:
+            parsed = parse_invoice(invoice, self._wallet.public.network)
+            return receipt_of(pay_invoice(command, InvoicePayment(parsed, order, provider)))
+
+    def bump_fee(self, payment: str, *, fee: str = "", within: int = 2, wait_s: float = 0) -> PaymentResult:
+        """Raise the fee of the unconfirmed payment with this key or id (RBF). Give `fee` to make a repeat harmless."""
+        check_type(str, payment=payment)
+        wanted_fee = _fee(fee, within)
+        with self._paying(wait_s) as command:
+            plan = start_bump(command, exact_id(command.wallet, payment), wanted_fee)
+            return command.settle(plan, until_confirmed=False)
+
+    def cancel(
+        self, payment: str, *, on_chain: bool = False, fee: str = "", within: int = 2, wait_s: float = 0
+    ) -> PaymentResult:
+        """Withdraw an unsigned payment, or replace a signed one by a transaction back to this wallet.
+
+        `on_chain` uses a transaction in either case. The payment can still be mined until it is `final`. Raises
+        AlreadyPaid if it is too late.
+        """
+        check_type(str, payment=payment)
+        check_type(bool, on_chain=on_chain)
+        wanted_fee = _fee(fee, within)
+        with self._paying(wait_s) as command:
+            plan = start_cancel(command, exact_id(command.wallet, payment), wanted_fee, on_chain=on_chain)
+            return command.settle(plan, until_confirmed=False)
+
+    def sign_psbt(
+        self, psbt: bytes | str, *, note: str = "", leaf: str = "", wait_s: float = 30
+    ) -> SignedPsbt:
+        """Have the nodes sign another program's PSBT, given in binary, Base64 or hex. It is not broadcast.
+
+        This is no payment: it has no key and reserves no coins. Raises Waiting if an approval is still missing after
+        `wait_s` seconds; the same PSBT and note then resume the request, for 24 hours.
+        """
+        check_type((bytes, str), psbt=psbt)
+        check_type(str, note=note, leaf=leaf)
+        check_seconds(wait_s=wait_s)
+        keys, request = self._unlocked(), Request(psbt_of(psbt), note, NO_ID, None, leaf)
+        with opened(self._datadir, "client") as party, as_usage_error("the PSBT"):
+            client = ClientSession(self._progress, party, keys, wallets_of_client(party))
+            signed = sign_psbt(
+                client, self.name, request, timeout_s=max(1, round(wait_s)), life_s=_REQUEST_LIFE_S
+            )
+            return signed_psbt_of(signed.signatures)
+
+    def _check_open(self) -> None:
+        if self._closed.is_set():
+            raise ValueError("this Wallet is closed")
+
+    def _unlocked(self) -> UnlockedKeys:
+        keys = self._keys
+        self._check_open()
+        if keys is None:
+            raise passphrase_required("Wallet")
+        return keys
+
+    @contextmanager
+    def _opened(self) -> Iterator[SyncedWallet]:
+        self._check_open()
+        with with_outcome(), opened(self._datadir, "client") as party:
+            known = KnownWallet.of(wallet_of(wallets_of_client(party), self.name))
+            with open_wallet(self._progress, self._datadir, known, party) as wallet:
+                yield wallet
+
+    @contextmanager
+    def _reading(self, sync: bool) -> Iterator[SyncedWallet]:
+        check_type(bool, sync=sync)
+        with self._opened() as wallet:
+            if sync:
+                wallet.sync()
+                wallet.online()  # a program would not notice that the figures are old
+                holdings.resend(wallet)
+            yield wallet
+
+    @contextmanager
+    def _paying(self, wait_s: float = 0, *, key: str | None = None) -> Iterator[PaymentCommand]:
+        check_seconds(wait_s=wait_s)
+        keys = self._unlocked()
+        with self._opened() as wallet:
+            party = wallet.ledger.party
+            assert party is not None  # the data directory is a client's
+            client = ClientSession(self._progress, party, keys, wallets_of_client(party))
+            party.leave()
+            command = PaymentCommand(wallet, lambda: client, wait_s=wait_s)
+            with command.reporting_outcome(needs_payment=key is None, key=key):
+                yield command
+
+    def _events(self, after: str | None, every_s: float | None) -> Generator[WalletEvent, None, None]:
+        with self._opened() as wallet:
+            yield from follow_events(wallet, after, every_s, self._closed)
+
+
+def _listed(to: Payees, sats: int | None) -> _Listed:
+    if isinstance(to, str):
+        check_type(int, optional=True, sats=sats)
+        return [(to, sats, "")]
+    check_type((str, list, tuple), to=to)
+    if sats is not None:
+        raise TypeError("with a list of payees, each has its own amount; leave out sats")
+    listed: _Listed = []
+    for payee in to:
+        check_type((tuple, list), payee=payee)
+        if len(payee) not in (2, 3):
+            raise TypeError("a payee must be (address, sats) or (address, sats, name)")
+        address, amount_sats, name = payee if len(payee) == 3 else (payee[0], payee[1], "")
+        check_type(str, address=address, name=name)
+        check_type(int, sats=amount_sats)
+        listed.append((address, amount_sats, name))
+    return listed
+
+
+def _fee(fee: str, within: int) -> Fee:
+    check_type(str, fee=fee)
+    check_type(int, within=within)
+    if not 1 <= within <= _MAX_WITHIN:
+        raise ValueError(f"within must be between 1 and {_MAX_WITHIN} blocks")
+    return Fee(rate_kvb(fee, "fee") if fee else None, within)
+
+
+def _order(key: str, note: str, fee: str, within: int, replaces: str | None) -> Order:
+    check_type(str, key=key, note=note)
+    check_type(str, optional=True, replaces=replaces)
+    return Order(PaymentKind.PAY, fee=_fee(fee, within), key=key, note=note, replaces=replaces)
+
+
+def _completed(order: Order, wallet: SyncedWallet, listed: _Listed) -> Order:
+    payees = listed_payees(listed, wallet.book.wallet.network, wallet.labels)
+    replaces = None if order.replaces is None else exact_id(wallet, order.replaces)
+    return replace(
+        order, outputs=tuple(output_of(p.script, p.sats, p.name) for p in payees), replaces=replaces
+    )
