@@ -35,7 +35,7 @@ help:
 	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and malicious members, each audited; SEEDS=7 replays one"
 	@echo "make bench        CPU against the raw C calls, latency against its lower bound, memory, start"
 	@echo "make lock         resolve the dependencies again into requirements.lock"
-	@echo "make docs         regenerate the references (commands, config.yaml, errors, policy, messages) and the man page"
+	@echo "make docs         regenerate the references (commands, config.yaml, errors, policy, messages), man page and units"
 	@echo "make phone        the phone's page in build/phone, from packages of the usual registries (phone/README.md)"
 	@echo "make wheel        the program with the phone's page inside, in dist/"
 	@echo "make shell        the page as the app for iOS and Android carries it (phone/shell/README.md)"
@@ -152,6 +152,7 @@ docs: $(READY)
 	@$(PY) -m tools.config_doc > docs/config.md.new && mv docs/config.md.new docs/config.md
 	@$(PY) -m tools.errors_doc > docs/error-codes.md.new && mv docs/error-codes.md.new docs/error-codes.md
 	@$(PY) -m tools.man_page > docs/assent.1.new && mv docs/assent.1.new docs/assent.1
+	@$(PY) -m tools.deploy_units
 
 clean:
 	@rm -rf build dist phone/shell/www .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis *.egg-info

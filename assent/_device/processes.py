@@ -30,6 +30,7 @@ __all__ = [
     "is_ready",
     "is_service_running",
     "log_file",
+    "parties_of",
     "run_device",
     "stop_device",
 ]
@@ -95,7 +96,7 @@ def run_device(
 
     Call this in the main thread. It leaves SIGTERM, SIGINT, SIGCHLD and SIGALRM blocked.
     """
-    parties = _parties(datadir)
+    parties = parties_of(datadir)
     client = parties.pop("client", None) if len(parties) > 1 else None
     children, service = _start(progress, parties, client, read_passphrase())
     for number in _WAKE_SIGNALS:
@@ -122,7 +123,7 @@ def stop_device(datadir: DataDir) -> list[str]:
         UsageError: none of them is running.
         StateError: one is still running after `STOP_S` seconds.
     """
-    parties = _parties(datadir)
+    parties = parties_of(datadir)
     pids = {role: pid for role, party in parties.items() if (pid := process_at(party.control_socket))}
     if not pids:
         raise UsageError("none of this device's processes is running", code="not-running")
@@ -147,7 +148,7 @@ def is_service_running(datadir: DataDir) -> bool | None:
     return bool(process_at(client.control_socket)) if client.config_file.exists() else None
 
 
-def _parties(datadir: DataDir) -> dict[str, DataDir]:
+def parties_of(datadir: DataDir) -> dict[str, DataDir]:
     """Return the data directory of each of the device's processes by role. That of the wallet service is `client`."""
     role = read_config(datadir).role
     if role == "person":

@@ -7,6 +7,7 @@ import click
 from assent._device.processes import in_background, is_service_running, log_file, run_device, stop_device
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.service_configure import configure
+from assent.cli.service_install import service_install
 from cluster.errors import ConfigError, StateError
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
@@ -46,6 +47,7 @@ def service() -> None:
 
 
 service.add_command(configure)
+service.add_command(service_install)
 
 
 @service.command("run")

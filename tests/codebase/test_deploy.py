@@ -14,6 +14,7 @@ import pytest
 from pages.typed_commands import found
 
 from cluster.keys.sealed import MAXIMUM_COST
+from tools import deploy_units
 
 DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
 UNITS = sorted(DEPLOY.glob("*.service"))
@@ -45,6 +46,11 @@ def settings(unit: Path) -> dict[str, list[str]]:
 def test_there_is_one_unit_for_a_device_and_one_for_each_role_that_runs() -> None:
     names = ["assent-coordinator.service", "assent-node.service", "assent@.service"]
     assert [unit.name for unit in UNITS] == names
+
+
+def test_the_units_are_up_to_date() -> None:
+    shipped = {unit.name: unit.read_text(encoding="utf-8") for unit in UNITS}
+    assert shipped == deploy_units.units(), "run `make docs`"
 
 
 @pytest.mark.parametrize("unit", UNITS, ids=lambda unit: unit.stem)
@@ -129,7 +135,7 @@ def test_the_container_file_copies_what_is_there_and_runs_as_nobody_in_particula
     assert [words for order, words in orders if order == "USER"] == ["10001:10001"]
     installs = [words for order, words in orders if order == "RUN" and "pip install" in words]
     assert "--only-binary :all: --require-hashes -r requirements.lock" in installs[0]
-    assert "--no-deps" in installs[1]
+    assert installs[1].endswith("--no-index --no-build-isolation '.[http]'")
     command = next(words for order, words in orders if order == "CMD")
     found_command, rest = found(list(re.findall(r'"([^"]+)"', command)))
     found_command.make_context("assent", rest)

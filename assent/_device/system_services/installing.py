@@ -1,0 +1,258 @@
+"""Plan and write the files of `assent service install`. Nothing here starts a program."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import re
+import shlex
+import unicodedata
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from assent._device.processes import log_file, parties_of
+from assent._device.system_services.launchd import plist_text
+from assent._device.system_services.needs import Needs, device_needs, metrics_needs
+from assent._device.system_services.systemd import system_unit, user_unit
+from cluster.errors import StateError, UsageError
+from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import create_private, environment_path, read_file, write_public
+
+__all__ = ["InstallOptions", "ServiceFile", "ServicePlan", "as_owner", "plan_services", "write_services"]
+
+USER_CREDENTIALS = Path("/run/systemd/io.systemd.Credentials")
+"""Exists if systemd can decrypt a credential for a user's service, which it can since version 256."""
+
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,99}")
+_FIRST_UNPRIVILEGED_PORT = 1024
+
+
+class InstallOptions(Struct, frozen=True, kw_only=True):
+    """The options of `assent service install`. `manager` is `systemd` or `launchd`."""
+
+    manager: str
+    system: bool = False
+    name: str = ""
+    passphrase_file: Path | None = None
+    metrics_port: int | None = None
+    out: Path | None = None
+
+
+class ServiceFile(Struct, frozen=True):
+    """A unit or a property list, and where it is written."""
+
+    name: str
+    path: str
+    text: str
+
+
+class ServicePlan(Struct, frozen=True):
+    """The files to write, the shell commands that start the services afterwards, and what the user should know."""
+
+    manager: str
+    kind: str
+    files: tuple[ServiceFile, ...]
+    next_commands: tuple[str, ...]
+    notes: tuple[str, ...]
+
+
+@contextmanager
+def as_owner(folder: Path, *, system: bool = True) -> Iterator[None]:
+    """Let root act as the owner of `folder`, so that files are checked as a system service will find them."""
+    caller = os.geteuid()
+    os.seteuid(folder.stat().st_uid if system and caller == 0 and folder.exists() else caller)
+    try:
+        yield
+    finally:
+        os.seteuid(caller)
+
+
+def plan_services(
+    datadir: DataDir, options: InstallOptions, check_passphrase: Callable[[], None]
+) -> ServicePlan:
+    """Describe the services for `datadir`. `check_passphrase` is called if there is a passphrase file.
+
+    Raises:
+        UsageError: the options do not fit this system, or a path cannot be written into a service file.
+        ClusterError: the settings in `datadir` are invalid, or the passphrase is wrong.
+    """
+    name = options.name or f"assent-{read_config(datadir).name}-{datadir.network}"
+    services = {name: _with_passphrase(device_needs(datadir), options.passphrase_file)}
+    if options.metrics_port is not None:
+        services[f"{name}-metrics"] = metrics_needs(datadir, options.metrics_port)
+    _check_options(options, name)
+    _check_paths([*services.values()], options.out or _folder(options), _credential(name, options))
+    if options.passphrase_file is not None:
+        check_passphrase()
+    files = tuple(_file(datadir, options, *service) for service in services.items())
+    commands = _systemd_commands if options.manager == "systemd" else _launchd_commands
+    return ServicePlan(
+        options.manager,
+        services[name].kind,
+        files,
+        (*_copy_commands(files, options), *commands(files, options)),
+        tuple(_notes(datadir, options, [*services.values()])),
+    )
+
+
+def write_services(datadir: DataDir, plan: ServicePlan, *, force: bool) -> list[str]:
+    """Write the files that are missing or, with `force`, different, and return their paths.
+
+    Raises:
+        StateError: a different file exists, in which case nothing is written, or a write failed.
+    """
+    changed = [file for file in plan.files if not _is_written(file)]
+    for file in changed:
+        if os.path.lexists(file.path) and not force:
+            raise StateError(
+                f"{file.path}: a different file exists, so nothing was written; compare it with --print, and "
+                "replace it with --force or choose another --name",
+                code="file-exists",
+            )
+    for file in changed:
+        _make_folder(Path(file.path).parent)
+        write_public(Path(file.path), file.text.encode(), replace=force)
+    if plan.manager == "launchd":
+        with as_owner(datadir.root):
+            create_private(log_file(datadir))  # launchd would create it for all to read
+    return [file.path for file in changed]
+
+
+def _is_written(file: ServiceFile) -> bool:
+    return os.path.isfile(file.path) and read_file(Path(file.path)) == file.text.encode()
+
+
+def _make_folder(folder: Path) -> None:
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        reason = (error.strerror or "").lower()
+        raise StateError(f"{folder}: cannot create the directory ({reason})", code="write-failed") from None
+
+
+def _with_passphrase(needs: Needs, file: Path | None) -> Needs:
+    if file is None:
+        return needs
+    command = (*needs.command, "--passphrase-file", str(file))
+    return replace(needs, command=command, readable=(*needs.readable, file))
+
+
+def _check_options(options: InstallOptions, name: str) -> None:
+    if not _NAME.fullmatch(name):
+        raise UsageError(
+            f"invalid name {name[:100]!r}: use at most 100 letters, digits, - and _", code="invalid-name"
+        )
+    if options.passphrase_file is not None:
+        return
+    if options.manager == "launchd":
+        raise UsageError(
+            "launchd cannot store a passphrase; give --passphrase-file", code="passphrase-required"
+        )
+    if not options.system and not USER_CREDENTIALS.exists():
+        raise UsageError(
+            "this machine cannot encrypt a passphrase for a user's service, which needs systemd 256; "
+            "run this as root with --system and --datadir, or give --passphrase-file",
+            code="passphrase-required",
+        )
+
+
+def _check_paths(services: Sequence[Needs], *more: Path) -> None:
+    """Refuse line breaks, which would start a setting of their own, and other bytes that a file cannot hold."""
+    words = [word for needs in services for word in (*needs.command, *needs.writable, *needs.readable)]
+    for word in (*words, *more):
+        text = f"{word}{word.resolve() if isinstance(word, Path) else ''}"
+        if any(unicodedata.category(char) in {"Cc", "Cs", "Cn", "Zl", "Zp"} for char in text):
+            raise UsageError(
+                f"{word}: a service file cannot name a path with a line break, a control character or invalid "
+                "UTF-8; rename it",
+                code="invalid-path",
+            )
+
+
+def _config_home() -> Path:
+    value = os.environ.get("XDG_CONFIG_HOME")
+    return environment_path("XDG_CONFIG_HOME", value) if value else Path.home() / ".config"
+
+
+def _folder(options: InstallOptions) -> Path:
+    """Return the directory in which the service manager looks for files."""
+    if options.manager == "launchd":
+        return Path("/Library/LaunchDaemons") if options.system else Path.home() / "Library/LaunchAgents"
+    return Path("/etc/systemd/system") if options.system else _config_home() / "systemd/user"
+
+
+def _credential(name: str, options: InstallOptions) -> Path:
+    return (Path("/etc") if options.system else _config_home()) / "credstore.encrypted" / f"{name}.passphrase"
+
+
+def _user() -> str:
+    try:
+        name = pwd.getpwuid(os.geteuid()).pw_name
+    except KeyError:
+        name = ""
+    return name if re.fullmatch(r"[\w.@-]+", name) else str(os.geteuid())
+
+
+def _file(datadir: DataDir, options: InstallOptions, name: str, needs: Needs) -> ServiceFile:
+    if options.manager == "launchd":
+        suffix, text = (
+            "plist",
+            plist_text(needs, name, log_file(datadir), _user() if options.system else None),
+        )
+    else:
+        is_encrypted = options.passphrase_file is None and needs.kind != "metrics"
+        credential = _credential(name, options) if is_encrypted else None
+        suffix = "service"
+        text = system_unit(needs, credential, _user()) if options.system else user_unit(needs, credential)
+    return ServiceFile(name, str((options.out or _folder(options)) / f"{name}.{suffix}"), text)
+
+
+def _copy_commands(files: Sequence[ServiceFile], options: InstallOptions) -> Iterator[str]:
+    folder = _folder(options)
+    if options.out not in (None, folder):
+        yield shlex.join(["mkdir", "-p", str(folder)])
+        yield shlex.join(["install", "-m", "644", *(file.path for file in files), str(folder)])
+
+
+def _systemd_commands(files: Sequence[ServiceFile], options: InstallOptions) -> Iterator[str]:
+    scope, names = [] if options.system else ["--user"], [file.name for file in files]
+    if options.passphrase_file is None:
+        credential = _credential(names[0], options)
+        encrypt = ["systemd-creds", "encrypt", *scope, "--name", credential.name, "-", str(credential)]
+        yield shlex.join(["install", "-d", "-m", "700", str(credential.parent)])
+        yield f"systemd-ask-password -n | {shlex.join(encrypt)}"
+    yield shlex.join(["systemctl", *scope, "daemon-reload"])
+    yield shlex.join(["systemctl", *scope, "enable", *names])
+    yield shlex.join(["systemctl", *scope, "restart", *names])  # unlike `start`, this applies a changed unit
+    if not options.system:
+        yield shlex.join(["loginctl", "enable-linger", _user()])
+
+
+def _launchd_commands(files: Sequence[ServiceFile], options: InstallOptions) -> Iterator[str]:
+    domain = "system" if options.system else f"gui/{os.geteuid()}"
+    for file in files:
+        yield shlex.join(["launchctl", "bootstrap", domain, str(_folder(options) / Path(file.path).name)])
+
+
+def _notes(datadir: DataDir, options: InstallOptions, services: Sequence[Needs]) -> Iterator[str]:
+    if options.passphrase_file is None:
+        yield "systemd will keep the passphrase encrypted, but whoever has this whole machine can decrypt it"
+    else:
+        yield (
+            f"the passphrase stays unencrypted in {options.passphrase_file}: root, any program of {_user()} and any "
+            "copy of this disk can then use this device's keys; keep the file out of backups"
+        )
+    if os.geteuid() == 0:
+        yield "the service will run as root, who owns the data directory; a user of its own is safer"
+    if options.manager == "systemd" and not options.system:
+        yield "a user's service can read all of that user's files; --system adds a sandbox"
+    if low := [port for needs in services for port in needs.ports if 0 < port < _FIRST_UNPRIVILEGED_PORT]:
+        yield f"the service has no privileges, so it may be unable to listen at port {low[0]}"
+    if any(process_at(party.control_socket) for party in parties_of(datadir).values()):
+        yield "this device is running; unless a service started it, run `assent stop` first"

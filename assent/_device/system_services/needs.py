@@ -1,0 +1,129 @@
+"""Work out what a service must run, and which files and ports its sandbox must allow."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from msgspec import Struct
+
+from assent._client.service_config import ServiceConfig, read_service_config
+from assent._device.processes import parties_of
+from assent._device.program import program
+from cluster.process.config import Config, read_config
+from cluster.process.party import read_own_part
+from cluster.state_store.config import DirectoryLocation, VssLocation
+from cluster.storage.datadir import DataDir
+from cluster.walletdb.backend_config import CoreBackend
+
+__all__ = ["Needs", "device_needs", "metrics_needs"]
+
+_KINDS = {
+    "device": ("run",),
+    "node": ("node", "run"),
+    "coordinator": ("coordinator", "run"),
+    "client": ("service", "run"),
+}
+
+
+class Needs(Struct, frozen=True, kw_only=True):
+    """What one service runs and uses.
+
+    Attributes:
+        kind: `device`, `node`, `coordinator`, `client` or `metrics`.
+        command: the command line, without a passphrase option.
+        writable: the directories that it changes.
+        readable: the installation, and the files that its settings name.
+        ports: the TCP ports at which it listens.
+    """
+
+    kind: str
+    description: str
+    command: tuple[str, ...]
+    writable: tuple[Path, ...]
+    readable: tuple[Path, ...]
+    ports: tuple[int, ...]
+
+
+def device_needs(datadir: DataDir) -> Needs:
+    """Return the needs of the processes that `datadir` holds. Raise ClusterError if their settings are invalid."""
+    parties = parties_of(datadir)
+    kind = "device" if len(parties) > 1 else next(iter(parties))
+    configs = {party: read_config(party) for party in parties.values()}
+    service = read_service_config(parties["client"]) if "client" in parties else ServiceConfig()
+    files = [*_service_files(service), *(file for config in configs.values() for file in _files(config))]
+    ports = [port for party, config in configs.items() for port in _ports(party, config)]
+    return Needs(
+        kind=kind,
+        description=f"Assent {'wallet service' if kind == 'client' else kind} {_member(datadir)}",
+        command=_command(datadir, *_KINDS[kind]),
+        writable=(datadir.root, *(folder for config in configs.values() for folder in _outputs(config))),
+        readable=(*_installation(), *files),
+        ports=(*ports, *([service.http.port] if service.http else [])),
+    )
+
+
+def metrics_needs(datadir: DataDir, port: int) -> Needs:
+    """Return the needs of `assent metrics` for `datadir`, listening on loopback."""
+    return Needs(
+        kind="metrics",
+        description=f"Assent metrics of {_member(datadir)}",
+        command=_command(datadir, "metrics", "--listen", f"127.0.0.1:{port}"),
+        writable=(datadir.root,),  # SQLite's readers create and lock files too
+        readable=_installation(),
+        ports=(port,),
+    )
+
+
+def _member(datadir: DataDir) -> str:
+    return f"{read_config(datadir).name} on {datadir.network}"
+
+
+def _command(datadir: DataDir, *words: str) -> tuple[str, ...]:
+    return (*program(), *words, "--datadir", str(datadir.root), "--network", datadir.network)
+
+
+def _installation() -> tuple[Path, ...]:
+    """Return the directories of the environment, of its interpreter and of Assent's packages."""
+    return Path(sys.prefix), Path(sys.base_prefix), Path(__file__).parents[3]
+
+
+def _outputs(config: Config) -> Iterator[Path]:
+    if config.anchor:
+        yield Path(config.anchor).parent
+    if isinstance(config.state_store, DirectoryLocation):
+        yield config.state_store.path
+
+
+def _files(config: Config) -> Iterator[Path]:
+    for backend in config.chain:
+        if isinstance(backend, CoreBackend):
+            yield from _folders(backend.cookie_file)
+            yield from filter(None, [backend.password_file])
+    if isinstance(config.state_store, VssLocation):
+        yield from _folders(config.state_store.token_file, config.state_store.ca_file)
+    if config.door:
+        yield from _folders(config.door.certificate, config.door.key)
+    yield from (Path(word) for word in config.tell[:1] if word.startswith("/"))
+
+
+def _service_files(service: ServiceConfig) -> Iterator[Path]:
+    if service.http:
+        yield from _folders(service.http.certificate, service.http.key)
+    yield from (Path(entry.command[0]) for entry in service.notify if entry.command)
+
+
+def _folders(*files: Path | None) -> Iterator[Path]:
+    """Yield the directories of files that get replaced: a mount of the file itself would keep the old one."""
+    for file in filter(None, files):
+        yield from (file.parent, file.resolve().parent)
+
+
+def _ports(party: DataDir, config: Config) -> Iterator[int]:
+    if config.role != "coordinator":
+        return
+    bind = config.bind or read_own_part(party, config).endpoint
+    for address in (bind, config.door.listen if config.door else ""):
+        if (port := address.rpartition(":")[2]).isdigit():
+            yield int(port)
