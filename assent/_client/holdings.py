@@ -205,7 +205,7 @@ def history(wallet: SyncedWallet) -> History:
         for tx in wallet.book.history()
     )
     unsent: dict[UnfinishedPayment, Payment] = {}
-    for payment in state.holders():
+    for payment in (payment for payment in state.holders() if payment.attempts):
         newest = (state.wanted(payment) or payment.attempts)[-1]
         if not newest.has_evidence:
             unsent[UnfinishedPayment(shown_txid(newest.txid), "signed" if newest.raw else "asked")] = payment

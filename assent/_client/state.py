@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -174,18 +174,13 @@ class SyncedWallet:
         """
         return with_swap_proofs(draft.psbt, self.known.wallet, self.swaps, sync=self.sync_swap)
 
-    def next_change(self, state: PaymentState) -> int:
-        """Return this client's first change index that no transaction uses, signed or not."""
+    def next_change(self, state: PaymentState, taken: Collection[int | None] = ()) -> int:
+        """Return this client's first change index that no transaction uses, signed or not, and that is not `taken`."""
         party = self.ledger.party
         lane = Lane() if party is None else Lane.of(party.need_roster(), party.part.identity)
         first = lane.first(max(self.known.used[1], self.ledger.used.next_change, self.book.next_index(1)))
-        drafted = {
-            attempt.record.change_index for payment in state.payments.values() for attempt in payment.attempts
-        }
-        free = (
-            index for index in range(first, first + _MAX_SKIPPED_CHANGE, lane.count) if index not in drafted
-        )
-        return next(free, first)
+        indexes = range(first, first + _MAX_SKIPPED_CHANGE, lane.count)
+        return next((i for i in indexes if i not in state.change_indexes and i not in taken), first)
 
 
 def backend_unreachable(reason: str) -> ChainError:

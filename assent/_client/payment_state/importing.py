@@ -135,7 +135,9 @@ def _forget(ledger: Ledger, payment: Payment) -> None:
         ledger.book.drop(attempt.txid)
     with ledger.book.writing() as db:
         db.execute("DELETE FROM payment_attempt WHERE payment = ?", (payment.id,))
-        db.execute("DELETE FROM payment_record WHERE id = ?", (payment.id,))
+        for forgotten in (payment.id, *payment.members):
+            db.execute("DELETE FROM payment_record WHERE id = ?", (forgotten,))
+            db.execute("DELETE FROM payment_queue WHERE payment = ?", (forgotten,))
         is_replaced = ledger.index.replacement(payment.record.replaces) is not None
         db.execute(
             "UPDATE payment_record SET is_replaced = ? WHERE id = ?", (is_replaced, payment.record.replaces)

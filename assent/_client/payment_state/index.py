@@ -8,16 +8,23 @@ from typing import Any
 
 from msgspec import msgpack
 
-from assent._client.payment_state.model import Attempt, OpenRequest, Payment
+from assent._client.payment_state.model import Attempt, OpenRequest, Payment, Queued
+from assent._client.payment_state.queue import PaymentQueue, Stage
 from assent._client.payment_state.tables import TABLES
 from assent._client.verdicts import NodeVerdict
 from cluster.messages.codec import decode
-from cluster.records.payments import AttemptRecord, PaymentRecord, SettledRecord, StopRecord
+from cluster.records.payments import AttemptRecord, PaymentRecord, QueuedRecord, SettledRecord, StopRecord
 from cluster.walletdb.database import WalletDb
 
 __all__ = ["PaymentIndex"]
 
 _HEX = re.compile(r"[0-9a-f]{1,64}")
+
+_PAYMENT = """
+SELECT p.body, p.number, p.stop, p.settled, q.body, q.stage, q.batch, t.is_revoked, q.obstacle
+FROM payment_record p LEFT JOIN payment_queue q ON q.payment = p.id LEFT JOIN payment_token t ON t.id = q.token
+WHERE p.id = ?
+"""
 
 _ATTEMPTS = """
 SELECT a.body, a.number, a.stop, a.raw, a.was_offered, a.was_broadcast, a.has_evidence, a.checked, a.verdicts,
@@ -32,24 +39,28 @@ class PaymentIndex:
     """The payment tables of one wallet database. `Ledger` keeps them up to date with the record log."""
 
     def __init__(self, book: WalletDb) -> None:
-        self._book = book
+        self._book, self.queue = book, PaymentQueue(book)
         book.lay_out(TABLES)
 
     def load(self, payment_id: bytes) -> Payment | None:
-        """Return the payment with this id, or None."""
-        query = "SELECT body, number, stop, settled FROM payment_record WHERE id = ?"
-        for body, number, stop, settled in self._book.rows(query, payment_id):
+        """Return the payment with this id, or None. A member of a batch has no attempts of its own."""
+        for body, number, stop, settled, *queued in self._book.rows(_PAYMENT, payment_id):
             return Payment(
                 decode(body, PaymentRecord),
                 number,
                 tuple(map(_attempt, self._book.rows(_ATTEMPTS, payment_id))),
                 stop and decode(stop, StopRecord),
                 settled and decode(settled, SettledRecord),
+                queued=_queued(*queued) if queued[0] else None,
             )
         return None
 
+    def members(self, batch_id: bytes) -> list[bytes]:
+        """Return the ids of a batch's members in the order of its outputs. Any other payment has none."""
+        return self.queue.members(batch_id)
+
     def unclosed(self) -> list[bytes]:
-        """Return the ids of the payments whose result is not known to be final."""
+        """Return the ids of the payments whose result is not known to be final, except waiting ones and members."""
         return self._ids("SELECT id FROM payment_record WHERE NOT is_closed")
 
     def owner(self, txid: bytes) -> bytes | None:
@@ -75,8 +86,9 @@ class PaymentIndex:
         return self._newest_first("fingerprint = ? AND stop IS NOT NULL AND NOT is_replaced", fingerprint)
 
     def newest(self, *, unpaid: bool = False) -> Iterator[bytes]:
-        """Yield the ids of all payments, newest first. With `unpaid`, omit those that are paid and final."""
-        return self._newest_first("NOT is_paid" if unpaid else "1")
+        """Yield the ids of all payments, newest first. `unpaid` omits members, and what is paid and final."""
+        is_unpaid = "NOT is_paid AND NOT EXISTS (SELECT 1 FROM batch_member WHERE member = id)"
+        return self._newest_first(is_unpaid if unpaid else "1")
 
     def named(self, prefix: str) -> list[bytes]:
         """Return the ids of up to ten payments whose id, or the txid of one of whose attempts, starts with `prefix`."""
@@ -150,6 +162,12 @@ class PaymentIndex:
         while page := self._book.rows(query, *values, below):
             yield from (payment_id for _, payment_id in page)
             below = page[-1][0]
+
+
+def _queued(body: bytes, stage: int, batch: bytes | None, is_revoked: int | None, obstacle: str) -> Queued:
+    return Queued(
+        decode(body, QueuedRecord), stage > Stage.UNSIGNED, batch or b"", bool(is_revoked), obstacle
+    )
 
 
 def _attempt(row: Sequence[Any]) -> Attempt:

@@ -94,7 +94,7 @@ def _mined_or_standing(state: PaymentState, payment: Payment) -> Attempt | None:
 
 def move_output_labels(labels: Labels, state: PaymentState) -> None:
     """Move the labels and freezes on the outputs of replaced attempts to the attempt that is or should be mined."""
-    for payment in state.payments.values():
+    for payment in state.driven:
         if len(payment.attempts) < 2 or (current := _mined_or_standing(state, payment)) is None:
             continue
         for other in payment.attempts:

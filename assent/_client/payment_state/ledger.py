@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from assent._client.payment_state.index import PaymentIndex
-from assent._client.payment_state.loading import load_state
+from assent._client.payment_state.loading import load_some, load_state
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_record
 from assent._client.records import reading_records
@@ -17,6 +17,7 @@ from assent.events import Event, Progress
 from cluster.process.party import Party
 from cluster.records.journal import note
 from cluster.records.log import Body, Head
+from cluster.records.tokens import TOKEN_KINDS
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels
 from cluster.walletdb.swaps import Swaps
@@ -81,6 +82,10 @@ class Ledger:
             self._states[closed] = replace(self._states[closed], now_ms=now_ms)
         return self._states[closed]
 
+    def state_of(self, *ids: bytes) -> PaymentState:
+        """Return a state that has only these payments and what decides their status. It cannot tell what to draft."""
+        return load_some(self.book, self.index, self.swaps, self.tip, self.now_ms(), ids)
+
     @property
     def revision(self) -> int:
         """A number that changes whenever a payment, an attempt, a stop or a signature is indexed."""
@@ -142,7 +147,8 @@ class Ledger:
                     self.book.drop(txid)
                 clear(db)
             for height, record in enumerate(store.read(first), first):
-                if record.wallet_id == self.wallet_id and record.kind in INDEXED_KINDS:
+                is_relevant = record.wallet_id == self.wallet_id or record.kind in TOKEN_KINDS
+                if is_relevant and record.kind in INDEXED_KINDS:
                     index_record(db, height, record, is_restored=not first)
                 if (height - first + 1) % _REPORT_EVERY == 0:
                     self._progress(PaymentsIndexed(height + 1, store.height))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from assent._client.payment_state.graph import Tx, TxGraph
@@ -16,7 +16,7 @@ from cluster.walletdb.database import WalletDb
 from cluster.walletdb.swaps import Swaps
 from taproot import OutPoint
 
-__all__ = ["load_state"]
+__all__ = ["load_some", "load_state"]
 
 
 def load_state(
@@ -27,19 +27,29 @@ def load_state(
     `tip` is the height that the chain backend last reported, or None if it cannot be reached.
     """
     with book.reading():
-        height = book.height
-        loader = _Loader(book, index, swaps, is_current=tip is not None and height >= tip)
-        loader.add_recent(height - FINAL_DEPTH)
+        loader = _Loader(book, index, swaps, tip)
+        loader.add_recent()
         loader.add_payments([*index.unclosed(), *also])
-    payments = {payment.id: payment for payment in sorted(loader.payments.values(), key=lambda p: p.number)}
-    return PaymentState(payments, TxGraph(height, loader.is_current, loader.txs, loader.missing()), now_ms)
+    return loader.state(now_ms)
+
+
+def load_some(
+    book: WalletDb, index: PaymentIndex, swaps: Swaps, tip: int | None, now_ms: int, ids: Iterable[bytes]
+) -> PaymentState:
+    """Act as `load_state`, but leave out the payments that do not decide the status of those with these ids."""
+    with book.reading():
+        loader = _Loader(book, index, swaps, tip)
+        loader.add_payments(ids)
+    return loader.state(now_ms)
 
 
 class _Loader:
     """Collects payments, and follows their attempts to parents, conflicting transactions and other payments."""
 
-    def __init__(self, book: WalletDb, index: PaymentIndex, swaps: Swaps, *, is_current: bool) -> None:
-        self._book, self._index, self._swaps, self.is_current = book, index, swaps, is_current
+    def __init__(self, book: WalletDb, index: PaymentIndex, swaps: Swaps, tip: int | None) -> None:
+        self._book, self._index, self._swaps, self._height = book, index, swaps, book.height
+        self.is_current = tip is not None and self._height >= tip
+        self._batches_of: dict[bytes, list[bytes]] = {}
         self.payments: dict[bytes, Payment] = {}
         self.txs: dict[bytes, Tx] = {}
         self._queued_payments: list[bytes] = []
@@ -49,13 +59,18 @@ class _Loader:
         self._given: set[OutPoint] = set()
         self._reverted = book.reverted()
 
-    def missing(self) -> frozenset[OutPoint]:
-        """Return the inputs that are not known to exist."""
-        return frozenset(self._unknown - self._given)
+    def state(self, now_ms: int) -> PaymentState:
+        """Return the state of the payments that were added."""
+        for member_id, batch_ids in self._batches_of.items():
+            batches = [self.payments[batch_id] for batch_id in batch_ids if batch_id in self.payments]
+            self.payments[member_id] = _as_member(self.payments[member_id], batches)
+        payments = {payment.id: payment for payment in sorted(self.payments.values(), key=lambda p: p.number)}
+        missing = frozenset(self._unknown - self._given)
+        return PaymentState(payments, TxGraph(self._height, self.is_current, self.txs, missing), now_ms)
 
-    def add_recent(self, above: int) -> None:
-        """Add the transactions above block `above` and, unless a rescan may be under way, the unconfirmed ones."""
-        for (txid,) in self._book.rows("SELECT txid FROM tx WHERE height > ?", above):
+    def add_recent(self) -> None:
+        """Add the transactions that are not final yet. While a rescan may be under way, omit the unconfirmed ones."""
+        for (txid,) in self._book.rows("SELECT txid FROM tx WHERE height > ?", self._height - FINAL_DEPTH):
             self._add_stored(txid)
         if self.is_current:
             self._queued_txs += (
@@ -78,7 +93,11 @@ class _Loader:
         if lockups := load_lockups(self._swaps, payment):
             payment = replace(payment, lockups=lockups)
         self.payments[payment_id] = payment
-        self._queued_payments.append(payment.record.replaces)
+        if payment.record.replaces:
+            self._queued_payments.append(payment.record.replaces)
+        if payment.batch_id:
+            self._batches_of[payment_id] = self._index.queue.batches(payment_id)
+            self._queued_payments += self._batches_of[payment_id]
         for attempt in payment.attempts:
             self.txs[attempt.txid] = Tx(attempt.inputs, self._height_of(payment, attempt.txid))
             self._queued_txs.append(attempt.txid)
@@ -136,3 +155,14 @@ class _Loader:
         listed = "SELECT 1 FROM coin WHERE txid = ? AND vout = ? AND NOT unlisted"
         if outpoint.txid in self._reverted or not self._book.rows(listed, outpoint.txid, outpoint.vout):
             self._unknown.add(outpoint)
+
+
+def _as_member(member: Payment, batches: Sequence[Payment]) -> Payment:
+    """Give a member the attempts and the final result of its batches. Only those of the latest are still intended."""
+    if not batches:
+        return member
+    earlier = (replace(a, stop=a.stop or batch.stop) for batch in batches[:-1] for a in batch.paying)
+    results = [batch.settled for batch in batches]
+    paid = next((result for result in results if result is not None and result.txid), None)
+    settled = paid or (results[-1] if all(results) else None)
+    return replace(member, attempts=(*earlier, *batches[-1].attempts), settled=settled)

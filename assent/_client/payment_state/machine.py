@@ -17,6 +17,7 @@ from assent._client.payment_state.model import (
     Payment,
     Status,
 )
+from cluster.messages.types import MAX_NOTE_CHARS
 from cluster.records.payments import PaymentKind, StopReason, StopRecord
 from taproot import OutPoint
 
@@ -128,7 +129,16 @@ class PaymentState:
 
     @cached_property
     def _owners(self) -> Mapping[bytes, Payment]:
-        return {attempt.txid: payment for payment in self.payments.values() for attempt in payment.attempts}
+        return {attempt.txid: payment for payment in self.driven for attempt in payment.attempts}
+
+    @cached_property
+    def driven(self) -> list[Payment]:
+        """All payments except the members of batches, oldest first."""
+        return [payment for payment in self.payments.values() if not payment.batch_id]
+
+    def carrier(self, payment: Payment) -> Payment:
+        """Return the batch that pays a member, and any other payment itself."""
+        return self.payments.get(payment.batch_id, payment)
 
     # Attempts.
 
@@ -209,8 +219,8 @@ class PaymentState:
     # Coins.
 
     def holders(self) -> Iterator[Payment]:
-        """Yield the payments that are open or being cancelled, oldest first."""
-        return (payment for payment in self.payments.values() if self.status(payment) in HOLDING)
+        """Yield the payments that are open or being cancelled, oldest first. A batch stands for its members."""
+        return (payment for payment in self.driven if self.status(payment) in HOLDING)
 
     @cached_property
     def reserved(self) -> Mapping[OutPoint, list[Payment]]:
@@ -222,7 +232,16 @@ class PaymentState:
                 reserved.setdefault(outpoint, []).append(payment)
         return reserved
 
+    @cached_property
+    def change_indexes(self) -> set[int | None]:
+        """The indexes of the change addresses that attempts use."""
+        return {attempt.record.change_index for payment in self.driven for attempt in payment.attempts}
+
     # The driver's next steps.
+
+    def to_draft(self, payment: Payment) -> bool:
+        """Return True if a queued payment needs its first transaction, or a place in a batch."""
+        return self.graph.is_current and payment.is_waiting and self.due_stop(payment) is None
 
     def to_redraft(self, payment: Payment) -> Attempt | None:
         """Return the attempt that our own transaction displaced and that must be drafted again, or None."""
@@ -270,7 +289,7 @@ class PaymentState:
         """Return the ids of the open requests whose signature is no longer wanted."""
         return [
             attempt.request.id
-            for payment in self.payments.values()
+            for payment in self.driven
             for attempt in payment.attempts
             if attempt.request is not None
             and attempt.request.expires_ms > self.now_ms
@@ -279,6 +298,8 @@ class PaymentState:
 
     def due_stop(self, payment: Payment) -> StopRecord | None:
         """Return the failure that must be recorded for a payment, or for one of its attempts, or None."""
+        if payment.batch_id:
+            return None  # its batch passes on any stop
         status = self.status(payment)
         if status in OPEN and (failure := self._failure(payment)) is not None:
             return StopRecord(self.now_ms, payment.id, b"", *failure)
@@ -290,6 +311,8 @@ class PaymentState:
         return None
 
     def _failure(self, payment: Payment) -> tuple[StopReason, str] | None:
+        if payment.is_waiting:
+            return self._failure_in_queue(payment)
         intended, wanted = self.intended(payment), self.wanted(payment)
         if not intended:
             last = payment.attempts[-1].stop if payment.attempts else None
@@ -307,6 +330,16 @@ class PaymentState:
             return StopReason.EXPIRED, ""
         return None
 
+    def _failure_in_queue(self, payment: Payment) -> tuple[StopReason, str] | None:
+        if self.graph.is_current and any(map(self.has_paid, self.line(payment)[1:])):
+            return StopReason.DUPLICATE, ""
+        if self.now_ms < payment.record.deadline_ms:
+            return None
+        obstacle = "" if payment.queued is None else payment.queued.obstacle
+        return StopReason.EXPIRED, obstacle and f"it could not be drafted in time: {obstacle}"[
+            :MAX_NOTE_CHARS
+        ]
+
     def _is_late(self, payment: Payment, attempt: Attempt) -> bool:
         is_signed_refund = payment.record.kind is PaymentKind.REFUND and attempt.raw
         if is_signed_refund and self.graph.height < attempt.locktime + _REFUND_GRACE_BLOCKS:
@@ -318,7 +351,9 @@ class PaymentState:
         has_chosen_coins = any(attempt.record.has_chosen_coins for attempt in self.intended(payment))
         if payment.has_given_inputs or has_chosen_coins or displaced.record.instruction is None:
             return False
-        if self.graph.lacks_inputs(displaced.txid):
+        if self.graph.lacks_inputs(displaced.txid) or (
+            payment.queued is not None and payment.queued.is_revoked
+        ):
             return False
         rivals = map(self.owner, self.graph.rivals(displaced.txid))
         return all(

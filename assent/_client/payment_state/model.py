@@ -15,6 +15,7 @@ from cluster.records.payments import (
     PaymentKind,
     PaymentOutput,
     PaymentRecord,
+    QueuedRecord,
     Role,
     SettledRecord,
     StopRecord,
@@ -34,6 +35,7 @@ __all__ = [
     "Lockup",
     "OpenRequest",
     "Payment",
+    "Queued",
     "Status",
     "fingerprint",
     "life_ms",
@@ -185,9 +187,30 @@ class Attempt:
         return self.is_delayed and self.request is not None and self.request.expires_ms < enough_ms
 
 
+@dataclass(frozen=True, slots=True)
+class Queued:
+    """What is known of a payment that was accepted without a transaction.
+
+    Attributes:
+        is_waiting: it has neither a draft nor a batch yet, and is not stopped.
+        batch: the id of the latest batch that has taken it, or empty bytes.
+        is_revoked: the token that asked for it was revoked.
+        obstacle: why it could not be drafted so far, or "".
+    """
+
+    record: QueuedRecord
+    is_waiting: bool = False
+    batch: bytes = b""
+    is_revoked: bool = False
+    obstacle: str = ""
+
+
 @dataclass(frozen=True, eq=False)
 class Payment:
-    """A payment with its attempts, oldest first. `number` is its position among the wallet's payments."""
+    """A payment with its attempts, oldest first. `number` is its position among the wallet's payments.
+
+    A member of a batch has the attempts of its batches. Those are payments too, and only they are driven.
+    """
 
     record: PaymentRecord
     number: int = 0
@@ -195,6 +218,7 @@ class Payment:
     stop: StopRecord | None = None
     settled: SettledRecord | None = None
     lockups: tuple[Lockup, ...] = ()
+    queued: Queued | None = None
 
     @property
     def id(self) -> bytes:
@@ -205,6 +229,26 @@ class Payment:
     def short_id(self) -> str:
         """The first digits of the id, as messages show it and as commands accept it."""
         return self.record.id.hex()[:12]
+
+    @property
+    def batch_id(self) -> bytes:
+        """The id of the batch that pays this payment, or empty bytes."""
+        return b"" if self.queued is None else self.queued.batch
+
+    @property
+    def members(self) -> tuple[bytes, ...]:
+        """The ids of the payments that this one pays as a batch."""
+        return () if self.queued is None else self.queued.record.members
+
+    @property
+    def token(self) -> bytes:
+        """The id of the token that asked for the payment, or empty bytes."""
+        return b"" if self.queued is None else self.queued.record.token
+
+    @property
+    def is_waiting(self) -> bool:
+        """True if the payment waits for its first draft or for a batch."""
+        return self.queued is not None and self.queued.is_waiting
 
     @cached_property
     def paying(self) -> tuple[Attempt, ...]:
@@ -244,7 +288,7 @@ class Payment:
 def fingerprint(kind: PaymentKind, outputs: Iterable[PaymentOutput], reference: bytes = b"") -> bytes:
     """Return a hash that is the same for equal payments, whatever their fee, coins, names or order of outputs.
 
-    An invoice or a refund is identified by its `reference` alone.
+    An invoice, a refund or a batch is identified by its `reference` alone.
     """
     parts = sorted((output.script, 0 if kind in SWEEPING else output.sats) for output in outputs)
     paid = "" if reference else " ".join(f"{script.hex()}:{sats}" for script, sats in parts)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import hashlib
 from sqlite3 import Connection
 
+from assent._client.payment_state import queue
 from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_address_key
 from assent._client.payment_state.model import fingerprint
-from cluster.messages.codec import open_inner
+from cluster.messages.codec import encode, open_inner
 from cluster.messages.kinds import Kind, Request
 from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord, read
 from cluster.records.log import Record
@@ -15,10 +16,12 @@ from cluster.records.payments import (
     AddressKeyRecord,
     AttemptRecord,
     PaymentRecord,
+    QueuedRecord,
     SettledRecord,
     StopReason,
     StopRecord,
 )
+from cluster.records.tokens import TOKEN_KINDS, TokenRecord, TokenRevokedRecord
 from taproot.swap_fields import may_have_swap
 
 __all__ = ["INDEXED_KINDS", "TABLES", "clear", "index_record"]
@@ -63,18 +66,26 @@ _SWAP_PSBTS = (
 )
 """A queue of the PSBTs whose swaps have not been compared with the stored ones yet."""
 
-TABLES = _TABLES + _NEW_SPENDS + _SWAP_PSBTS + ADDRESS_KEY_TABLE
+TABLES = _TABLES + _NEW_SPENDS + _SWAP_PSBTS + ADDRESS_KEY_TABLE + queue.QUEUE_TABLES
 """The SQL schema. Only broadcast evidence and verdicts are not rebuilt from the record log; the driver fetches them."""
 
-_PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final"})
+_REBUILT = (
+    *("payment_log", "payment_record", "payment_attempt", "payment_request"),
+    *("payment_queue", "batch_member", "payment_token", "address_key"),
+)
+
+_PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final", "token-revoked"})
 """The kinds of record after which a payment that was planned earlier must be planned again."""
 
-INDEXED_KINDS = _PAYMENT_KINDS | {"payment-settled", "request", "closed", "address", "address-key", "used"}
+INDEXED_KINDS = _PAYMENT_KINDS | {
+    *("payment-queued", "payment-settled", "request", "closed"),
+    *("address", "address-key", "used", *TOKEN_KINDS),
+}
 
 
 def clear(db: Connection) -> None:
     """Empty the tables, so that the record log is indexed from its start."""
-    for table in ("payment_log", "payment_record", "payment_attempt", "payment_request", "address_key"):
+    for table in _REBUILT:
         db.execute(f"DELETE FROM {table}")  # noqa: S608
     db.execute("INSERT INTO payment_log VALUES (1, 0, zeroblob(32), 0, 0, 0, 0)")
     db.execute("INSERT OR IGNORE INTO new_spend SELECT by FROM spend")
@@ -87,24 +98,20 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
     """
     match entry := read(record):
         case PaymentRecord():
-            outputs = fingerprint(entry.kind, entry.outputs, entry.reference)
-            db.execute(
-                "INSERT OR IGNORE INTO payment_record (id, key, fingerprint, replaces, body, is_restored)"
-                " VALUES (?, ?, ?, ?, ?, ?)",
-                (entry.id, entry.key, outputs, entry.replaces, record.body, is_restored),
-            )
-            if entry.replaces:
-                db.execute("UPDATE payment_record SET is_replaced = 1 WHERE id = ?", (entry.replaces,))
+            _index_payment(db, entry, record.body, is_restored=is_restored)
+        case QueuedRecord():
+            queue.index_queued(db, entry, record.body)
+        case TokenRecord():
+            queue.index_token(db, entry)
+        case TokenRevokedRecord():
+            _index_revocation(db, entry)
         case AttemptRecord():
             _index_attempt(db, entry, record.body)
             _queue_swaps(db, height, entry.psbt, is_own=True)
         case StopRecord():
             _index_stop(db, entry, record.body)
         case SettledRecord():
-            db.execute(
-                "UPDATE payment_record SET settled = ?, is_paid = ?, is_closed = 1 WHERE id = ?",
-                (record.body, bool(entry.txid), entry.payment),
-            )
+            _index_settled(db, entry, record.body)
         case RequestRecord():
             _index_request(db, entry, height)
         case FinalRecord():
@@ -126,6 +133,27 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
         db.execute("UPDATE payment_log SET revision = ?", (height + 1,))
 
 
+def _index_payment(db: Connection, entry: PaymentRecord, body: bytes, *, is_restored: bool) -> None:
+    outputs = fingerprint(entry.kind, entry.outputs, entry.reference)
+    db.execute(
+        "INSERT OR IGNORE INTO payment_record (id, key, fingerprint, replaces, body, is_restored)"
+        " VALUES (?, ?, ?, ?, ?, ?)",
+        (entry.id, entry.key, outputs, entry.replaces, body, is_restored),
+    )
+    if entry.replaces:
+        db.execute("UPDATE payment_record SET is_replaced = 1 WHERE id = ?", (entry.replaces,))
+
+
+def _index_settled(db: Connection, entry: SettledRecord, body: bytes) -> None:
+    db.execute(
+        "UPDATE payment_record SET settled = ?, is_paid = ?, is_closed = 1 WHERE id = ?",
+        (body, bool(entry.txid), entry.payment),
+    )
+    if entry.txid:
+        query = "UPDATE payment_record SET is_paid = 1 WHERE id IN (SELECT member FROM batch_member WHERE batch = ?)"
+        db.execute(query, (entry.payment,))
+
+
 def _index_attempt(db: Connection, entry: AttemptRecord, body: bytes) -> None:
     """Store an attempt. If its transaction was drafted before, the new record takes it over, with its signature."""
     earlier = db.execute("SELECT raw FROM payment_attempt WHERE txid = ?", (entry.txid,)).fetchone()
@@ -145,6 +173,9 @@ def _index_attempt(db: Connection, entry: AttemptRecord, body: bytes) -> None:
         ),
     )
     db.execute("UPDATE payment_record SET is_closed = 0 WHERE id = ?", (entry.payments[0],))
+    queue.note_drafted(db, entry.payments[0])
+    if raw:
+        queue.note_signed(db, _hash(entry.psbt))
 
 
 def _index_stop(db: Connection, entry: StopRecord, body: bytes) -> None:
@@ -158,6 +189,12 @@ def _index_stop(db: Connection, entry: StopRecord, body: bytes) -> None:
         "UPDATE payment_record SET stop = ? WHERE id = ? AND (stop IS NULL OR ?)",
         (body, entry.payment, entry.reason is StopReason.CANCEL),
     )
+    queue.note_stopped(db, entry, body)
+
+
+def _index_revocation(db: Connection, entry: TokenRevokedRecord) -> None:
+    for stop in queue.withdraw_revoked(db, entry):
+        _index_stop(db, stop, encode(stop))
 
 
 def _index_request(db: Connection, entry: RequestRecord, height: int) -> None:
@@ -185,6 +222,8 @@ def _index_signature(db: Connection, entry: FinalRecord, *, is_restored: bool) -
         " WHERE raw = x'' AND psbt_hash = (SELECT psbt_hash FROM payment_request WHERE id = ?3)",
         (entry.transaction, is_restored, entry.request_id),
     )
+    for (psbt_hash,) in db.execute("SELECT psbt_hash FROM payment_request WHERE id = ?", (entry.request_id,)):
+        queue.note_signed(db, psbt_hash)
 
 
 def _hash(psbt: bytes) -> bytes:

@@ -28,13 +28,14 @@ def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
             if ledger.book.wallet.network is Network.REGTEST:
                 forget_other_chains(ledger)
             import_spends(ledger)
+        also += tuple(ledger.index.queue.overdue(ledger.now_ms()))
         state = ledger.state(*also)
-        while stops := [stop for payment in state.payments.values() if (stop := state.due_stop(payment))]:
+        while stops := [stop for payment in state.driven if (stop := state.due_stop(payment))]:
             ledger.append(stops)
             state = ledger.state(*also)
         move_output_labels(ledger.labels, state)
         _update_unconfirmed(ledger, state)
-        attempts = (attempt for payment in state.payments.values() for attempt in payment.attempts)
+        attempts = (attempt for payment in state.driven for attempt in payment.attempts)
         ledger.index.store_mined(
             a.txid for a in attempts if a.raw and not a.was_broadcast and state.graph.confirmations(a.txid)
         )
@@ -63,10 +64,10 @@ def _update_unconfirmed(ledger: Ledger, state: PaymentState) -> None:
 def _close_final(ledger: Ledger, state: PaymentState) -> None:
     """Stop loading the payments that are final, and resume loading any that a deep reorg has reopened."""
     unclosed = set(ledger.index.unclosed())
-    final = {payment.id: payment for payment in state.payments.values() if state.is_final(payment)}
+    final = {payment.id: payment for payment in state.driven if state.is_final(payment)}
     if closing := [_settled(state, payment) for payment in final.values() if payment.id in unclosed]:
         ledger.append(closing)
-    ledger.index.reopen(state.payments.keys() - final.keys() - unclosed)
+    ledger.index.reopen({p.id for p in state.driven if not p.is_waiting} - final.keys() - unclosed)
 
 
 def _settled(state: PaymentState, payment: Payment) -> SettledRecord:

@@ -8,18 +8,22 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import dataclass
+from typing import TypeVar
 
 from msgspec.structs import replace
 
-from assent._client.payment_state.model import SWEEPING
+from assent._client.payment_state.model import SWEEPING, Payment
 from assent._client.session import ClientSession
+from cluster.errors import StateError
 from cluster.messages.codec import Identity, encode
-from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role
+from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, QueuedRecord, Role
 from cluster.requests.instructions import is_instruction, sign_instruction
 from curve import tagged_hash
 from taproot import CHANGE, Spend
 
 __all__ = ["Authority", "conforms"]
+
+_Instructed = TypeVar("_Instructed", AttemptRecord, QueuedRecord)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,27 +39,31 @@ class Authority:
         """Return the authority of an unlocked client."""
         return cls(client.keys.identity(), client.party.need_roster().cluster_id, wallet_id)
 
-    def sign(self, payment: PaymentRecord, attempt: AttemptRecord) -> AttemptRecord:
-        """Return `attempt` with a signature that covers it and its payment."""
-        signed = sign_instruction(self.identity, self.cluster_id, self.wallet_id, _digest(payment, attempt))
-        return replace(attempt, instruction=signed)
+    def sign(self, payment: PaymentRecord, step: _Instructed) -> _Instructed:
+        """Return an attempt or a queued payment's record with a signature that covers it and its payment."""
+        signed = sign_instruction(self.identity, self.cluster_id, self.wallet_id, _digest(payment, step))
+        return replace(step, instruction=signed)
 
-    def has_signed(self, payment: PaymentRecord, attempt: AttemptRecord) -> bool:
-        """Return True if this client signed exactly this attempt of this payment."""
-        return attempt.instruction is not None and is_instruction(
-            attempt.instruction,
-            self.identity.public,
-            self.cluster_id,
-            self.wallet_id,
-            _digest(payment, attempt),
+    def has_signed(self, payment: PaymentRecord, step: AttemptRecord | QueuedRecord) -> bool:
+        """Return True if this client signed exactly this record of this payment."""
+        return step.instruction is not None and is_instruction(
+            step.instruction, self.identity.public, self.cluster_id, self.wallet_id, _digest(payment, step)
         )
 
+    def check(self, payment: Payment, step: AttemptRecord | QueuedRecord) -> None:
+        """Raise StateError unless this client signed exactly this record of this payment."""
+        if not self.has_signed(payment.record, step):
+            raise StateError(
+                f"payment {payment.short_id} has no valid instruction from this client, as after an upgrade; "
+                "repeat the command that started it, or cancel it",
+                code="instruction-missing",
+            )
 
-def _digest(payment: PaymentRecord, attempt: AttemptRecord) -> bytes:
-    parts = (encode(payment), encode(replace(attempt, instruction=None)))
-    return tagged_hash(
-        "assent/payment/instruction", *(tagged_hash("assent/payment/record", p) for p in parts)
-    )
+
+def _digest(payment: PaymentRecord, step: AttemptRecord | QueuedRecord) -> bytes:
+    tag = "assent/payment/instruction" if isinstance(step, AttemptRecord) else "assent/payment/queued"
+    parts = (encode(payment), encode(replace(step, instruction=None)))
+    return tagged_hash(tag, *(tagged_hash("assent/payment/record", p) for p in parts))
 
 
 def conforms(payment: PaymentRecord, attempt: AttemptRecord, spend: Spend) -> bool:

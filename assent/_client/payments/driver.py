@@ -20,9 +20,10 @@ from assent._client.payments.drafting import (
 )
 from assent._client.payments.events import PaymentRedrafted
 from assent._client.payments.plan import superseding
+from assent._client.payments.queued import draft_one
 from assent._client.payments.replacing import draft_cancel
 from assent._client.state import SyncedWallet
-from cluster.errors import Refused, StateError
+from cluster.errors import Refused
 from cluster.messages.types import MAX_NOTE_CHARS
 from cluster.records.payments import PaymentKind, StopReason, StopRecord
 from cluster.requests.notes import write_note
@@ -67,10 +68,11 @@ class Driver:
 
     def seek_signature(self, payment_id: bytes) -> None:
         """Take the steps of `advance` that come before the broadcast."""
-        self._redraft(payment_id)
+        self._draft(payment_id)
         self.close_requests()
         try:
-            self._request(payment_id)
+            state = refresh(self.wallet.ledger, payment_id)
+            self.request(state, state.payments[payment_id])
         finally:
             refresh(self.wallet.ledger)
 
@@ -82,15 +84,17 @@ class Driver:
             self.signer.close(request_ids)
             closed += request_ids
 
-    def _redraft(self, payment_id: bytes) -> None:
+    def _draft(self, payment_id: bytes) -> None:
         ledger = self.wallet.ledger
         with ledger.locked():
             state = refresh(ledger, payment_id)
             payment = state.payments[payment_id]
+            if state.to_draft(payment):
+                draft_one(self.wallet, self.authority, state, payment)
             displaced = state.to_redraft(payment)
             if displaced is None:
                 return
-            self._check_instruction(payment, displaced)
+            self.authority.check(payment, displaced.record)
             draft = self._draft_again(state, payment, displaced)
             if _sweeps_more(payment, displaced, draft):
                 ledger.append([StopRecord(state.now_ms, payment_id, b"", StopReason.CONFLICT, _SWEEPS_MORE)])
@@ -114,14 +118,12 @@ class Driver:
             )
         return draft_payment(selector, payment.record, terms, state.guards(payment), len(selector.candidates))
 
-    def _request(self, payment_id: bytes) -> None:
-        ledger = self.wallet.ledger
-        state = refresh(ledger, payment_id)
-        payment = state.payments[payment_id]
-        attempt = state.to_request(payment)
+    def request(self, state: PaymentState, payment: Payment) -> None:
+        """Request the signature that a payment needs, if any. `state` must have been loaded under its lock."""
+        ledger, attempt = self.wallet.ledger, state.to_request(payment)
         if attempt is None:
             return
-        self._check_instruction(payment, attempt)
+        self.authority.check(payment, attempt.record)
         subject = read_payment(
             self.wallet, attempt.record.psbt, attempt.record.leaf, note_of(payment, attempt)
         )
@@ -134,16 +136,8 @@ class Driver:
             self.signer.request(payment, attempt, subject)
         except Refused as refusal:
             detail = str(refusal)[:MAX_NOTE_CHARS]
-            ledger.append([StopRecord(ledger.now_ms(), payment_id, attempt.txid, StopReason.REFUSED, detail)])
+            ledger.append([StopRecord(ledger.now_ms(), payment.id, attempt.txid, StopReason.REFUSED, detail)])
             raise
-
-    def _check_instruction(self, payment: Payment, attempt: Attempt) -> None:
-        if not self.authority.has_signed(payment.record, attempt.record):
-            raise StateError(
-                f"payment {payment.short_id} has no valid instruction from this client, as after an upgrade; "
-                "repeat the command that started it, or cancel it",
-                code="instruction-missing",
-            )
 
 
 def _sweeps_more(payment: Payment, displaced: Attempt, draft: Draft) -> bool:

@@ -14,7 +14,7 @@ __all__ = ["find_payment", "list_payments"]
 def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
     """Return the payment with this key, id or txid. Raise UsageError unless exactly one matches."""
     payment_id = find_named(wallet.ledger, name)
-    state = wallet.ledger.state(payment_id)
+    state = wallet.ledger.state_of(payment_id)
     return payment_info(wallet, state, state.payments[payment_id])
 
 

@@ -11,6 +11,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
+from assent._client.payments.batches import batch_without
 from assent._client.payments.events import AncestorsUsed, PaymentWithdrawn
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.selection import ancestors_of, fee_shortfall
@@ -47,6 +48,7 @@ class Plan:
         attempt: the transaction to record and request, or None if the plan only follows or withdraws a payment.
         followed: the recorded attempt that the plan waits for, if it has no new one.
         stops: the payments and attempts that the plan stops.
+        leaves_batch: the plan withdraws the payment from its batch, whose other members get a new one.
         was_broadcast: the payment was broadcast or confirmed before this instruction.
         notices: what the user should know, apart from the transaction itself.
     """
@@ -60,6 +62,7 @@ class Plan:
     stops: tuple[StopRecord, ...] = ()
     was_broadcast: bool = False
     notices: tuple[Event, ...] = ()
+    leaves_batch: bool = False
 
     @property
     def transaction(self) -> AttemptRecord | None:
@@ -103,7 +106,10 @@ def commit(
             shown, plan = plan, planner(plan)
             if was_shown and not plan.has_effect_of(shown):
                 raise StalePlan("the wallet has changed since this draft was made; review it and try again")
-        records: list[Body] = [*([plan.payment] if plan.is_new else []), *plan.stops]
+        records: list[Body] = [plan.payment] if plan.is_new else []
+        if plan.leaves_batch:  # before the old batch's stop, which then reaches only this member
+            records += batch_without(ledger, authority, plan.payment.id)
+        records += plan.stops
         if plan.attempt is not None:
             records.append(authority.sign(plan.payment, plan.attempt))
         wallet.locks.take(plan.payment.id)

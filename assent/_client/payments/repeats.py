@@ -15,6 +15,8 @@ from policy.profile.wording import shown
 
 __all__ = ["Repeat", "find_named", "find_repeat", "was_broadcast"]
 
+_Load = Callable[..., PaymentState]
+
 _MOVING = (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE)
 """The kinds of payment that move whatever coins there are, so that a repeat may have new ones to move."""
 
@@ -33,24 +35,30 @@ class Repeat:
     replaces: Payment | None = None
 
 
-def find_repeat(ledger: Ledger, order: Order, has_coins_to_move: Callable[[PaymentState], bool]) -> Repeat:
-    """Apply the repeat rules to an order. Raise UsageError if its key or `replaces` contradicts the records."""
+def find_repeat(
+    ledger: Ledger, order: Order, has_coins_to_move: Callable[[PaymentState], bool], *, for_draft: bool = True
+) -> Repeat:
+    """Apply the repeat rules to an order. Raise UsageError if its key or `replaces` contradicts the records.
+
+    Unless it is `for_draft`, the result's state has only the payments concerned.
+    """
+    load: _Load = ledger.state if for_draft else ledger.state_of
     if order.key is not None and (keyed := ledger.index.with_key(order.key)) is not None:
-        return _by_key(ledger.state(keyed), keyed, order)
+        return _by_key(load(keyed), keyed, order)
     # A new key asks for a new payment, and so does `replaces`, but nothing can pay an invoice twice.
     is_new = (order.key is not None or order.replaces is not None) and order.kind is not PaymentKind.INVOICE
-    for state, payment in _loaded(ledger, () if is_new else ledger.index.equal(order.fingerprint)):
+    for state, payment in _loaded(load, () if is_new else ledger.index.equal(order.fingerprint)):
         if state.status(payment) in OPEN or state.confirmations(payment):
             has_more = order.kind in _MOVING and state.confirmations(payment) and has_coins_to_move(state)
             if not has_more and (repeat := _without_key(state, payment, order)) is not None:
                 return repeat
             break
     if order.replaces is not None:
-        return _retry(ledger, order, find_named(ledger, order.replaces))
-    for state, payment in _loaded(ledger, ledger.index.stopped(order.fingerprint)):
+        return _retry(ledger, load, order, find_named(ledger, order.replaces))
+    for state, payment in _loaded(load, ledger.index.stopped(order.fingerprint)):
         if not any(map(state.has_paid, state.line(payment))):
             return Repeat(state, replaces=payment)
-    return Repeat(ledger.state())
+    return Repeat(load())
 
 
 def _by_key(state: PaymentState, payment_id: bytes, order: Order) -> Repeat:
@@ -76,12 +84,12 @@ def _without_key(state: PaymentState, payment: Payment, order: Order) -> Repeat 
     return None
 
 
-def _retry(ledger: Ledger, order: Order, named_id: bytes) -> Repeat:
+def _retry(ledger: Ledger, load: _Load, order: Order, named_id: bytes) -> Repeat:
     """Handle an order that names the payment that it retries. Earlier retries of that payment count too."""
     ids = [named_id]
     while (later := _retry_of(ledger, ids[-1])) is not None and later not in ids:
         ids.append(later)
-    state = ledger.state(ids[-1])
+    state = load(ids[-1])
     last = state.payments[ids[-1]]
     is_repeat = len(ids) > 1 and order.key is None and last.fingerprint == order.fingerprint
     if is_repeat and (state.status(last) in OPEN or state.confirmations(last)):
@@ -133,9 +141,9 @@ def find_named(ledger: Ledger, name: str) -> bytes:
     )
 
 
-def _loaded(ledger: Ledger, payment_ids: Iterable[bytes]) -> Iterator[tuple[PaymentState, Payment]]:
+def _loaded(load: _Load, payment_ids: Iterable[bytes]) -> Iterator[tuple[PaymentState, Payment]]:
     state = None
     for payment_id in payment_ids:
         if state is None or payment_id not in state.payments:
-            state = ledger.state(payment_id)
+            state = load(payment_id)
         yield state, state.payments[payment_id]

@@ -79,19 +79,39 @@ class ReplacementPlanner:
         revision, state = self.wallet.ledger.revision, self.wallet.ledger.state(self.payment_id)
         payment = state.payments[self.payment_id]
         self._check_unfinished(state, payment)
+        if payment.batch_id and self.role is Role.CANCEL:
+            return self._leave_batch(state, payment, revision)
+        payment = state.carrier(payment)
         role = self.role if payment.stop is None else Role.CANCEL  # a bump then raises the cancellation's fee
         plan = Plan(role, payment.record, revision, was_broadcast=was_broadcast(state, payment))
         if (
             role is Role.CANCEL
             and payment.stop is None
-            and not self.on_chain
+            and (not self.on_chain or payment.is_waiting)
             and _can_withdraw(state, payment)
         ):
             return replace(plan, stops=(StopRecord(state.now_ms, payment.id, b"", StopReason.WITHDRAW, ""),))
+        if payment.is_waiting:
+            raise ChainError(
+                f"payment {payment.short_id} is queued and has no transaction yet, so there is no fee to raise",
+                code="payment-queued",
+            )
         pending = next((a for a in reversed(state.wanted(payment)) if a.record.role is role), None)
         if pending is not None and self._means(payment, pending):
             return replace(plan, followed=pending.record, attempt=uninstructed(pending, self.fee.rate_kvb))
         return self._replace(plan, state, payment)
+
+    def _leave_batch(self, state: PaymentState, member: Payment, revision: int) -> Plan:
+        """Plan a member's withdrawal. A caller that names one payment must never cancel the others by surprise."""
+        batch = state.carrier(member)
+        if member.stop is not None or (self.on_chain and batch.attempts) or not _can_withdraw(state, batch):
+            raise UsageError(
+                f"payment {member.short_id} shares a transaction that can be cancelled only as a whole; to cancel "
+                f"all {len(batch.members):,} payments, cancel their batch {batch.id.hex()}",
+                code="cancel-whole-batch",
+            )
+        stop = StopRecord(state.now_ms, batch.id, b"", StopReason.WITHDRAW, "")
+        return Plan(Role.CANCEL, member.record, revision, stops=(stop,), leaves_batch=True)
 
     def _check_unfinished(self, state: PaymentState, payment: Payment) -> None:
         if state.confirmations(payment) and self.role is Role.CANCEL:

@@ -10,7 +10,7 @@ from assent._client.payment_state.invoices import preimage_of
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Attempt, InvoiceStage, Payment, Status
-from assent._client.payments.wording import describe, explain_stage, explain_stop, shown_txid
+from assent._client.payments.wording import describe, explain_queued, explain_stage, explain_stop, shown_txid
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import NodeVerdict
 from cluster.records.payments import Origin, PaymentKind, Role, StopReason
@@ -84,6 +84,8 @@ class PaymentInfo(Struct, frozen=True):
         request_id: the open signing request, if any. `number` is what its approvers may have to type.
         replaces: the id of the stopped payment that this one retries, if any.
         invoice: set for a Lightning invoice, whose `status` describes only the lockup until it is refunded.
+        batch: the id of the batch that pays this payment together with others, if any.
+        members: how many payments this one pays as a batch, or 0.
     """
 
     id: str
@@ -109,6 +111,8 @@ class PaymentInfo(Struct, frozen=True):
     number: str | None
     label: str = ""
     invoice: InvoiceProgress | None = None
+    batch: str | None = None
+    members: int = 0
 
 
 class PaymentResult(Struct, frozen=True):
@@ -142,7 +146,8 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
     record, status, txid = payment.record, state.status(payment), state.paying_txid(payment)
     stop, stage = None if state.confirmations(payment) else payment.stop, state.stage(payment)
     reason = None if stop is None else stop.reason
-    newest, unsigned = next(reversed(payment.attempts), None), state.to_request(payment)
+    carrier = state.carrier(payment)
+    newest, unsigned = next(reversed(carrier.attempts), None), state.to_request(carrier)
     request = None if unsigned is None else unsigned.request
     return PaymentInfo(
         id=record.id.hex(),
@@ -150,7 +155,7 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
         kind=record.kind,
         status=status,
         reason=StopReason.REFUNDED if stage is InvoiceStage.REFUNDED else reason,
-        explanation=explain_stage(payment, stage) if stop is None else explain_stop(stop),
+        explanation=explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier),
         final=state.is_final(payment),
         confirmations=state.confirmations(payment),
         txid=shown_txid(txid) or None,
@@ -168,6 +173,8 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
         request_id=None if request is None else request.id.hex(),
         number=None if request is None else request_number(request.id),
         invoice=None if stage is None else _invoice_progress(payment, stage),
+        batch=payment.batch_id.hex() or None,
+        members=len(payment.members),
     )
 
 
@@ -183,7 +190,11 @@ def _invoice_progress(payment: Payment, stage: InvoiceStage) -> InvoiceProgress:
 
 
 def _outputs(wallet: SyncedWallet, payment: Payment, attempt: Attempt | None) -> tuple[OutputInfo, ...]:
-    network, paid = wallet.book.wallet.network, dict(() if attempt is None else attempt.record.outputs)
+    is_open_ended = attempt is not None and not all(output.sats for output in payment.record.outputs)
+    network, paid = (
+        wallet.book.wallet.network,
+        dict(attempt.record.outputs if attempt and is_open_ended else ()),
+    )
     return tuple(
         OutputInfo(
             script_to_address(output.script, network), output.sats or paid.get(output.script, 0), output.name
@@ -214,19 +225,23 @@ def payment_result(
     info = payment_info(wallet, state, payment)
     mined = next((a for a in payment.attempts if state.graph.confirmations(a.txid)), None)
     standing = state.standing(payment)
-    attempt = mined or standing or payment.attempts[-1]
+    attempt = mined or standing or next(reversed(payment.attempts), None)
     unconfirmed = OnChain.WAITING if standing else OnChain.UNKNOWN
-    own = wallet.book.own_outputs(attempt.txid)
     is_known = (mined or standing) and payment.record.kind is not PaymentKind.REFUND
     return PaymentResult(
         wallet=wallet.known.wallet.charter.name,
         state=OnChain.CONFIRMED if mined else unconfirmed,
-        txid=shown_txid(attempt.txid),
-        sent_sats=sum(
-            sats for vout, (_, sats) in enumerate(attempt.record.outputs) if is_known and vout not in own
-        ),
-        fee_sats=attempt.record.fee_sats,
-        verdicts=() if was_signed else tuple(said for said in attempt.verdicts if not said.approver),
+        txid="" if attempt is None else shown_txid(attempt.txid),
+        sent_sats=_sent_sats(wallet, payment, attempt) if attempt and is_known else 0,
+        fee_sats=0 if attempt is None else attempt.record.fee_sats,
+        verdicts=tuple(v for v in attempt.verdicts if not v.approver) if attempt and not was_signed else (),
         payment=info,
         outcome=outcome_of(info, was_broadcast=was_broadcast),
     )
+
+
+def _sent_sats(wallet: SyncedWallet, payment: Payment, attempt: Attempt) -> int:
+    if payment.batch_id and attempt.pays:
+        return sum(output.sats for output in payment.record.outputs)
+    own = wallet.book.own_outputs(attempt.txid)
+    return sum(sats for vout, (_, sats) in enumerate(attempt.record.outputs) if vout not in own)

@@ -56,9 +56,11 @@ class Selector:
     def settling(self, required: Collection[OutPoint]) -> list[OutPoint]:
         """Return at most one confirmed coin of a stopped payment. Spending it makes that payment final at no cost."""
         state = self.coins.state
+        if not (abandoned := list(_abandoned(state))):
+            return []
         busy = {*required, *state.reserved}
         worth = {coin.outpoint for coin in self.terms.worth(self._confirmed())}
-        for attempt in _abandoned(state):
+        for attempt in abandoned:
             fitting = attempt.inputs & worth
             if fitting and not state.graph.conflicting(attempt.txid, busy):
                 return [max(fitting, key=self._preference)]
@@ -138,7 +140,7 @@ class Selector:
 
 def _abandoned(state: PaymentState) -> Iterator[Attempt]:
     """Yield the stopped payments' attempts that could still be mined, unless they may be in a mempool."""
-    for payment in state.payments.values():
+    for payment in state.driven:
         if (
             payment.stop is not None
             and not state.confirmations(payment)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Payment, Status
 from assent._client.payments.errors import already_paid, stop_error
+from assent._client.payments.wording import explain_queued
 from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.records.payments import Role, StopReason
 
@@ -56,6 +57,8 @@ def _consequence(state: PaymentState, payment: Payment) -> str:
 
 def still_open(state: PaymentState, payment: Payment) -> ClusterError:
     """Return the error for a wait that ends before the instruction's transaction is on the network."""
+    if (carrier := state.carrier(payment)).is_waiting:
+        return Waiting(f"the payment is queued: {explain_queued(carrier)}", code="payment-queued")
     if state.to_request(payment) is not None:
         return Waiting("the payment is not signed yet", code="awaiting-approval")
     if state.best(payment) is not None:

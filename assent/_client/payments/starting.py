@@ -133,7 +133,7 @@ class PaymentPlanner:
         if payment.stop is not None and not is_sent:
             return plan
         plan = replace(plan, notices=(resumed,))
-        if state.status(payment) not in OPEN or newest is None:
+        if state.status(payment) not in OPEN or newest is None or payment.batch_id:
             return plan
         if signed is not None:
             ignored = TermsIgnored(payment.short_id, signed.record.rate_kvb)

@@ -110,7 +110,8 @@ class Wait:
 
     def _advance(self, *, is_first: bool) -> bool:
         """Run the driver once, and return True. Return False if another process is driving the payment."""
-        wallet, payment_id = self.wallet, self.plan.payment.id
+        state, payment = self._indexed()
+        wallet, payment_id = self.wallet, state.carrier(payment).id
         if self.plan.role is Role.PAY and self._is_cancelling():
             self._checked_state()  # `pay` exits by the stop, and not by another command's cancellation
         signer = CommandSigner(self.client, wallet, self.deadline)
@@ -175,7 +176,11 @@ class Wait:
         wallet, unsigned = self.wallet, state.to_request(payment)
         if wallet.source is None and payment.has_given_inputs and self._is_signed():
             raise backend_unreachable(wallet.trouble)  # the caller prints the transaction instead
-        is_prompt = not is_driven and not (unsigned is not None and _needs_people(unsigned))
+        is_prompt = (
+            not is_driven
+            and not state.carrier(payment).is_waiting
+            and not (unsigned is not None and _needs_people(unsigned))
+        )
         if time.monotonic() < self.deadline + (OVERRUN_S if is_prompt else 0):
             return
         is_offline = wallet.source is None and unsigned is None
@@ -214,16 +219,19 @@ def next_steps(wallet: SyncedWallet, payment_id: bytes, *, is_again: bool) -> st
     state = wallet.ledger.state(payment_id)
     payment = state.payments[payment_id]
     status, short_id = state.status(payment), payment.short_id
-    if status not in HOLDING or all(a.has_evidence or a.stop is not None for a in payment.attempts[-1:]):
+    is_sent = any(a.has_evidence or a.stop is not None for a in state.carrier(payment).attempts[-1:])
+    if status not in HOLDING or is_sent:
         return f"`assent payments {short_id}` shows its status"
     if has_service(wallet):
         next_step = f"the wallet service goes on with payment {short_id}"
+    elif state.carrier(payment).is_waiting:
+        next_step = f"to resume payment {short_id}, start `assent service run`"
     else:
         repeat = "without --again" if is_again else "again"
         next_step = (
             f"to resume payment {short_id}, run the same command {repeat}, or start `assent service run`"
         )
-    if status is Status.CANCELLING:
+    if status is Status.CANCELLING or (payment.batch_id and state.standing(payment)):
         return next_step
     if state.standing(payment) is not None and state.to_request(payment) is not None:
         return f"{next_step}; its earlier transaction stands until the new one is signed"

@@ -10,7 +10,15 @@ from cluster.records.payments import PaymentKind, StopReason, StopRecord
 from policy.profile.wording import sats
 from taproot import Network, script_to_address
 
-__all__ = ["date_of", "describe", "explain_stage", "explain_stop", "shown_txid", "summarise"]
+__all__ = [
+    "date_of",
+    "describe",
+    "explain_queued",
+    "explain_stage",
+    "explain_stop",
+    "shown_txid",
+    "summarise",
+]
 
 _NOUNS = {
     PaymentKind.CONSOLIDATE: "consolidation",
@@ -45,6 +53,8 @@ def describe(payment: Payment, network: Network) -> str:
         return f"{sats(record.outputs[0].sats)} for a Lightning invoice"
     if record.kind in _NOUNS or not record.outputs:
         return _NOUNS.get(record.kind, "transfer within the wallet")
+    if (count := len(payment.members)) > 0:
+        return f"{sats(sum(output.sats for output in record.outputs))} in a batch of {count:,}"
     first = record.outputs[0]
     address = script_to_address(first.script, network) or "a script"
     payee = f"{one_line(first.name)} ({address})" if first.name else address
@@ -61,6 +71,15 @@ def summarise(payment: Payment, network: Network) -> str:
 def explain_stop(stop: StopRecord) -> str:
     """Return why a payment or an attempt was stopped."""
     return stop.detail or _STOPS[stop.reason]
+
+
+def explain_queued(payment: Payment) -> str:
+    """Return what a queued payment waits for, or "" if it does not wait."""
+    if payment.queued is None or not payment.queued.is_waiting:
+        return ""
+    return payment.queued.obstacle or (
+        "it waits for its batch" if payment.queued.record.batch else "the wallet service will draft it"
+    )
 
 
 def explain_stage(payment: Payment, stage: InvoiceStage | None) -> str:

@@ -1,0 +1,208 @@
+"""Accepts programs' payments without waiting for the network. The wallet service drafts and drives them."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment, life_ms
+from assent._client.payments.authority import Authority
+from assent._client.payments.errors import already_paid
+from assent._client.payments.order import Order
+from assent._client.payments.repeats import find_repeat
+from assent._client.payments.results import PaymentInfo, payment_info
+from assent._client.state import SyncedWallet
+from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
+from cluster.messages.codec import decode, encode
+from cluster.records.log import Body
+from cluster.records.payments import PaymentKind, PaymentRecord, QueuedRecord
+from cluster.records.tokens import TokenRecord
+from policy.profile.wording import sats
+from taproot import CHANGE, WalletPath
+from taproot.build import least_sats
+from taproot.choose import Terms
+
+__all__ = ["MAX_PAYEES", "Accepted", "Submission", "accept", "check_outputs", "check_owner"]
+
+MAX_PAYEES = 2_000
+"""The most outputs of a queued payment. Bitcoin Core relays no transaction with more than about 2,300."""
+
+_LEAST_RATE_KVB = 1_000
+
+
+@dataclass(frozen=True, slots=True)
+class Submission:
+    """An order with a key, and the token that asks, if any. With `batch` it may share a transaction."""
+
+    order: Order
+    token: TokenRecord | None = None
+    batch: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Accepted:
+    """The payment that a submission means. `is_new` is False if its key was known."""
+
+    payment: PaymentInfo
+    is_new: bool
+
+
+def accept(
+    wallet: SyncedWallet, authority: Authority, submissions: Sequence[Submission]
+) -> list[Accepted | ClusterError]:
+    """Store the new payments among `submissions` as queued, and return a result or an error for each submission.
+
+    An error in the result means that this submission stored nothing. If the call raises, any of them may be stored.
+    """
+    ledger, results = wallet.ledger, list[tuple[bytes, bool] | ClusterError]()
+    with ledger.locked():
+        intake = _Intake(wallet, authority)
+        for submission in submissions:
+            if submission.order.key in intake.keys or intake.has_retry:
+                intake.store()  # this submission may depend on an earlier one
+                intake = _Intake(wallet, authority)
+            try:
+                results.append(intake.add(submission))
+            except ClusterError as error:
+                results.append(error)
+        intake.store()
+        state = ledger.state_of(*(result[0] for result in results if isinstance(result, tuple)))
+    return [
+        Accepted(payment_info(wallet, state, state.payments[result[0]]), result[1])
+        if isinstance(result, tuple)
+        else result
+        for result in results
+    ]
+
+
+def check_owner(wallet: SyncedWallet, token: TokenRecord, payment_id: bytes) -> None:
+    """Raise unless `token` is valid and started this payment."""
+    _check_not_revoked(wallet, token)
+    payment = wallet.ledger.index.load(payment_id)
+    if payment is None or payment.token != token.id:
+        raise _not_yours(payment_id)
+
+
+def check_outputs(order: Order) -> None:
+    """Raise UsageError unless a transaction can have these outputs. One that cannot would hold up its whole batch."""
+    if not 0 < len(order.outputs) <= MAX_PAYEES:
+        raise UsageError(f"a payment needs 1 to {MAX_PAYEES:,} outputs", code="invalid-payment")
+    for index, output in enumerate(order.outputs):
+        if output.sats < (limit := least_sats(output.script)):
+            raise UsageError(
+                f"output {index}: {sats(output.sats)} is below the dust limit; pay {sats(limit)} or more",
+                code="dust-output",
+            )
+
+
+class _Intake:
+    """The submissions of one commit. The caller holds the client's lock."""
+
+    def __init__(self, wallet: SyncedWallet, authority: Authority) -> None:
+        self._wallet, self._authority = wallet, authority
+        self._records: list[Body] = []
+        self._queued = Counter[bytes]()
+        self._owed_sats = 0
+        self.keys: set[str | None] = set()
+        self.has_retry = False
+
+    def add(self, submission: Submission) -> tuple[bytes, bool]:
+        """Return the id of the payment that a submission means, and whether it is new."""
+        order, token = submission.order, submission.token
+        if (
+            order.key is None
+            or order.kind is not PaymentKind.PAY
+            or order.coins
+            or order.leaf
+            or order.offline
+        ):
+            raise UsageError("only a plain payment with a key can be queued", code="invalid-payment")
+        if token is not None:
+            _check_not_revoked(self._wallet, token)
+        repeat = find_repeat(self._wallet.ledger, order, lambda state: False, for_draft=False)
+        if repeat.match is not None and repeat.is_too_late:
+            raise already_paid(repeat.state, repeat.match, "nothing more was paid")
+        if repeat.match is not None:
+            return repeat.match.id, False
+        check_outputs(order)
+        if token is not None:
+            self._check_token(token, repeat.replaces if order.replaces else None)
+        self._check_funds(order)
+        return self._queue(submission, repeat.state, repeat.replaces), True
+
+    def store(self) -> None:
+        """Commit the new payments."""
+        if self._records:
+            self._wallet.ledger.append(self._records)
+
+    def _check_token(self, token: TokenRecord, retried: Payment | None) -> None:
+        queue = self._wallet.ledger.index.queue
+        # After a rotation, the new token retries what the revocation of the old one withdrew.
+        if retried is not None and retried.token != token.id and not queue.is_revoked(retried.token):
+            raise _not_yours(retried.id)
+        if token.id not in self._queued:
+            self._queued[token.id] = queue.waiting(token.id)[0]
+        if self._queued[token.id] >= token.max_queued:
+            raise Refused(
+                f"this token already has {token.max_queued:,} queued payments; try again when some are drafted",
+                code="too-many-queued",
+            )
+
+    def _check_funds(self, order: Order) -> None:
+        """Raise ChainError unless the wallet can pay this too, once its coins are confirmed and its change is back."""
+        terms = Terms(self._wallet.book.wallet, order.fee.rate_kvb or _LEAST_RATE_KVB, WalletPath(CHANGE, 0))
+        needed_sats = sum(o.sats for o in order.outputs) + terms.fee(1, [o.script for o in order.outputs])
+        if needed_sats > (left_sats := max(0, self._free_sats - self._owed_sats)):
+            raise ChainError(
+                f"insufficient funds: {sats(left_sats)} is left after the payments that are already queued, "
+                f"{sats(needed_sats - left_sats)} more needed",
+                code="insufficient-funds",
+            )
+
+    @cached_property
+    def _free_sats(self) -> int:
+        wallet, book = self._wallet, self._wallet.book
+        if wallet.ledger.synced_s is None:
+            raise ChainError(
+                "the balance is unknown, because this wallet was never synced; check the chain backend",
+                code="never-synced",
+            )
+        frozen = wallet.labels.frozen()
+        with book.reading():
+            held = (utxo.coin for utxo in book.coins()) if frozen else ()
+            frozen_sats = sum(coin.amount_sats for coin in held if str(coin.outpoint) in frozen)
+            return sum(book.totals()) - frozen_sats - wallet.ledger.index.queue.owed_sats()
+
+    def _queue(self, submission: Submission, state: PaymentState, retried: Payment | None) -> bytes:
+        order, token_id = submission.order, b"" if submission.token is None else submission.token.id
+        deadline_ms, replaces = state.now_ms + life_ms(offline=False), b"" if retried is None else retried.id
+        payment = order.record(os.urandom(16), state.now_ms, order.fee.rate_kvb or 0, deadline_ms, replaces)
+        # A batch can conflict with only one earlier payment, so a retry that needs the conflict rule goes alone.
+        batch = submission.batch and (retried is None or not state.guards(retried))
+        within = 0 if payment.rate_kvb else order.fee.within
+        queued = QueuedRecord(state.now_ms, payment.id, token_id, within, batch, (), None)
+        try:  # a record that cannot be read again would make the whole log unreadable
+            decode(encode(payment), PaymentRecord), decode(encode(queued), QueuedRecord)
+        except ValueError as error:
+            raise UsageError(f"invalid payment: {error}", code="invalid-payment") from None
+        self._records += payment, self._authority.sign(payment, queued)
+        self._queued[token_id] += 1
+        self._owed_sats += sum(output.sats for output in order.outputs)
+        self.keys.add(order.key)
+        self.has_retry |= retried is not None
+        return payment.id
+
+
+def _check_not_revoked(wallet: SyncedWallet, token: TokenRecord) -> None:
+    if wallet.ledger.index.queue.is_revoked(token.id):
+        raise AuthenticationError("this token was revoked", code="token-revoked")
+
+
+def _not_yours(payment_id: bytes) -> ClusterError:
+    return Refused(
+        f"payment {payment_id.hex()[:12]} was not started with this token", code="not-your-payment"
+    )

@@ -1,0 +1,108 @@
+"""Gathers queued payments into batches.
+
+A batch is a payment of its own with its members' outputs, so the state machine and the driver treat it like any other.
+Members never join a batch later. If one leaves, a smaller batch replaces the old one under the conflict rule, so
+whichever of them is mined pays each remaining member once.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.model import Payment
+from assent._client.payment_state.queue import BatchGroup
+from assent._client.payments.authority import Authority
+from cluster.records.log import Body
+
+__all__ = ["batch_without", "form_batches", "is_batch_due"]
+
+_MOST_AT_ONCE = 2_000
+"""How many payments of one group a call takes, so that it holds the client's lock only briefly."""
+
+
+def is_batch_due(group: BatchGroup, now_ms: int, every_s: float, size: int) -> bool:
+    """Return True if a group fills a batch of `size` outputs, or if its oldest payment has waited `every_s`."""
+    return group.outputs >= size or not 0 <= now_ms - group.oldest_ms < every_s * 1000
+
+
+def form_batches(ledger: Ledger, authority: Authority, every_s: float, size: int) -> int:
+    """Record the batches that are due, and return their number. A payment with a forged record joins none."""
+    with ledger.locked():
+        queue, now_ms = ledger.index.queue, ledger.now_ms()
+        due = (group for group in queue.batch_groups() if is_batch_due(group, now_ms, every_s, size))
+        records: list[Body] = []
+        for group in due:
+            members = _instructed(ledger, authority, queue.to_batch(group, max(size, _MOST_AT_ONCE)))
+            for part in _parts(members, size):
+                outputs = sum(len(member.record.outputs) for member in part)
+                rest = group._replace(outputs=outputs, oldest_ms=part[0].record.at_ms)
+                if part[-1] is not members[-1] or is_batch_due(rest, now_ms, every_s, size):
+                    records += _batch_of(authority, part, now_ms, replaces=b"")
+        if records:
+            ledger.append(records)
+    return len(records) // 2
+
+
+def batch_without(ledger: Ledger, authority: Authority, member_id: bytes) -> Sequence[Body]:
+    """Return the records of a batch that replaces this member's batch and has all the others. Hold the client's lock.
+
+    Raises:
+        StateError: this client did not make the old batch, so its members may have been paid by another.
+    """
+    state = ledger.state_of(member_id)
+    batch = state.carrier(state.payments[member_id])
+    assert batch.queued is not None
+    authority.check(batch, batch.queued.record)
+    others = _instructed(ledger, authority, [other for other in batch.members if other != member_id])
+    return _batch_of(authority, others, state.now_ms, replaces=batch.id) if others else ()
+
+
+def _instructed(ledger: Ledger, authority: Authority, payment_ids: Sequence[bytes]) -> list[Payment]:
+    payments = filter(None, map(ledger.index.load, payment_ids))
+    return [
+        payment
+        for payment in payments
+        if payment.stop is None
+        and payment.queued
+        and authority.has_signed(payment.record, payment.queued.record)
+    ]
+
+
+def _parts(members: Sequence[Payment], size: int) -> Iterator[list[Payment]]:
+    """Split `members` into runs of at most `size` outputs. A larger member stands alone."""
+    part: list[Payment] = []
+    outputs = 0
+    for member in members:
+        if part and outputs + len(member.record.outputs) > size:
+            yield part
+            part, outputs = [], 0
+        part.append(member)
+        outputs += len(member.record.outputs)
+    if part:
+        yield part
+
+
+def _batch_of(
+    authority: Authority, members: Sequence[Payment], now_ms: int, replaces: bytes
+) -> Sequence[Body]:
+    first, batch_id = members[0], os.urandom(16)
+    assert first.queued is not None
+    payment = replace(
+        first.record,
+        at_ms=now_ms,
+        id=batch_id,
+        key="",
+        outputs=tuple(output for member in members for output in member.record.outputs),
+        reference=batch_id,
+        note=first.record.note if len(members) == 1 else f"a batch of {len(members):,} payments",
+        replaces=replaces,
+        deadline_ms=min(member.record.deadline_ms for member in members),
+        is_named_retry=False,
+    )
+    ids = tuple(member.id for member in members)
+    queued = replace(first.queued.record, at_ms=now_ms, payment=batch_id, batch=False, members=ids)
+    return payment, authority.sign(payment, queued)

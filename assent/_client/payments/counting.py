@@ -1,0 +1,41 @@
+"""Counts a wallet's unfinished payments, for monitoring."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from assent._client.payment_state.model import OPEN, Status
+from assent._client.state import SyncedWallet
+from cluster.records.payments import StopReason
+
+__all__ = ["PaymentCounts", "count_payments"]
+
+
+class PaymentCounts(Struct, frozen=True):
+    """The number of payments in each status whose result is not final, and when the oldest open one was started."""
+
+    by_status: dict[Status, int]
+    oldest_open_ms: int | None
+
+
+def count_payments(wallet: SyncedWallet) -> PaymentCounts:
+    """Count the payments that are not final. The members of a batch count, and the batch itself does not."""
+    index, state = wallet.ledger.index, wallet.ledger.state()
+    counts = dict.fromkeys(Status, 0)
+    counts[Status.QUEUED], oldest_ms = index.queue.waiting()
+    started_ms = [] if oldest_ms is None else [oldest_ms]
+    for payment in state.driven:
+        is_duplicate = (
+            payment.members and payment.stop is not None and payment.stop.reason is StopReason.DUPLICATE
+        )
+        if payment.is_waiting or is_duplicate or state.is_final(payment):
+            continue
+        status = state.status(payment)
+        has_lost_members = (
+            payment.members and status is not Status.CONFIRMED and index.replacement(payment.id)
+        )
+        counts[status] += 1 if has_lost_members else len(payment.members) or 1
+        if status in OPEN:
+            first = index.load(payment.members[0]) if payment.members else None
+            started_ms.append((first or payment).record.at_ms)
+    return PaymentCounts(counts, min(started_ms, default=None))

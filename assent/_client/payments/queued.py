@@ -1,0 +1,109 @@
+"""Drafts the first transactions of queued payments, many from one look at the wallet."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Collection, Iterator
+from itertools import islice, zip_longest
+
+from assent._client.fees import Fee, choose_rate, terms_of
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.authority import Authority
+from assent._client.payments.coins import classify
+from assent._client.payments.drafting import AttemptTerms, draft_payment, record_of
+from assent._client.payments.selection import Selector
+from assent._client.state import SyncedWallet
+from cluster.errors import ClusterError
+from cluster.records.payments import AttemptRecord, Role
+from taproot import MAX_INPUTS
+
+__all__ = ["draft_next", "draft_one", "next_to_draft"]
+
+_MOST_AT_ONCE = 100
+
+_MOST_S = 1.0
+"""How long one call goes on drafting. It holds the client's lock, for which commands and new payments wait."""
+
+
+class _Drafter:
+    """Drafts attempts from one state, each with coins and a change address of its own."""
+
+    def __init__(self, wallet: SyncedWallet, authority: Authority, state: PaymentState) -> None:
+        self._wallet, self._authority, self._state = wallet, authority, state
+        self._coins = classify(wallet, state)
+        self._candidates = self._coins.available
+        self._rates: dict[Fee, int] = {}
+        self.drafted: list[AttemptRecord] = []
+
+    @property
+    def has_taken_all_coins(self) -> bool:
+        return bool(self.drafted) and not self._candidates
+
+    def draft(self, payment: Payment) -> None:
+        """Add a signed attempt to `drafted`. Raise ClusterError if the payment cannot be drafted now."""
+        wallet, state, record = self._wallet, self._state, payment.record
+        assert payment.queued is not None
+        self._authority.check(payment, payment.queued.record)
+        fee = Fee(record.rate_kvb or None, payment.queued.record.within)
+        if fee not in self._rates:
+            self._rates[fee] = choose_rate(wallet, fee)
+        terms = AttemptTerms(Role.PAY, self._rates[fee], record.deadline_ms)
+        change_index = wallet.next_change(state, [attempt.change_index for attempt in self.drafted])
+        selector = Selector(self._coins, terms_of(wallet, terms.rate_kvb, change_index), self._candidates)
+        draft = draft_payment(selector, record, terms, state.guards(payment), MAX_INPUTS)
+        self.drafted.append(self._authority.sign(record, record_of(wallet, payment.id, draft.psbt, terms)))
+        for coin in draft.coins:
+            del self._candidates[coin.outpoint]
+
+
+def draft_one(wallet: SyncedWallet, authority: Authority, state: PaymentState, payment: Payment) -> None:
+    """Draft and record a queued payment for a command, unless it waits for a batch. Hold the client's lock."""
+    if payment.queued is not None and not payment.queued.record.batch:
+        drafter = _Drafter(wallet, authority, state)
+        drafter.draft(payment)
+        wallet.ledger.append(drafter.drafted)
+
+
+def next_to_draft(wallet: SyncedWallet, state: PaymentState, skip: Collection[bytes]) -> list[bytes]:
+    """Return the ids of the queued payments to draft next, except `skip`.
+
+    The tokens take turns, and none gets more unsigned requests than its limit.
+    """
+    queue = wallet.ledger.index.queue
+    unsigned = Counter(p.token for p in state.holders() if p.queued and state.to_request(p) is not None)
+
+    def of_token(token: bytes) -> Iterator[bytes]:
+        room = max(0, queue.max_unsigned(token) - unsigned[token])
+        return islice((waiting for waiting in queue.to_draft(token) if waiting not in skip), room)
+
+    turns = zip_longest(*map(of_token, queue.tokens_to_draft()))
+    return list(islice((payment_id for turn in turns for payment_id in turn if payment_id), _MOST_AT_ONCE))
+
+
+def draft_next(
+    wallet: SyncedWallet, authority: Authority, ids: Collection[bytes]
+) -> dict[bytes, ClusterError]:
+    """Draft and record queued payments in one commit, and return the error of each that must wait.
+
+    A payment that is in neither the records nor the result was not tried.
+    """
+    ledger, errors = wallet.ledger, dict[bytes, ClusterError]()
+    with ledger.locked():
+        state = refresh(ledger, *ids)
+        drafter, end = _Drafter(wallet, authority, state), time.monotonic() + _MOST_S
+        payments = (state.payments[payment_id] for payment_id in ids)
+        # A retry goes first, because only certain coins will do for it.
+        for payment in sorted(filter(state.to_draft, payments), key=lambda p: not p.record.replaces):
+            try:
+                drafter.draft(payment)
+            except ClusterError as error:
+                errors[payment.id] = error
+            if drafter.has_taken_all_coins or time.monotonic() > end:
+                break
+        if drafter.drafted:
+            ledger.append(drafter.drafted)
+        ledger.index.queue.store_obstacles((payment_id, str(error)) for payment_id, error in errors.items())
+    return errors
