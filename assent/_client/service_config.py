@@ -123,7 +123,7 @@ class ServiceConfig:
     webhooks: tuple[WebhookConfig, ...] = ()
     notify: tuple[NotifyConfig, ...] = ()
     batch_every_s: int = 60
-    batch_size: int = 250
+    batch_size: int = 100
 
 
 def service_file(datadir: DataDir) -> Path:

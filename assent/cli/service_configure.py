@@ -51,7 +51,7 @@ def configure(call: Call, *, http: str | None, webhook: str | None, batch_every:
 def _lines(settings: ServiceSettings) -> Iterator[str]:
     yield settings.file + ("" if settings.exists else " does not exist, so the defaults apply")
     yield f"HTTP API: {settings.http or 'off'}"
-    yield f"batches: every {settings.batch_every_s} s, of up to {settings.batch_size} payments"
+    yield f"batches: every {settings.batch_every_s} s, of up to {settings.batch_size} outputs"
     yield from [f"webhook {entry.number}: {_described(entry)}" for entry in settings.webhooks] or [
         "no webhooks"
     ]

@@ -17,10 +17,10 @@ from threading import Thread
 from assent.events import Progress
 from assent.service.changes import LogWatch
 from assent.service.devices import DeviceRequests
+from assent.service.driving import drive_wallet
 from assent.service.events import ServiceTrouble
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
-from assent.service.worker import drive_wallet
 from cluster.errors import StateError
 from cluster.keys.seed import Keys, Seed
 from cluster.process.control_socket import ControlServer

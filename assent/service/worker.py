@@ -1,13 +1,15 @@
-"""Drives the payments of one wallet for as long as any of them needs it. Each wallet has a thread of its own."""
+"""Drives the payments of one wallet in rounds. A round takes every step that is due, from one look at the wallet."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from enum import Enum, auto
 from typing import NamedTuple
 
 from assent._client.lightning.refund import request_due_refunds
+from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
 from assent._client.payment_state.swaps import has_unfinished_swaps
@@ -16,72 +18,34 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.driver import Driver
 from assent._client.payments.other_clients import look_at_other_clients
-from assent._client.records import wallets_of_client
+from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
-from assent._client.state import KnownWallet, SyncedWallet, backend_unreachable, open_wallet
-from assent.events import Event, Progress
-from assent.service.changes import file_id, file_stamp, log_stamp
+from assent._client.state import SyncedWallet, backend_unreachable
+from assent.service.changes import log_stamp
 from assent.service.events import ServiceTrouble, StatusChanged
+from assent.service.queueing import QueueWorker
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
 from assent.service.signer import ServiceSigner
-from cluster.keys.seed import ConnectionKeys
-from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 from taproot import Network
 
-__all__ = ["WalletWorker", "drive_wallet"]
+__all__ = ["WalletWorker"]
 
-_LOOK_EVERY_S = 0.25
 _SYNC_EVERY_S, _REGTEST_SYNC_EVERY_S = 10.0, 2.0
 _LONGEST_RECONNECT_S = 60.0
 _LONGEST_RETRY_S = 600.0
+
+_LOAD_ALL_EVERY_S = 60.0
+"""How often all payments are loaded if neither a block nor an unusual record has made that necessary."""
+
+_MOST_STEPS, _MOST_ROUND_S = 100, 1.0
+"""The limits of one round, which holds its payments' locks. A broadcast can wait seconds for the network."""
 
 _QUIET_TRIES = 3
 """How often a step may fail for an ordinary reason before that is reported.
 
 Bitcoin Core's P2P gives no evidence at the first broadcast, and a redraft waits for its new parent's broadcast.
 """
-
-
-class _Outdated(BaseException):
-    """The settings or the wallet database were replaced. Like an interrupt, this passes all error handling."""
-
-
-def drive_wallet(
-    progress: Progress, datadir: DataDir, keys: ConnectionKeys, requests: OpenRequests, wallet_id: bytes
-) -> None:
-    """Drive a wallet's payments, and return once none needs it. Start over if config.yaml or the database changes."""
-    while True:
-        try:
-            return _drive_until_outdated(progress, datadir, keys, requests, wallet_id)
-        except _Outdated:
-            continue
-
-
-def _drive_until_outdated(
-    progress: Progress, datadir: DataDir, keys: ConnectionKeys, requests: OpenRequests, wallet_id: bytes
-) -> None:
-    config, database = file_stamp(datadir.config_file), None
-
-    def check_files() -> None:
-        is_replaced = database is not None and file_id(datadir.coins_file(wallet_id)) != database
-        if is_replaced or file_stamp(datadir.config_file) != config:
-            raise _Outdated
-
-    def report(event: Event) -> None:
-        progress(event)
-        check_files()  # a long sync reports its progress, and must not go on with a backend that was replaced
-
-    with opened(datadir, "client") as party:
-        client = ClientSession(progress, party, keys, wallets_of_client(party))
-        with open_wallet(report, datadir, KnownWallet.of(client.book.of_wallet(wallet_id)), party) as wallet:
-            database = file_id(datadir.coins_file(wallet_id))
-            worker = WalletWorker(client, wallet, requests)
-            while worker.has_work():
-                if not worker.step():
-                    time.sleep(_LOOK_EVERY_S)
-                check_files()
 
 
 class _Action(Enum):
@@ -99,62 +63,100 @@ class _Step(NamedTuple):
 class WalletWorker:
     """Chooses when each of the driver's steps runs. A step that fails is retried later, and the others go first."""
 
-    def __init__(self, client: ClientSession, wallet: SyncedWallet, requests: OpenRequests) -> None:
+    def __init__(
+        self, client: ClientSession, wallet: SyncedWallet, requests: OpenRequests, settings: ServiceConfig
+    ) -> None:
         self._client, self._datadir, self._wallet = client, client.party.datadir, wallet
         self._signer = ServiceSigner(wallet, requests)
         self._driver = Driver(wallet, Authority.of(client, wallet.ledger.wallet_id), self._signer)
+        self._queue = QueueWorker(client, wallet, settings)
         self._retries: dict[tuple[_Action, int], Retry] = {}
         self._reconnect = Retry(_LONGEST_RECONNECT_S)
         self._refunds = Retry(_LONGEST_RETRY_S)
-        self._sync_at = 0.0
+        self._sync_at = self._load_all_at = 0.0
         self._statuses: dict[bytes, Status] = {}
+        self._due_ids: set[bytes] = set()
+        self._unusual: object = None
         self._load()
 
     def has_work(self) -> bool:
         """Return True if a payment or a swap is unfinished. Otherwise, stop following all requests."""
         if log_stamp(self._datadir) != self._stamp:
             self._load()
-        if any(_needs_following(self._state, payment) for payment in self._state.payments.values()):
+        index = self._wallet.ledger.index
+        if any(_needs_following(self._state, payment) for payment in self._state.driven):
             return True
-        if has_unfinished_swaps(self._wallet.book, self._wallet.swaps):
+        if index.queue.has_unfinished() or has_unfinished_swaps(self._wallet.book, self._wallet.swaps):
             return True
         self._signer.with_news(self._state)
         return False
 
     def step(self) -> bool:
-        """Sync with the chain if that is due, and take the most urgent step. Return False if there was none."""
+        """Sync with the chain if that is due, and take a round of steps. Return False if there was none."""
         if self._reconnect.is_due and time.monotonic() >= self._sync_at:
             self._sync()
-        steps = [step for step in self._steps() if self._retry_of(step).is_due]
-        for step in sorted(steps, key=self._rank):
-            if self._wallet.locks.take(step.payment.id):
-                try:
-                    self._take(step)
-                finally:
-                    self._wallet.locks.release(step.payment.id)
-                self._load()
-                return True
-        return False
+        if has_drafted := self._queue.step(self._state):
+            self._load()
+        with ExitStack() as locks:
+            locked = self._lock(locks, self._due_steps())
+            if locked and log_stamp(self._datadir) != self._stamp:
+                self._load()  # a command may have driven one of them until just now
+            has_stepped = self._take_all([step for step in self._due_steps() if step.payment.id in locked])
+        if has_stepped:
+            self._load()
+        return has_drafted or has_stepped
 
     def _load(self) -> None:
         """Read the payments, close the requests of stopped ones, and report each new status."""
-        self._stamp = log_stamp(self._datadir)
-        state = self._state = refresh(self._wallet.ledger, *self._statuses)
+        ledger = self._wallet.ledger
+        with ledger.locked():
+            if (unusual := self._unusual_records()) != self._unusual or time.monotonic() >= self._load_all_at:
+                self._load_all()
+                self._unusual = unusual
+            with ledger.limited_to(Extent.ACTIVE):
+                state = self._state = refresh(ledger, *self._due_ids)
+            self._stamp = log_stamp(self._datadir)
         if state.to_close():
             self._driver.close_requests()
-        for payment in state.payments.values():
-            status = state.status(payment)
-            if status is not self._statuses.get(payment.id) and (
-                status in HOLDING or payment.id in self._statuses
-            ):
-                self._wallet.progress(StatusChanged(payment.short_id, status))
-        self._statuses = {payment.id: state.status(payment) for payment in state.holders()}
+        self._note(state)
         numbers = {attempt.number for payment in state.holders() for attempt in payment.attempts}
         self._retries = {key: retry for key, retry in self._retries.items() if key[1] in numbers}
 
+    def _load_all(self) -> None:
+        self._note(refresh(self._wallet.ledger, *self._statuses))
+        self._load_all_at = time.monotonic() + _LOAD_ALL_EVERY_S
+
+    def _unusual_records(self) -> object:
+        """Return a value that changes with anything that could affect a payment that `Extent.ACTIVE` leaves out."""
+        wallet = self._wallet
+        return wallet.backend_and_tip, wallet.book.height, wallet.ledger.index.disturbances()
+
+    def _note(self, state: PaymentState) -> None:
+        """Report each new status, and remember which payments must be loaded again because a step is due."""
+        for payment in state.driven:
+            status, before = state.status(payment), self._statuses.pop(payment.id, None)
+            if status is not before and (status in HOLDING or before is not None):
+                self._wallet.progress(StatusChanged(payment.short_id, status))
+            if status in HOLDING:
+                self._statuses[payment.id] = status
+            if status in HOLDING and not self._is_resting(state, payment):
+                self._due_ids.add(payment.id)
+            else:
+                self._due_ids.discard(payment.id)
+
+    def _is_resting(self, state: PaymentState, payment: Payment) -> bool:
+        if payment.is_waiting:
+            return True
+        signed = state.best(payment)
+        return payment.queued is not None and signed is not None and not self._must_send(signed)
+
+    def _must_send(self, signed: Attempt) -> bool:
+        return not signed.has_evidence or signed.checked != self._wallet.backend_and_tip
+
     def _sync(self) -> None:
         wallet, before = self._wallet, self._wallet.backend_and_tip
-        wallet.sync()
+        with wallet.ledger.limited_to(Extent.ACTIVE):  # after a new block, `_load` reads all payments
+            wallet.sync()
         if wallet.source is None:
             self._reconnect.postpone()
             trouble = ServiceTrouble.of("chain", backend_unreachable(wallet.trouble))
@@ -176,21 +178,24 @@ class WalletWorker:
 
     def _on_new_tip(self, *, is_reconnected: bool) -> None:
         if is_reconnected:  # the backend may have restarted with an empty mempool
-            signed = filter(None, map(self._state.best, self._state.holders()))
+            state = self._wallet.ledger.state()
+            signed = filter(None, map(state.best, state.holders()))
             self._wallet.ledger.index.mark_unchecked(attempt.txid for attempt in signed)
         for (action, _), retry in self._retries.items():
             if action is not _Action.REQUEST:
                 retry.restart()
 
+    def _due_steps(self) -> list[_Step]:
+        return sorted((step for step in self._steps() if self._retry_of(step).is_due), key=self._rank)
+
     def _steps(self) -> Iterator[_Step]:
-        state, checked = self._state, self._wallet.backend_and_tip
+        state = self._state
         for payment, unsigned in self._signer.with_news(state):
             yield _Step(_Action.REQUEST, payment, unsigned)
-        for payment in state.holders() if checked else ():
+        for payment in state.holders() if self._wallet.backend_and_tip else ():
             if (displaced := state.to_redraft(payment)) is not None:
                 yield _Step(_Action.REDRAFT, payment, displaced)
-            signed = state.to_broadcast(payment)
-            if signed is not None and (not signed.has_evidence or signed.checked != checked):
+            if (signed := state.to_broadcast(payment)) is not None and self._must_send(signed):
                 yield _Step(_Action.BROADCAST, payment, signed)
 
     def _rank(self, step: _Step) -> tuple[bool, bool, int]:
@@ -201,15 +206,34 @@ class WalletWorker:
     def _retry_of(self, step: _Step) -> Retry:
         return self._retries.setdefault((step.action, step.attempt.number), Retry(_LONGEST_RETRY_S))
 
-    def _take(self, step: _Step) -> None:
+    def _lock(self, locks: ExitStack, steps: Sequence[_Step]) -> set[bytes]:
+        locked = set[bytes]()
+        for step in steps:
+            if len(locked) < _MOST_STEPS and self._wallet.locks.take(step.payment.id):
+                locks.callback(self._wallet.locks.release, step.payment.id)
+                locked.add(step.payment.id)
+        return locked
+
+    def _take_all(self, steps: Sequence[_Step]) -> bool:
+        broadcaster = Broadcaster(self._wallet, patient=False, planned=[step.payment.id for step in steps])
+        end = time.monotonic() + _MOST_ROUND_S
+        for step in steps:
+            self._take(step, broadcaster)
+            if step.action is _Action.REDRAFT or time.monotonic() > end:
+                break  # a redraft has sent a request that this round's state lacks
+        return bool(steps)
+
+    def _take(self, step: _Step, broadcaster: Broadcaster) -> None:
         retry, is_broadcast = self._retry_of(step), step.action is _Action.BROADCAST
         try:
             if step.action is _Action.REDRAFT:
                 look_at_other_clients(self._client, self._wallet)
-            if is_broadcast:
-                Broadcaster(self._wallet, patient=False).broadcast(step.payment.id)
-            else:
                 self._driver.seek_signature(step.payment.id)
+            elif is_broadcast:
+                with self._wallet.ledger.limited_to(Extent.ACTIVE):
+                    broadcaster.broadcast(step.payment.id, self._state)
+            else:
+                self._driver.request(self._state, step.payment)
         except Exception as error:
             trouble = ServiceTrouble.of(f"payment {step.payment.short_id}", error)
             is_ordinary = is_broadcast or trouble.code == "earlier-attempt-pending"

@@ -11,7 +11,7 @@ http:
 
 # Payments with `batch: true` share a transaction.
 batch_every: 60s                # how long they are collected, from 1s to 12h
-batch_size: 250                 # the most in one transaction, from 1 to 2000
+batch_size: 100                 # the most outputs in one, up to 2000; keep it below `max_outputs` of the policies
 
 # Endpoints that receive signed events (docs/howto/webhooks.md).
 # Each needs a secret of its own: `assent service configure --webhook URL` adds an entry with a new one.

@@ -70,8 +70,8 @@ def configure(datadir: DataDir, capsys: pytest.CaptureFixture[str]) -> Configure
 
 def test_the_example_says_what_its_comments_claim() -> None:
     config, defaults = parse(EXAMPLE), ServiceConfig()
-    assert (config.http, config.batch_every_s, config.batch_size) == (HttpConfig(), 60, 250)
-    assert (defaults.http, defaults.batch_every_s, defaults.batch_size) == (None, 60, 250)
+    assert (config.http, config.batch_every_s, config.batch_size) == (HttpConfig(), 60, 100)
+    assert (defaults.http, defaults.batch_every_s, defaults.batch_size) == (None, 60, 100)
     shop, books = config.webhooks
     assert (shop.url, shop.only) == (Url(True, "shop.example", 443, "/hooks"), EventFilter())
     assert {name.partition(".")[0] for name in books.only.events} == {"deposit"}

@@ -31,8 +31,8 @@ from assent._client.state import SyncedWallet
 from assent._device.program import started
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from assent.events import ignore
+from assent.service.driving import drive_wallet
 from assent.service.requests import OpenRequests
-from assent.service.worker import drive_wallet
 from cluster.messages.codec import encode
 from cluster.process.party import opened, unseal_seed
 from cluster.records.payments import PaymentKind

@@ -16,6 +16,7 @@ from worlds.world import World
 
 from assent._client import signing
 from assent._client.records import wallets_of_client
+from assent._client.service_config import read_service_config
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import Event, ignore
@@ -99,7 +100,7 @@ class ServedPocket(Pocket):
             client = ClientSession(ignore, party, keys, wallets_of_client(party))
             known = KnownWallet.of(client.book.of_wallet(self.wallet.wallet_id))
             with open_wallet(report, self.datadir, known, party) as wallet:
-                self.worker = WalletWorker(client, wallet, self._requests)
+                self.worker = WalletWorker(client, wallet, self._requests, read_service_config(self.datadir))
                 try:
                     yield
                 finally:

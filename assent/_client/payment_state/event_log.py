@@ -75,7 +75,8 @@ class EventPayment(Struct, frozen=True):
         final: the result can no longer change.
         txid: the transaction that paid, or else the one most likely to.
         sats: what the payees get, without the fee.
-        batch: the id of the batch that carries this payment, if any.
+        batch: the id of the batch that carries this payment, if any. A batch's `payment.approval` is about the
+            whole batch, and `id` is then the same.
         request_id: the open signing request, if any.
         approval: set only in `payment.approval`.
     """

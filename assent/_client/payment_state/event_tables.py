@@ -25,7 +25,7 @@ CREATE TABLE IF NOT EXISTS reported_deposit (txid BLOB, vout INTEGER, place INTE
     height INTEGER, is_final INTEGER, PRIMARY KEY (txid, vout)) STRICT, WITHOUT ROWID;
 CREATE INDEX IF NOT EXISTS deposit_not_final ON reported_deposit (height) WHERE NOT is_final;
 
--- Payments that were closed before their result was reported.
+-- Payments that are not loaded by default and may have news: closed or queued ones, and members of batches.
 CREATE TABLE IF NOT EXISTS unreported_payment (id BLOB PRIMARY KEY) STRICT, WITHOUT ROWID;
 CREATE TRIGGER IF NOT EXISTS note_closed_payment AFTER UPDATE OF is_closed ON payment_record
     WHEN NEW.is_closed AND NOT OLD.is_closed AND (SELECT started_ms FROM event_epoch) IS NOT NULL

@@ -26,6 +26,20 @@ FROM payment_record p LEFT JOIN payment_queue q ON q.payment = p.id LEFT JOIN pa
 WHERE p.id = ?
 """
 
+_ACTIVE = """
+SELECT id FROM payment_record p WHERE NOT is_closed AND NOT (stop IS NULL
+    AND EXISTS (SELECT 1 FROM payment_queue WHERE number = p.number)
+    AND (SELECT count(*) = 1 AND count(t.txid) = 1 AND max(a.has_evidence OR t.height IS NOT NULL)
+        FROM payment_attempt a LEFT JOIN tx t USING (txid) WHERE a.payment = p.id))
+"""
+
+_DISTURBANCES = """
+SELECT (SELECT stops FROM stop_count), max(a.number), count(*) FILTER (WHERE a.raw <> x'')
+FROM payment_record p CROSS JOIN payment_attempt a ON a.payment = p.id WHERE NOT p.is_closed
+    AND (NOT EXISTS (SELECT 1 FROM payment_queue WHERE number = p.number)
+        OR EXISTS (SELECT 1 FROM payment_attempt WHERE payment = p.id AND number < a.number))
+"""
+
 _ATTEMPTS = """
 SELECT a.body, a.number, a.stop, a.raw, a.was_offered, a.was_broadcast, a.has_evidence, a.checked, a.verdicts,
     a.is_delayed, r.id, r.height, r.expires_ms
@@ -62,6 +76,19 @@ class PaymentIndex:
     def unclosed(self) -> list[bytes]:
         """Return the ids of the payments whose result is not known to be final, except waiting ones and members."""
         return self._ids("SELECT id FROM payment_record WHERE NOT is_closed")
+
+    def active(self) -> list[bytes]:
+        """Return `unclosed` without the queued payments whose only attempt is on the network or in a block."""
+        return self._ids(_ACTIVE)
+
+    def disturbances(self) -> tuple[object, ...]:
+        """Return a value that changes with each stop, and each attempt or signature except a queued payment's first."""
+        return self._book.rows(_DISTURBANCES)[0]
+
+    def count_broadcast(self) -> int:
+        """Return the number of unconfirmed attempts that have evidence."""
+        query = "SELECT count(*) FROM tx CROSS JOIN payment_attempt USING (txid) WHERE height IS NULL AND has_evidence"
+        return self._book.scalar(query)
 
     def owner(self, txid: bytes) -> bytes | None:
         """Return the id of the payment that has an attempt with this txid, or None."""

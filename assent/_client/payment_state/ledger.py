@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import NamedTuple
 
 from assent._client.payment_state.index import PaymentIndex
-from assent._client.payment_state.loading import load_some, load_state
+from assent._client.payment_state.loading import Extent, load_state
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_record
 from assent._client.records import reading_records
@@ -60,6 +60,7 @@ class Ledger:
         self.book, self.wallet_id, self.party = book, wallet_id, party
         self.index, self.swaps, self.labels = PaymentIndex(book), Swaps(book), Labels(book)
         self.tip: int | None = None
+        self.extent = Extent.ALL
         self._progress, self._depth = progress, 0
         self._states: dict[frozenset[bytes], PaymentState] = {}
         self._loaded_at: object = None
@@ -71,25 +72,44 @@ class Ledger:
     def state(self, *also: bytes) -> PaymentState:
         """Return the indexed state of the unfinished payments, and of those with the ids `also`. This takes no lock."""
         version, now_ms = self.book.version(), self.now_ms()
-        if version is None or self._loaded_at != (version, self.tip):
-            self._states, self._loaded_at = {}, (version, self.tip)
-        closed = frozenset(also).difference(self.index.unclosed() if also else ())
+        if version is None or self._loaded_at != (version, self.tip, self.extent):
+            self._states, self._loaded_at = {}, (version, self.tip, self.extent)
+        closed = frozenset(also).difference(
+            self.index.unclosed() if also and self.extent is Extent.ALL else ()
+        )
         if closed not in self._states:
             if len(self._states) >= _MAX_CACHED_STATES:
                 self._states.clear()
-            self._states[closed] = load_state(self.book, self.index, self.swaps, self.tip, now_ms, closed)
+            self._states[closed] = self._load(now_ms, closed, self.extent)
         elif self._states[closed].now_ms != now_ms:
             self._states[closed] = replace(self._states[closed], now_ms=now_ms)
         return self._states[closed]
 
     def state_of(self, *ids: bytes) -> PaymentState:
         """Return a state that has only these payments and what decides their status. It cannot tell what to draft."""
-        return load_some(self.book, self.index, self.swaps, self.tip, self.now_ms(), ids)
+        return self._load(self.now_ms(), ids, Extent.NONE)
+
+    @contextmanager
+    def limited_to(self, extent: Extent) -> Iterator[None]:
+        """Make `state` load only the payments of `extent` during a `with` block."""
+        before, self.extent = self.extent, extent
+        try:
+            yield
+        finally:
+            self.extent = before
+
+    def _load(self, now_ms: int, also: Iterable[bytes], extent: Extent) -> PaymentState:
+        return load_state(self.book, self.index, self.swaps, self.tip, now_ms, also, extent)
 
     @property
     def revision(self) -> int:
         """A number that changes whenever a payment, an attempt, a stop or a signature is indexed."""
         return next((revision for (revision,) in self.book.rows("SELECT revision FROM payment_log")), 0)
+
+    @property
+    def stops_and_attempts(self) -> tuple[int | None, ...]:
+        """A value that changes whenever a stop or an attempt is indexed."""
+        return self.book.rows("SELECT (SELECT stops FROM stop_count), max(number) FROM payment_attempt")[0]
 
     @property
     def used(self) -> UsedIndexes:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from enum import Enum, auto
 
 from assent._client.payment_state.graph import Tx, TxGraph
 from assent._client.payment_state.index import PaymentIndex
@@ -16,30 +17,46 @@ from cluster.walletdb.database import WalletDb
 from cluster.walletdb.swaps import Swaps
 from taproot import OutPoint
 
-__all__ = ["load_some", "load_state"]
+__all__ = ["Extent", "load_state"]
+
+
+class Extent(Enum):
+    """Which payments a state has, besides those that are asked for and all that decide their status.
+
+    A program can have thousands of payments that are broadcast but not final. Only the chain, or a record about another
+    payment, changes those, so the wallet service leaves them out between blocks.
+    """
+
+    NONE = auto()
+    ACTIVE = auto()
+    """Those of `PaymentIndex.active`. This is enough to request and to broadcast, and to select confirmed coins."""
+    UNCONFIRMED = auto()
+    """Also those with an unconfirmed transaction. This is enough to select coins where no conflict rule applies."""
+    ALL = auto()
+    """All whose result is not final."""
 
 
 def load_state(
-    book: WalletDb, index: PaymentIndex, swaps: Swaps, tip: int | None, now_ms: int, also: Iterable[bytes]
+    book: WalletDb,
+    index: PaymentIndex,
+    swaps: Swaps,
+    tip: int | None,
+    now_ms: int,
+    also: Iterable[bytes],
+    extent: Extent,
 ) -> PaymentState:
-    """Return the state of the unfinished payments, and of those with the ids `also`.
+    """Return the state of the payments of `extent`, and of those with the ids `also`.
 
     `tip` is the height that the chain backend last reported, or None if it cannot be reached.
     """
     with book.reading():
         loader = _Loader(book, index, swaps, tip)
-        loader.add_recent()
-        loader.add_payments([*index.unclosed(), *also])
-    return loader.state(now_ms)
-
-
-def load_some(
-    book: WalletDb, index: PaymentIndex, swaps: Swaps, tip: int | None, now_ms: int, ids: Iterable[bytes]
-) -> PaymentState:
-    """Act as `load_state`, but leave out the payments that do not decide the status of those with these ids."""
-    with book.reading():
-        loader = _Loader(book, index, swaps, tip)
-        loader.add_payments(ids)
+        if extent is Extent.ALL:
+            loader.add_recent()
+        if extent in (Extent.UNCONFIRMED, Extent.ALL):
+            loader.add_unconfirmed()
+        listed = index.unclosed() if extent is Extent.ALL else () if extent is Extent.NONE else index.active()
+        loader.add_payments([*listed, *also])
     return loader.state(now_ms)
 
 
@@ -69,9 +86,12 @@ class _Loader:
         return PaymentState(payments, TxGraph(self._height, self.is_current, self.txs, missing), now_ms)
 
     def add_recent(self) -> None:
-        """Add the transactions that are not final yet. While a rescan may be under way, omit the unconfirmed ones."""
+        """Add the transactions of the blocks that are not final yet."""
         for (txid,) in self._book.rows("SELECT txid FROM tx WHERE height > ?", self._height - FINAL_DEPTH):
             self._add_stored(txid)
+
+    def add_unconfirmed(self) -> None:
+        """Add the unconfirmed transactions, unless a rescan may be under way."""
         if self.is_current:
             self._queued_txs += (
                 txid for (txid,) in self._book.rows("SELECT txid FROM tx WHERE height IS NULL")

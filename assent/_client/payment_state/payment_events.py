@@ -66,9 +66,11 @@ def payment_updates(
 
 
 def store_updates(book: WalletDb, updates: Sequence[PaymentUpdate]) -> None:
-    """Mark payments as reported. Call this in the transaction that logs their events."""
+    """Mark payments as reported, and their members as due. Call this in the transaction that logs their events."""
     with book.writing() as db:
         db.executemany("REPLACE INTO reported_payment VALUES (?, ?, ?, ?)", (row[:4] for row in updates))
+        members = "INSERT OR IGNORE INTO unreported_payment SELECT member FROM batch_member WHERE batch = ?"
+        db.executemany(members, (row[:1] for row in updates))
 
 
 def _reported(book: WalletDb, payments: Sequence[Payment]) -> dict[bytes, tuple[bytes, bytes]]:
@@ -77,10 +79,13 @@ def _reported(book: WalletDb, payments: Sequence[Payment]) -> dict[bytes, tuple[
 
 
 def _facts(state: PaymentState, payment: Payment) -> _Facts:
-    newest = payment.attempts[-1] if payment.attempts else None
+    newest = payment.attempts[-1] if payment.attempts and not payment.batch_id else None
+    reason = None if payment.stop is None else payment.stop.reason
+    if payment.batch_id and reason is StopReason.DUPLICATE and state.confirmations(payment):
+        reason = None  # its earlier batch was mined instead of the later one, and it was never stopped itself
     return _Facts(
         state.status(payment),
-        None if payment.stop is None else payment.stop.reason,
+        reason,
         state.is_final(payment),
         payment.paying[0].txid if len(payment.paying) == 1 else state.paying_txid(payment),
         b"" if newest is None or newest.request is None else newest.request.id,
@@ -110,6 +115,8 @@ def _update(
         answers = msgpack.encode(sorted(given))
     if now.is_final and (before is None or not before.is_final or before.status is not now.status):
         changes.append(Change(EventType.PAYMENT_FINAL, shown))
+    if payment.members:  # a batch's approvals are reported once, and all else for each of its members
+        changes = [change for change in changes if change.type is EventType.PAYMENT_APPROVAL]
     return PaymentUpdate(payment.id, msgpack.encode(now), answers, now.is_final, changes)
 
 
@@ -128,7 +135,8 @@ def _status_events(before: _Facts | None, now: _Facts) -> Iterator[EventType]:
 
 def _shown(state: PaymentState, payment: Payment, facts: _Facts) -> EventPayment:
     reason = None if state.confirmations(payment) else facts.stop
-    unsigned, attempt = state.to_request(payment), state.attempt(facts.txid)
+    unsigned = state.to_request(state.carrier(payment))
+    attempt = None if payment.batch_id else state.attempt(facts.txid)
     paid = dict(() if attempt is None else attempt.record.outputs)
     return EventPayment(
         id=payment.id.hex(),
@@ -138,7 +146,7 @@ def _shown(state: PaymentState, payment: Payment, facts: _Facts) -> EventPayment
         final=facts.is_final,
         txid=facts.txid[::-1].hex() or None,
         sats=sum(output.sats or paid.get(output.script, 0) for output in payment.record.outputs),
-        batch=None,
+        batch=(payment.id if payment.members else payment.batch_id).hex() or None,
         request_id=None if unsigned is None or unsigned.request is None else unsigned.request.id.hex(),
     )
 

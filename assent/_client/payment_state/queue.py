@@ -164,6 +164,14 @@ class PaymentQueue:
         """Return True if any payment waits for its first draft or for a batch."""
         return bool(self._book.rows("SELECT 1 FROM payment_queue WHERE stage > 1 LIMIT 1"))
 
+    def has_unfinished(self) -> bool:
+        """Return True if any queued payment waits, or has a result that is not final."""
+        query = (
+            "SELECT 1 FROM payment_record CROSS JOIN payment_queue USING (number)"
+            " WHERE NOT is_closed AND stop IS NULL LIMIT 1"
+        )
+        return self.has_waiting() or bool(self._book.rows(query))
+
     def tokens_to_draft(self) -> list[bytes]:
         """Return the ids of the tokens that have a payment to draft."""
         return self._ids("SELECT DISTINCT token FROM payment_queue WHERE stage > 0 AND stage = 2")

@@ -53,10 +53,10 @@ class Reporter:
             self._log.append([change for update in updates for change in update.changes], state.now_ms)
 
     def report_closed(self, state: PaymentState) -> None:
-        """Report the payments that were closed unreported, as when the database is older than the record log."""
+        """Report the queued payments, the members of batches, and payments that were closed unreported."""
         query = "SELECT id FROM unreported_payment LIMIT ?"
         while self._trusts(state.graph) and (ids := [row[0] for row in self._book.rows(query, _PAGE)]):
-            closed, wanted = self._ledger.state(*ids), set(ids)
+            closed, wanted = self._ledger.state_of(*ids), set(ids)
             if not self._trusts(closed.graph):
                 return
             with self._book.writing() as db:

@@ -11,7 +11,7 @@ from assent._client.payment_state.model import fingerprint
 from cluster.messages.codec import encode, open_inner
 from cluster.messages.kinds import Kind, Request
 from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord, read
-from cluster.records.log import Record
+from cluster.records.log import Body, Record
 from cluster.records.payments import (
     AddressKeyRecord,
     AttemptRecord,
@@ -30,6 +30,7 @@ _TABLES = """
 CREATE TABLE IF NOT EXISTS payment_log (only INTEGER PRIMARY KEY CHECK (only = 1), height INTEGER, hash BLOB,
     revision INTEGER, next_address INTEGER, next_receive INTEGER, next_change INTEGER) STRICT;
 CREATE TABLE IF NOT EXISTS synced (only INTEGER PRIMARY KEY CHECK (only = 1), tip_s INTEGER) STRICT;
+CREATE TABLE IF NOT EXISTS stop_count (only INTEGER PRIMARY KEY CHECK (only = 1), stops INTEGER) STRICT;
 CREATE TABLE IF NOT EXISTS migrated (only INTEGER PRIMARY KEY CHECK (only = 1)) STRICT;
 CREATE TABLE IF NOT EXISTS payment_record (number INTEGER PRIMARY KEY, id BLOB UNIQUE, key TEXT, fingerprint BLOB,
     replaces BLOB, body BLOB, stop BLOB, settled BLOB, is_paid INTEGER DEFAULT 0, is_closed INTEGER DEFAULT 0,
@@ -99,12 +100,6 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
     match entry := read(record):
         case PaymentRecord():
             _index_payment(db, entry, record.body, is_restored=is_restored)
-        case QueuedRecord():
-            queue.index_queued(db, entry, record.body)
-        case TokenRecord():
-            queue.index_token(db, entry)
-        case TokenRevokedRecord():
-            _index_revocation(db, entry)
         case AttemptRecord():
             _index_attempt(db, entry, record.body)
             _queue_swaps(db, height, entry.psbt, is_own=True)
@@ -120,10 +115,8 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
             db.execute("UPDATE payment_request SET is_open = 0 WHERE id = ?", (entry.request_id,))
         case AddressRecord():
             db.execute("UPDATE payment_log SET next_address = max(next_address, ?)", (entry.index + 1,))
-        case AddressKeyRecord():
-            index_address_key(db, entry)
         case _:
-            pass
+            _index_for_programs(db, entry, record.body)
     if isinstance(entry, FinalRecord | UsedRecord):
         db.execute(
             "UPDATE payment_log SET next_receive = max(next_receive, ?), next_change = max(next_change, ?)",
@@ -131,6 +124,21 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
         )
     if record.kind in _PAYMENT_KINDS:
         db.execute("UPDATE payment_log SET revision = ?", (height + 1,))
+
+
+def _index_for_programs(db: Connection, entry: Body, body: bytes) -> None:
+    match entry:
+        case QueuedRecord():
+            queue.index_queued(db, entry, body)
+        case TokenRecord():
+            queue.index_token(db, entry)
+        case TokenRevokedRecord():
+            for stop in queue.withdraw_revoked(db, entry):
+                _index_stop(db, stop, encode(stop))
+        case AddressKeyRecord():
+            index_address_key(db, entry)
+        case _:
+            pass
 
 
 def _index_payment(db: Connection, entry: PaymentRecord, body: bytes, *, is_restored: bool) -> None:
@@ -179,6 +187,7 @@ def _index_attempt(db: Connection, entry: AttemptRecord, body: bytes) -> None:
 
 
 def _index_stop(db: Connection, entry: StopRecord, body: bytes) -> None:
+    db.execute("INSERT INTO stop_count VALUES (1, 1) ON CONFLICT DO UPDATE SET stops = stops + 1")
     if entry.txid:
         db.execute(
             "UPDATE payment_attempt SET stop = ? WHERE txid = ? AND payment = ? AND stop IS NULL",
@@ -190,11 +199,6 @@ def _index_stop(db: Connection, entry: StopRecord, body: bytes) -> None:
         (body, entry.payment, entry.reason is StopReason.CANCEL),
     )
     queue.note_stopped(db, entry, body)
-
-
-def _index_revocation(db: Connection, entry: TokenRevokedRecord) -> None:
-    for stop in queue.withdraw_revoked(db, entry):
-        _index_stop(db, stop, encode(stop))
 
 
 def _index_request(db: Connection, entry: RequestRecord, height: int) -> None:

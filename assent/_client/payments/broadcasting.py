@@ -32,10 +32,19 @@ class Broadcaster:
     """One round of broadcasts, in which no transaction is sent twice.
 
     With `force`, send even what the same backend has accepted since the last block. Without `patient`, wait only
-    briefly for evidence. `reported` has the txids for which this round has reported a `Broadcast`.
+    briefly for evidence. `reported` has the txids for which this round has reported a `Broadcast`. The payments
+    with the ids `planned` are loaded together.
     """
 
-    def __init__(self, wallet: SyncedWallet, *, force: bool = False, patient: bool = True) -> None:
+    def __init__(
+        self,
+        wallet: SyncedWallet,
+        *,
+        force: bool = False,
+        patient: bool = True,
+        planned: Collection[bytes] = (),
+    ) -> None:
+        self._planned = planned
         self._wallet, self._ledger, self._force, self._patient = wallet, wallet.ledger, force, patient
         self.reported: set[bytes] = set()
         self._results: dict[bytes, ChainError | None] = {}
@@ -61,8 +70,8 @@ class Broadcaster:
             except ChainError as error:
                 wallet.progress(BroadcastFailed(payment.short_id, str(error)))
 
-    def broadcast(self, payment_id: bytes) -> None:
-        """Broadcast a payment's signed attempt, if it has one.
+    def broadcast(self, payment_id: bytes, state: PaymentState | None = None) -> None:
+        """Broadcast a payment's signed attempt, if it has one. `state` may be outdated, and saves loading one.
 
         If the very first broadcast is rejected, the attempt is stopped. That is safe even if the backend lied, because
         a retry conflicts with it.
@@ -70,7 +79,7 @@ class Broadcaster:
         Raises:
             ChainError: the attempt can still be mined, but there is no evidence that the network has it.
         """
-        state = self._ledger.state(payment_id)
+        state = state or self._ledger.state(payment_id)
         payment = state.payments[payment_id]
         if (attempt := state.to_broadcast(payment)) is not None and self._is_due(attempt):
             self._with_parents(state, payment, attempt, is_own=True)
@@ -81,9 +90,11 @@ class Broadcaster:
     def _with_parents(self, state: PaymentState, payment: Payment, attempt: Attempt, *, is_own: bool) -> None:
         ancestors = state.graph.pending(attempt.txid) - {attempt.txid}
         for txid in sorted(ancestors, key=lambda txid: len(state.graph.pending(txid))):
-            owner = state.owner(txid)
-            if owner is None:
+            owner, parent = state.owner(txid), state.attempt(txid)
+            if owner is None or parent is None:
                 self._send_deposit(txid)
+            elif not self._is_due(parent):
+                continue
             elif (
                 error := self._send(owner.id, txid, is_own=is_own)
             ) is not None and not attempt.has_evidence:
@@ -128,7 +139,7 @@ class Broadcaster:
         Each broadcast stores evidence, so loading them every time would make a round quadratic.
         """
         ledger, book = self._ledger, self._wallet.book
-        version = ledger.revision, ledger.tip, book.height, book.hash_at(book.height)
+        version = ledger.stops_and_attempts, ledger.tip, book.height, book.hash_at(book.height)
         if self._refreshed is not None and self._refreshed[0] == version:
             state, stored = self._refreshed[1], ledger.index.load(payment_id)
             if stored is not None and payment_id in state.payments:
@@ -138,7 +149,7 @@ class Broadcaster:
                 )
                 if state.due_stop(payment) is None:
                     return state
-        self._refreshed = version, refresh(ledger, payment_id)
+        self._refreshed = version, refresh(ledger, payment_id, *self._planned)
         return self._refreshed[1]
 
     def _submit(self, payment_id: bytes, attempt: Attempt, *, is_own: bool) -> ChainError | None:

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator
 from itertools import islice, zip_longest
 
 from assent._client.fees import Fee, choose_rate, terms_of
+from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.upkeep import refresh
@@ -35,6 +36,10 @@ class _Drafter:
         self._wallet, self._authority, self._state = wallet, authority, state
         self._coins = classify(wallet, state)
         self._candidates = self._coins.available
+        if (
+            wallet.ledger.extent is Extent.ACTIVE
+        ):  # this state cannot tell which unconfirmed change is safe to spend
+            self._candidates = {point: held for point, held in self._candidates.items() if held.height}
         self._rates: dict[Fee, int] = {}
         self.drafted: list[AttemptRecord] = []
 
@@ -86,24 +91,36 @@ def next_to_draft(wallet: SyncedWallet, state: PaymentState, skip: Collection[by
 def draft_next(
     wallet: SyncedWallet, authority: Authority, ids: Collection[bytes]
 ) -> dict[bytes, ClusterError]:
-    """Draft and record queued payments in one commit, and return the error of each that must wait.
+    """Draft and record queued payments, and return the error of each that must wait.
 
-    A payment that is in neither the records nor the result was not tried.
+    A payment that is in neither the records nor the result was not tried. Most payments are drafted from confirmed
+    coins, for which few other payments must be loaded.
     """
     ledger, errors = wallet.ledger, dict[bytes, ClusterError]()
     with ledger.locked():
-        state = refresh(ledger, *ids)
-        drafter, end = _Drafter(wallet, authority, state), time.monotonic() + _MOST_S
-        payments = (state.payments[payment_id] for payment_id in ids)
-        # A retry goes first, because only certain coins will do for it.
-        for payment in sorted(filter(state.to_draft, payments), key=lambda p: not p.record.replaces):
-            try:
-                drafter.draft(payment)
-            except ClusterError as error:
-                errors[payment.id] = error
-            if drafter.has_taken_all_coins or time.monotonic() > end:
-                break
-        if drafter.drafted:
-            ledger.append(drafter.drafted)
+        has_retry = any(payment.record.replaces for payment in filter(None, map(ledger.index.load, ids)))
+        for extent in [Extent.ALL] if has_retry else [Extent.ACTIVE, Extent.UNCONFIRMED]:
+            with ledger.limited_to(extent):
+                errors = _draft_some(wallet, authority, ids) if ids else {}
+            ids = errors.keys()
         ledger.index.queue.store_obstacles((payment_id, str(error)) for payment_id, error in errors.items())
+    return errors
+
+
+def _draft_some(
+    wallet: SyncedWallet, authority: Authority, ids: Collection[bytes]
+) -> dict[bytes, ClusterError]:
+    state, errors = refresh(wallet.ledger, *ids), dict[bytes, ClusterError]()
+    drafter, end = _Drafter(wallet, authority, state), time.monotonic() + _MOST_S
+    payments = (state.payments[payment_id] for payment_id in ids)
+    # A retry goes first, because only certain coins will do for it.
+    for payment in sorted(filter(state.to_draft, payments), key=lambda p: not p.record.replaces):
+        try:
+            drafter.draft(payment)
+        except ClusterError as error:
+            errors[payment.id] = error
+        if drafter.has_taken_all_coins or time.monotonic() > end:
+            break
+    if drafter.drafted:
+        wallet.ledger.append(drafter.drafted)
     return errors

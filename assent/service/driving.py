@@ -1,0 +1,72 @@
+"""Runs the worker of one wallet, in a thread of its own, for as long as the wallet needs it."""
+
+from __future__ import annotations
+
+import time
+
+from assent._client.records import wallets_of_client
+from assent._client.service_config import ServiceConfig, read_service_config, service_file
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, open_wallet
+from assent.events import Event, Progress
+from assent.service.changes import file_id, file_stamp
+from assent.service.requests import OpenRequests
+from assent.service.worker import WalletWorker
+from cluster.keys.seed import ConnectionKeys
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+__all__ = ["drive_wallet"]
+
+_LOOK_EVERY_S = 0.25
+
+_BUSY_LOOK_EVERY_S = 0.1
+"""The pause after a round that had work. What arrives meanwhile shares the next round's fixed costs."""
+
+
+class _Outdated(BaseException):
+    """The settings or the wallet database were replaced. Like an interrupt, this passes all error handling."""
+
+
+def drive_wallet(
+    progress: Progress, datadir: DataDir, keys: ConnectionKeys, requests: OpenRequests, wallet_id: bytes
+) -> None:
+    """Drive a wallet's payments, and return once none needs it. Start over if config.yaml or the database changes.
+
+    With a service.yaml this never returns, because programs wait for deposits.
+    """
+    settings = read_service_config(datadir)
+    while True:
+        try:
+            return _drive_until_outdated(progress, datadir, keys, requests, settings, wallet_id)
+        except _Outdated:
+            continue
+
+
+def _drive_until_outdated(
+    progress: Progress,
+    datadir: DataDir,
+    keys: ConnectionKeys,
+    requests: OpenRequests,
+    settings: ServiceConfig,
+    wallet_id: bytes,
+) -> None:
+    config, database = file_stamp(datadir.config_file), None
+
+    def check_files() -> None:
+        is_replaced = database is not None and file_id(datadir.coins_file(wallet_id)) != database
+        if is_replaced or file_stamp(datadir.config_file) != config:
+            raise _Outdated
+
+    def report(event: Event) -> None:
+        progress(event)
+        check_files()  # a long sync reports its progress, and must not go on with a backend that was replaced
+
+    with opened(datadir, "client") as party:
+        client = ClientSession(progress, party, keys, wallets_of_client(party))
+        with open_wallet(report, datadir, KnownWallet.of(client.book.of_wallet(wallet_id)), party) as wallet:
+            database = file_id(datadir.coins_file(wallet_id))
+            worker = WalletWorker(client, wallet, requests, settings)
+            while worker.has_work() or service_file(datadir).exists():
+                time.sleep(_BUSY_LOOK_EVERY_S if worker.step() else _LOOK_EVERY_S)
+                check_files()
