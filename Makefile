@@ -151,6 +151,7 @@ docs: $(READY)
 	@$(PY) -m tools.commands_doc > docs/commands.md.new && mv docs/commands.md.new docs/commands.md
 	@$(PY) -m tools.config_doc > docs/config.md.new && mv docs/config.md.new docs/config.md
 	@$(PY) -m tools.errors_doc > docs/error-codes.md.new && mv docs/error-codes.md.new docs/error-codes.md
+	@$(PY) -m tools.python_doc > docs/python.md.new && mv docs/python.md.new docs/python.md
 	@$(PY) -m tools.man_page > docs/assent.1.new && mv docs/assent.1.new docs/assent.1
 	@$(PY) -m tools.deploy_units
 

@@ -21,15 +21,17 @@ from assent._client.payments.results import (
     PaymentResult,
 )
 from assent._client.verdicts import NodeVerdict
+from assent._orders import Payees
 from assent._owner import Node
 from assent._results import InvoiceReceipt, SignedPsbt
 from assent.events import Event, Level
-from assent.wallet import Payees, Wallet
+from assent.wallet import Wallet
 from cluster import errors as _errors
 from cluster.admin.pending import (
     ChangeShown,
     CopyAwaited,
     DecisionResult,
+    Matter,
     PolicySet,
     RequestShown,
     WalletProposed,
@@ -75,6 +77,7 @@ __all__ = [
     "BackendLost",
     "NodeStatus",
     "FreezeState",
+    "Matter",
     "RequestShown",
     "WalletProposed",
     "CopyAwaited",

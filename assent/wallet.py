@@ -4,35 +4,41 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Generator, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Generator, Iterator
+from contextlib import closing, contextmanager
 from dataclasses import replace
-from typing import NoReturn, Self
+from typing import NoReturn, Self, TextIO
 
 from assent._calls import UnlockedKeys, check_seconds, check_type, locate, passphrase_required, with_outcome
 from assent._client import holdings
 from assent._client.addresses import NewAddress, keyed_address, new_address
 from assent._client.client_device import reject_node
 from assent._client.dry_run import Preview
-from assent._client.fees import Fee
+from assent._client.export import csv_lines
 from assent._client.holdings import Balance, HistoryEntry, Utxo
 from assent._client.labels import set_label
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
-from assent._client.payees import listed_payees
-from assent._client.paying import exact_id, preview_order, start_bump, start_cancel, start_payment
+from assent._client.paying import (
+    exact_id,
+    preview_order,
+    queue_payment,
+    start_bump,
+    start_cancel,
+    start_payment,
+)
 from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.listing import find_payment, list_payments
-from assent._client.payments.order import Order, output_of
+from assent._client.payments.order import Order
 from assent._client.payments.results import PaymentInfo, PaymentResult
 from assent._client.psbt_text import psbt_of
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.sign_psbt import as_usage_error, sign_psbt
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
-from assent._client.values import rate_kvb
 from assent._client.watch import follow_events
+from assent._orders import Payees, check_payees, completed, fee_of, order_of
 from assent._results import InvoiceReceipt, SignedPsbt, receipt_of, signed_psbt_of
 from assent.events import Progress, ignore
 from cluster.messages.kinds import NO_ID, Request
@@ -40,14 +46,8 @@ from cluster.process.party import opened
 from cluster.records.payments import PaymentKind
 from cluster.storage.datadir import DataDir
 
-__all__ = ["Payees", "Wallet"]
+__all__ = ["Wallet"]
 
-Payees = str | Sequence[tuple[str, int] | tuple[str, int, str]]
-"""One address or `bitcoin:` link, or a list of `(address, sats)` or `(address, sats, name)`."""
-
-_Listed = list[tuple[str, int | None, str]]
-
-_MAX_WITHIN = 1008
 _REQUEST_LIFE_S = 24 * 3600
 
 
@@ -149,6 +149,14 @@ class Wallet:
         with self._reading(sync) as wallet:
             return find_payment(wallet, exact_id(wallet, payment))
 
+    def export(self, file: TextIO, *, with_unpaid: bool = False, sync: bool = True) -> None:
+        """Write the CSV of `assent export` to a file opened with `encoding="utf-8", newline=""`."""
+        check_type(bool, with_unpaid=with_unpaid)
+        if not callable(getattr(file, "writelines", None)):
+            raise TypeError(f"file must be an open text file, not {type(file).__name__}")
+        with self._reading(sync) as wallet, closing(csv_lines(wallet, with_unpaid=with_unpaid)) as lines:
+            file.writelines(lines)
+
     # Receiving.
 
     def new_address(self, *, key: str | None = None, label: str = "", sync: bool = True) -> NewAddress:
@@ -190,11 +198,11 @@ class Wallet:
 
     def preview(self, to: Payees, sats: int | None = None, *, fee: str = "", within: int = 6) -> Preview:
         """Return the coins and the fee of a new payment, and how each node would decide. Nothing is stored."""
-        listed, wanted_fee = _listed(to, sats), _fee(fee, within)
+        listed, wanted_fee = check_payees(to, sats), fee_of(fee, within)
         with self._paying() as command:
             # With a new key, the order is no repeat of an equal payment.
             order = Order(PaymentKind.PAY, fee=wanted_fee, key=os.urandom(16).hex())
-            return preview_order(command, _completed(order, command.wallet, listed))
+            return preview_order(command, completed(order, command.wallet, listed))
 
     def pay(
         self,
@@ -212,10 +220,32 @@ class Wallet:
 
         Raises Waiting if an approval is still missing after `wait_s` seconds; call again with the same key.
         """
-        listed, order = _listed(to, sats), _order(key, note, fee, within, replaces)
+        listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces)
         with self._paying(wait_s, key=key) as command:
-            plan = start_payment(command, _completed(order, command.wallet, listed))
+            plan = start_payment(command, completed(order, command.wallet, listed))
             return command.settle(plan, until_confirmed=False)
+
+    def queue(
+        self,
+        to: Payees,
+        sats: int | None = None,
+        *,
+        key: str,
+        batch: bool = False,
+        note: str = "",
+        fee: str = "",
+        within: int = 6,
+        replaces: str | None = None,
+    ) -> PaymentInfo:
+        """Store a payment for the running wallet service, once for this `key`, and return without using the network.
+
+        With `batch`, it waits to share a transaction with others. A known key returns its payment, even a stopped
+        one. Raises StateError (`not-running`) and stores nothing if no service runs.
+        """
+        check_type(bool, batch=batch)
+        listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces)
+        with self._paying(key=key) as command:
+            return queue_payment(command, completed(order, command.wallet, listed), batch=batch)
 
     def pay_invoice(
         self,
@@ -233,7 +263,7 @@ class Wallet:
         The receipt takes at least one block. Raises Waiting if it is still missing after `wait_s` seconds.
         """
         check_type(str, invoice=invoice, provider=provider)
-        order = replace(_order(key, note, fee, within, None), kind=PaymentKind.INVOICE)
+        order = replace(order_of(key, note, fee, within, None), kind=PaymentKind.INVOICE)
         with self._paying(wait_s, key=key) as command:
             parsed = parse_invoice(invoice, self._wallet.public.network)
             return receipt_of(pay_invoice(command, InvoicePayment(parsed, order, provider)))
@@ -241,7 +271,7 @@ class Wallet:
     def bump_fee(self, payment: str, *, fee: str = "", within: int = 2, wait_s: float = 0) -> PaymentResult:
         """Raise the fee of the unconfirmed payment with this key or id (RBF). Give `fee` to make a repeat harmless."""
         check_type(str, payment=payment)
-        wanted_fee = _fee(fee, within)
+        wanted_fee = fee_of(fee, within)
         with self._paying(wait_s) as command:
             plan = start_bump(command, exact_id(command.wallet, payment), wanted_fee)
             return command.settle(plan, until_confirmed=False)
@@ -256,7 +286,7 @@ class Wallet:
         """
         check_type(str, payment=payment)
         check_type(bool, on_chain=on_chain)
-        wanted_fee = _fee(fee, within)
+        wanted_fee = fee_of(fee, within)
         with self._paying(wait_s) as command:
             plan = start_cancel(command, exact_id(command.wallet, payment), wanted_fee, on_chain=on_chain)
             return command.settle(plan, until_confirmed=False)
@@ -325,44 +355,3 @@ class Wallet:
     def _events(self, after: str | None, every_s: float | None) -> Generator[WalletEvent, None, None]:
         with self._opened() as wallet:
             yield from follow_events(wallet, after, every_s, self._closed)
-
-
-def _listed(to: Payees, sats: int | None) -> _Listed:
-    if isinstance(to, str):
-        check_type(int, optional=True, sats=sats)
-        return [(to, sats, "")]
-    check_type((str, list, tuple), to=to)
-    if sats is not None:
-        raise TypeError("with a list of payees, each has its own amount; leave out sats")
-    listed: _Listed = []
-    for payee in to:
-        check_type((tuple, list), payee=payee)
-        if len(payee) not in (2, 3):
-            raise TypeError("a payee must be (address, sats) or (address, sats, name)")
-        address, amount_sats, name = payee if len(payee) == 3 else (payee[0], payee[1], "")
-        check_type(str, address=address, name=name)
-        check_type(int, sats=amount_sats)
-        listed.append((address, amount_sats, name))
-    return listed
-
-
-def _fee(fee: str, within: int) -> Fee:
-    check_type(str, fee=fee)
-    check_type(int, within=within)
-    if not 1 <= within <= _MAX_WITHIN:
-        raise ValueError(f"within must be between 1 and {_MAX_WITHIN} blocks")
-    return Fee(rate_kvb(fee, "fee") if fee else None, within)
-
-
-def _order(key: str, note: str, fee: str, within: int, replaces: str | None) -> Order:
-    check_type(str, key=key, note=note)
-    check_type(str, optional=True, replaces=replaces)
-    return Order(PaymentKind.PAY, fee=_fee(fee, within), key=key, note=note, replaces=replaces)
-
-
-def _completed(order: Order, wallet: SyncedWallet, listed: _Listed) -> Order:
-    payees = listed_payees(listed, wallet.book.wallet.network, wallet.labels)
-    replaces = None if order.replaces is None else exact_id(wallet, order.replaces)
-    return replace(
-        order, outputs=tuple(output_of(p.script, p.sats, p.name) for p in payees), replaces=replaces
-    )

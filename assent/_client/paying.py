@@ -1,4 +1,4 @@
-"""The steps of paying, previewing, bumping and cancelling, for a caller that waits for the result."""
+"""The steps of paying, queueing, previewing, bumping and cancelling that the commands and the Python API share."""
 
 from __future__ import annotations
 
@@ -8,19 +8,31 @@ from typing import ClassVar
 
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.fees import Fee
+from assent._client.payments.accepting import Submission, accept
+from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.plan import Plan
 from assent._client.payments.repeats import find_named
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
+from assent._client.payments.results import PaymentInfo
 from assent._client.payments.starting import PaymentPlanner
+from assent._client.payments.waiting import has_service
 from assent._client.state import SyncedWallet
 from assent.events import Event, Level
-from cluster.errors import AlreadyPaid, UsageError
+from cluster.errors import AlreadyPaid, ClusterError, StateError, UsageError
 from cluster.records.payments import Role
 from policy.profile.wording import shown
 
-__all__ = ["PreviewRepeats", "exact_id", "preview_order", "start_bump", "start_cancel", "start_payment"]
+__all__ = [
+    "PreviewRepeats",
+    "exact_id",
+    "preview_order",
+    "queue_payment",
+    "start_bump",
+    "start_cancel",
+    "start_payment",
+]
 
 _WHOLE_ID = re.compile(r"[0-9a-fA-F]{32}|[0-9a-fA-F]{64}")
 
@@ -55,6 +67,22 @@ def start_payment(command: PaymentCommand, order: Order) -> Plan:
     planner = PaymentPlanner(command.wallet, order)
     command.prepare(planner)
     return command.instruct(planner)
+
+
+def queue_payment(command: PaymentCommand, order: Order, *, batch: bool) -> PaymentInfo:
+    """Store an order for the running wallet service, or return the payment that has its key. This uses no network."""
+    wallet = command.wallet
+    if not has_service(wallet):
+        raise StateError(
+            "the wallet service is not running, so nothing was queued now; start it with `assent run` or "
+            "`assent service run`",
+            code="not-running",
+        )
+    authority = Authority.of(command.unlock(), wallet.ledger.wallet_id)
+    [result] = accept(wallet, authority, [Submission(order, batch=batch)])
+    if isinstance(result, ClusterError):
+        raise result
+    return result.payment
 
 
 def preview_order(command: PaymentCommand, order: Order) -> Preview:

@@ -121,6 +121,15 @@ def test_files_end_with_one_newline_and_have_no_tabs_or_carriage_returns() -> No
     assert wrong == []
 
 
+def test_the_examples_are_short_checked_shipped_and_run() -> None:
+    assert "/examples" in PROJECT["tool"]["hatch"]["build"]["targets"]["sdist"]["include"]
+    assert "examples" in PROJECT["tool"]["mypy"]["files"]
+    test = (ROOT / "tests/python/test_python_programs.py").read_text(encoding="utf-8")
+    examples = {path.name: path.read_text(encoding="utf-8") for path in (ROOT / "examples").glob("*.py")}
+    assert examples
+    assert [name for name, text in examples.items() if text.count("\n") >= 80 or name not in test] == []
+
+
 def test_shell_scripts_are_executable() -> None:
     for name in (".ci/run", "tools/find-python"):
         assert (ROOT / name).stat().st_mode & 0o111, name

@@ -28,6 +28,6 @@ def test_every_link_leads_somewhere(page: Path) -> None:
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_every_source_file_that_a_page_names_exists(page: Path) -> None:
-    packages = "assent|cluster|policy|chain|taproot|frost|musig2|curve|tests|tools|bench|phone"
+    packages = "assent|cluster|policy|chain|taproot|frost|musig2|curve|tests|tools|bench|phone|examples"
     paths = re.findall(rf"`((?:{packages})/[\w/]+\.(?:py|mjs))`", page.read_text(encoding="utf-8"))
     assert [path for path in paths if not (ROOT / path).exists()] == []

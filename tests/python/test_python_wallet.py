@@ -113,6 +113,23 @@ def test_a_payment_is_bumped_cancelled_and_retried(wallet, pocket):
     assert raised(assent.AlreadyPaid, wallet.cancel, "slow-2").outcome is assent.Outcome.ALREADY_PAID
 
 
+def test_a_payment_is_queued_only_for_a_running_service(wallet, pocket, monkeypatch):
+    wallet.balance()
+    error = raised(assent.StateError, wallet.queue, MINER, 30_000, key="queued")
+    assert (error.code, error.outcome) == ("not-running", "not_paid")
+    with monkeypatch.context() as patch:
+        patch.setattr("assent._client.paying.has_service", lambda wallet: True)
+        pocket.node.away = True
+        queued = wallet.queue(MINER, 30_000, key="queued", batch=True)
+        assert (queued.status, wallet.queue(MINER, 30_000, key="queued")) == ("queued", queued)
+        assert raised(assent.UsageError, wallet.queue, MINER, 30_001, key="queued").code == "key-reused"
+        raised(TypeError, wallet.queue, MINER, 30_000, key=None)
+    assert raised(assent.StateError, wallet.queue, MINER, 30_000, key="queued").outcome is None
+    pocket.node.away = False
+    assert raised(assent.ClusterError, wallet.pay, MINER, 30_000, key="queued").outcome == "pending"
+    assert (wallet.cancel("queued").payment.status, pocket.asked) == ("withdrawn", 0)
+
+
 def test_an_invoice_gives_its_receipt(wallet, pocket):
     with Provider(lambda: pocket.node.follow().height) as provider:
         text = fresh()

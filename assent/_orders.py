@@ -1,0 +1,69 @@
+"""Turn the arguments of `Wallet`'s paying methods into an order. Wrong types raise before anything is opened."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from assent._calls import check_type
+from assent._client.fees import Fee
+from assent._client.payees import listed_payees
+from assent._client.paying import exact_id
+from assent._client.payments.order import Order, output_of
+from assent._client.state import SyncedWallet
+from assent._client.values import rate_kvb
+from cluster.records.payments import PaymentKind
+
+__all__ = ["Payees", "check_payees", "completed", "fee_of", "order_of"]
+
+Payees = str | Sequence[tuple[str, int] | tuple[str, int, str]]
+"""One address or `bitcoin:` link, or a list of `(address, sats)` or `(address, sats, name)`."""
+
+_Listed = list[tuple[str, int | None, str]]
+
+_MAX_WITHIN = 1008
+
+
+def check_payees(to: Payees, sats: int | None) -> _Listed:
+    """Return each payee's address, amount and name. Only their types are checked."""
+    if isinstance(to, str):
+        check_type(int, optional=True, sats=sats)
+        return [(to, sats, "")]
+    check_type((str, list, tuple), to=to)
+    if sats is not None:
+        raise TypeError("with a list of payees, each has its own amount; leave out sats")
+    listed: _Listed = []
+    for payee in to:
+        check_type((tuple, list), payee=payee)
+        if len(payee) not in (2, 3):
+            raise TypeError("a payee must be (address, sats) or (address, sats, name)")
+        address, amount_sats, name = payee if len(payee) == 3 else (payee[0], payee[1], "")
+        check_type(str, address=address, name=name)
+        check_type(int, sats=amount_sats)
+        listed.append((address, amount_sats, name))
+    return listed
+
+
+def fee_of(fee: str, within: int) -> Fee:
+    """Return the fee for a rate with its unit or, if `fee` is empty, for a target in blocks."""
+    check_type(str, fee=fee)
+    check_type(int, within=within)
+    if not 1 <= within <= _MAX_WITHIN:
+        raise ValueError(f"within must be between 1 and {_MAX_WITHIN} blocks")
+    return Fee(rate_kvb(fee, "fee") if fee else None, within)
+
+
+def order_of(key: str, note: str, fee: str, within: int, replaces: str | None) -> Order:
+    """Return an order that has no outputs yet. Unlike a command's, it always has a key."""
+    check_type(str, key=key, note=note)
+    check_type(str, optional=True, replaces=replaces)
+    return Order(PaymentKind.PAY, fee=fee_of(fee, within), key=key, note=note, replaces=replaces)
+
+
+def completed(order: Order, wallet: SyncedWallet, listed: _Listed) -> Order:
+    """Return the order with its outputs, and with the id of the payment that it replaces."""
+    payees = listed_payees(listed, wallet.book.wallet.network, wallet.labels)
+    replaces = None if order.replaces is None else exact_id(wallet, order.replaces)
+    return replace(
+        order, outputs=tuple(output_of(p.script, p.sats, p.name) for p in payees), replaces=replaces
+    )
