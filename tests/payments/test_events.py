@@ -1,10 +1,18 @@
 """The event log tells what happened to each payment and deposit, once, and only when it is true."""
 
+import sqlite3
+
 import pytest
+from msgspec.structs import replace
 from payments.history import ASK, History
 from payments.oracle import FINAL
 
-from assent._client.payment_state.event_log import EventLog, WalletEvent
+from assent._client.addresses import address_for_key
+from assent._client.payment_state.event_log import EventApproval, EventDeposit, EventLog, WalletEvent
+from assent._client.payment_state.upkeep import refresh
+from assent._client.verdicts import NodeVerdict
+from cluster.errors import ClusterError
+from taproot import RECEIVE, WalletPath
 
 
 class Reader:
@@ -23,6 +31,11 @@ class Reader:
         events = self.log.after(self.cursor, 10_000)
         self.cursor = events[-1].cursor if events else self.cursor
         return events
+
+    def refusal(self, cursor: str) -> str:
+        with pytest.raises(ClusterError) as caught:
+            self.log.after(cursor, 1)
+        return caught.value.code
 
     def types(self) -> list[str]:
         return [event.type for event in self.news()]
@@ -80,3 +93,135 @@ def test_a_withdrawn_payment_that_is_mined_is_reported(history, reader):
     history.approve()
     history.hostile_block()
     assert reader.types() == ["payment.confirmed", "payment.paid_after_stop"]
+
+
+def test_a_deposit_names_its_address_with_the_key_and_the_label(history, reader):
+    wallet = history.computers[0].start()
+    address, _ = address_for_key(wallet.ledger.party, wallet, "order-7", "Ann")
+    [paying, *_] = history.bitcoin.deposit(
+        wallet.book.wallet.script(WalletPath(RECEIVE, address.index)), 5_000
+    )
+    history.bitcoin.add_block([paying])
+    [event] = reader.news()
+    assert event.deposit == EventDeposit(
+        paying.txid[::-1].hex(), 0, address.address, address.index, "order-7", "Ann", 5_000, 9, 1, False
+    )
+
+
+def test_a_bump_is_reported_with_its_txid(history, reader):
+    history.pay()
+    reader.news()
+    bumped = history.bump().payment
+    assert [(event.type, event.payment.txid) for event in reader.news()] == [
+        ("payment.signed", bumped.txid),
+        ("payment.broadcast", bumped.txid),
+    ]
+
+
+def test_each_new_answer_is_reported_once_even_if_a_restart_forgets_it(history, reader):
+    waiting = history.pay(env=ASK).payment
+    asked = reader.news()[-1].payment
+    assert (asked.request_id, len(asked.approval.asked)) == (waiting.request_id, 3)
+    first, *others = waiting.approvals
+
+    def answer(*verdicts: NodeVerdict) -> list[EventApproval]:
+        index = history.computers[0].start().ledger.index
+        index.store_verdicts(bytes.fromhex(waiting.txid)[::-1], verdicts, is_delayed=False)
+        return [event.payment.approval for event in reader.news()]
+
+    assert answer(replace(first, reach="unreachable", decision=None), *others) == []
+    assert answer(first, *others) == []
+    assert answer(
+        replace(first, decision="approve"), *others, NodeVerdict("cfo", "", "refuse", (), True)
+    ) == [EventApproval((first.node,), ("cfo",), tuple(other.node for other in others), ())]
+
+
+def test_a_refresh_that_finds_no_change_writes_nothing(history, reader):
+    history.pay()
+    history.pay("fuel", ASK)
+    history.receive()
+    wallet = history.computers[0].start()
+    wallet.sync()
+    version = wallet.book.version()
+    refresh(wallet.ledger)
+    assert wallet.book.version() == version
+
+
+@pytest.mark.parametrize("lag", [2, FINAL + 2])
+def test_a_backend_that_is_behind_causes_no_event(history, reader, lag):
+    paid = history.pay().payment
+    history.blocks()
+    history.receive()
+    history.blocks(lag - 2)
+    reader.news()
+    blocks = history.bitcoin.made
+    history.bitcoin.made = blocks[:-lag]
+    assert reader.news() == []
+    assert history.computers[0].start().book.state(bytes.fromhex(paid.txid)[::-1]) != "confirmed"
+    history.bitcoin.made = blocks
+    assert reader.news() == []
+
+
+def test_approvers_hear_of_a_payment_while_the_backend_is_behind(history, reader):
+    history.bitcoin.made.pop()
+    history.followers[0].check = lambda *_: None  # it could not get the books
+    history.pay(env=ASK)
+    assert reader.types() == ["payment.awaiting_approval", "payment.approval"]
+
+
+def test_a_command_in_the_middle_of_a_reorg_reports_nothing(history, reader):
+    history.pay()
+    history.blocks()
+    reader.news()
+    wallet = history.computers[0].start()
+    wallet.book.rewind_to(0)
+    refresh(wallet.ledger)
+    assert reader.news() == []
+
+
+@pytest.mark.parametrize("what", ["database", "record log"])
+def test_a_new_epoch_starts_with_what_is_not_final(history, reader, what):
+    history.pay()
+    history.blocks(FINAL)
+    recent = history.pay("fuel").payment
+    history.blocks()
+    history.receive()
+    reader.news()
+    history.lose(what)
+    history.computers[0].start().sync()
+    assert reader.refusal(reader.cursor) == "cursor-expired"
+    reader.cursor = None
+    assert [(event.type, (event.payment or event.deposit).txid) for event in reader.news()] == [
+        ("payment.confirmed", recent.txid),
+        ("deposit.confirmed", history.deposits[-1][0].txid[::-1].hex()),
+    ]
+
+
+def test_a_restored_database_expires_a_reader_that_is_ahead_and_catches_up_one_that_is_not(history, reader):
+    history.receive()
+    reader.news()
+    behind, copy = reader.cursor, sqlite3.connect(":memory:")
+    history.computers[0].start().book._db.backup(copy)
+    paid = history.pay().payment
+    history.blocks(FINAL)
+    ahead = [event.cursor for event in reader.news()]
+    copy.backup(history.computers[0].start().book._db)
+    copy.close()
+    history.wait(1)
+    reader.cursor = behind
+    events = reader.news()
+    assert [event.type for event in events] == ["payment.confirmed", "payment.final", "deposit.final"]
+    assert events[0].payment.id == paid.id
+    assert set(map(reader.refusal, ahead)) == {"cursor-expired"}
+
+
+def test_cursors_page_through_the_log(history, reader):
+    log = reader.log
+    start = log.latest()
+    history.pay()
+    events = reader.news()
+    assert log.after(start, 2) + log.after(events[1].cursor, 99) == events
+    assert [log.count_after(cursor) for cursor in (None, events[0].cursor, log.latest())] == [3, 2, 0]
+    malformed = ("", "7", f"{start}0", f"{start}\n", start[:-1] + "9" * 30)
+    assert set(map(reader.refusal, malformed)) == {"invalid-cursor"}
+    assert reader.refusal("0" * 16 + events[0].cursor[16:]) == "cursor-expired"
