@@ -48,6 +48,7 @@ GROUPS = {
         "label": Entry("money.labels:label", "Label an address, a UTXO or a transaction."),
         "labels": Entry("money.labels:labels", "Export or import labels (BIP 329)."),
         "watch": Entry("money.watch:watch", "Stream deposits and payments as JSON lines."),
+        "export": Entry("money.export:export", "Write the books as CSV, with a running balance."),
         "rescan": Entry("money.rescan:rescan", "Scan the chain again for the wallet's transactions."),
         "invoice": Entry("lightning.invoice:invoice", "Decode a Lightning invoice."),
         "swap": Entry("lightning.swap:swap", "Inspect and refund the swaps that pay Lightning invoices."),

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from money.test_export import books, cells
 from money.test_invoice_records import blocks, unsigned
 from money.test_invoices import fresh, home, later, mined, pocket, provider, shop  # noqa: F401
 from money.test_swap_witnesses import listed, locked
@@ -61,6 +62,10 @@ def test_a_refund_is_requested_once_from_the_timeout_on(pocket, provider):
     )
     mined(pocket)
     assert (due_refunds(pocket), listed(pocket)["state"]) == ([], "refunded")
+    lockup, back = (row for row in books(pocket) if row["kind"] != "deposit")
+    assert cells([lockup, back], "kind", "status") == [("invoice", "confirmed"), ("refund", "confirmed")]
+    assert int(back["sats"]) == -int(lockup["sats"])
+    assert int(back["fee"]) == refund["payment"]["attempts"][0]["fee_sats"]
 
 
 def test_dust_is_not_refunded_unattended(pocket, provider):

@@ -49,7 +49,7 @@ def export(
     """
     period = period_of(first and first.date(), last and last.date())
     if out is not None:
-        check_target(out, replace=force)
+        check_target(out, replace=force)  # before the sync, which can take long
     elif call.output.as_json:
         raise UsageError("with --json, name the file for the CSV with --out")
     with watching(call, wallet) as synced:
