@@ -225,3 +225,13 @@ def test_cursors_page_through_the_log(history, reader):
     malformed = ("", "7", f"{start}0", f"{start}\n", start[:-1] + "9" * 30)
     assert set(map(reader.refusal, malformed)) == {"invalid-cursor"}
     assert reader.refusal("0" * 16 + events[0].cursor[16:]) == "cursor-expired"
+
+
+def test_a_deposit_that_moves_to_another_block_is_reverted_and_confirmed(history, reader):
+    history.receive()
+    [before] = reader.news()
+    history.reorganise(2, history.deposits[-1][:1])
+    assert [(event.type, event.deposit.height) for event in reader.news()] == [
+        ("deposit.reverted", before.deposit.height),
+        ("deposit.confirmed", before.deposit.height - 1),
+    ]
