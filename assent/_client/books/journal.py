@@ -27,7 +27,7 @@ ORDER BY txid, vout LIMIT ?
 """
 
 _PAID_UNSEEN = """
-SELECT number, id FROM payment_record p WHERE number > ? AND is_paid
+SELECT number, id FROM payment_record p WHERE number > ? AND is_paid AND settled IS NOT NULL
     AND NOT EXISTS (SELECT 1 FROM payment_attempt CROSS JOIN tx USING (txid) WHERE payment = p.id AND height >= 0)
 ORDER BY number LIMIT ?
 """
@@ -118,8 +118,8 @@ def _paid_in_pruned_blocks(wallet: SyncedWallet) -> Iterator[StoredTx]:
 def _unpaid(wallet: SyncedWallet, maker: RowMaker, period: Period) -> Iterator[Row]:
     counted = "SELECT 1 FROM tx WHERE txid = ? AND (height IS NOT NULL OR txid NOT IN uncounted)"
     for page in _pages(wallet.book, _NOT_PAID):
-        state = wallet.ledger.state(*page)
+        state = wallet.ledger.state_of(*page)
         for payment in map(state.payments.__getitem__, page):
             is_listed = any(wallet.book.rows(counted, attempt.txid) for attempt in payment.paying)
-            if not is_listed and period.has(payment.record.at_ms // 1000):
+            if not is_listed and not payment.members and period.has(payment.record.at_ms // 1000):
                 yield from maker.of_unpaid(payment, state.status(payment), state.paying_txid(payment))

@@ -12,7 +12,7 @@ from assent._client.books.rows import Row, RowKind, RowStatus
 from assent._client.books.signers import signers_of
 from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.labels import payment_label
-from assent._client.payment_state.model import Attempt, Payment, Status
+from assent._client.payment_state.model import SWEEPING, Attempt, Payment, Status
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
@@ -97,17 +97,18 @@ class RowMaker:
         """Return the rows of a payment that has moved no money to its payees."""
         base = Row(kind=payment.record.kind, time_s=payment.record.at_ms // 1000, txid=txid[::-1].hex())
         base = self._named(replace(base, status=status), payment)
-        drafted = {
-            script: sats for a in payment.paying if a.txid == txid for script, sats in a.record.outputs
-        }
+        sweeps = (
+            a.record.outputs for a in payment.paying if a.txid == txid and payment.record.kind in SWEEPING
+        )
+        drafted = dict(next(sweeps, ()))
         return [
             replace(self._to_payee(base, output), unpaid_sats=output.sats or drafted.get(output.script, 0))
             for output in payment.record.outputs
         ] or [replace(base, unpaid_sats=0)]
 
-    def members(self, payment: Payment) -> list[Payment]:
-        """Return the members of a batch in the order of its outputs, or only the payment itself."""
-        return [payment]
+    def _members(self, payment: Payment) -> list[Payment]:
+        """Return the members of a batch in the order of its outputs, or else only the payment itself."""
+        return [*filter(None, map(self._index.load, payment.members))] or [payment]
 
     def _base(self, tx: StoredTx) -> Row:
         """Return what all rows of a transaction share."""
@@ -125,7 +126,7 @@ class RowMaker:
     def _of_attempt(self, base: Row, payment: Payment, attempt: Attempt, coins: Sequence[_Coin]) -> list[Row]:
         status = _status(payment, attempt, is_confirmed=bool(base.confirmations))
         sent = replace(base, status=status, approvers=self._approvers(attempt))
-        members, fee_sats = self.members(payment), attempt.record.fee_sats
+        members, fee_sats = self._members(payment), attempt.record.fee_sats
         first = self._named(sent, members[0])
         if payment.record.kind is PaymentKind.REFUND:  # the fee comes out of the swap's coins
             return [replace(first, sats=sum(coin.sats for coin in coins) + fee_sats, fee_sats=fee_sats)]

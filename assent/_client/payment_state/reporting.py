@@ -15,6 +15,7 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, Payment
 from assent._client.payment_state.payment_events import payment_updates, store_updates
+from assent._client.payment_state.queue import Stage
 from assent._client.records import wallets_of_client
 from taproot import Network
 
@@ -97,5 +98,7 @@ class Reporter:
         wallets = wallets_of_client(self._ledger.party).wallets.items()
         names = (name for name, entry in wallets if entry.charter.wallet_id == self._ledger.wallet_id)
         self._book.rows("UPDATE event_epoch SET wallet_name = ?, started_ms = ?", next(names, ""), now_ms)
+        waiting = "INSERT OR IGNORE INTO unreported_payment SELECT payment FROM payment_queue WHERE stage > ?"
+        self._book.rows(waiting, Stage.UNSIGNED)
         self._epoch = self._log.epoch
         return now_ms
