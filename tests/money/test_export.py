@@ -14,6 +14,7 @@ from worlds.homely import Home
 from worlds.paper_money import Pocket, a_home
 
 from assent._client.export import csv_lines
+from assent._client.payment_state.event_log import EventLog
 from assent._client.state import SyncedWallet, open_wallet
 from assent._client.verdicts import NodeVerdict
 from assent.cli.commands import run
@@ -21,6 +22,7 @@ from assent.cli.known_wallet import known_wallet
 from assent.events import ignore
 from chain.source import ChainTx
 from cluster.errors import Waiting
+from cluster.process.config import Config
 from cluster.storage.datadir import DataDir
 from taproot import OutPoint
 
@@ -262,3 +264,37 @@ def test_an_export_is_one_snapshot_and_holds_up_no_payment(pocket):
         mine(pocket)
         assert len(books(pocket)) == 3
         assert read_books([*started, *lines]) == before
+
+
+def test_a_node_that_only_watches_the_wallet_has_the_same_amounts(pocket, monkeypatch):
+    pocket.earn(100_000, 200_000)
+    for words in (
+        ("pay", pocket("receive")["address"], "50000sat"),
+        ("pay", MINER, "9000sat"),
+        ("consolidate",),
+    ):
+        pocket(*words, *FAST)
+        mine(pocket)
+    columns = "txid", "kind", "address", "sats", "fee", "balance"
+    expected = cells(books(pocket), *columns)
+    for file in CLIENT.path.glob("coins-*"):
+        file.unlink()
+    monkeypatch.setattr("assent._client.state.read_config", lambda _: Config("node", "node0", "regtest"))
+    with wallet() as own:
+        own.sync()
+        rows = read_books(csv_lines(own))
+    assert (cells(rows, *columns), set(cells(rows, "origin"))) == (expected, {("chain",)})
+
+
+def test_a_new_regtest_chain_reverts_a_final_coinbase_at_once(pocket):
+    pocket("balance")
+    pocket.node.confirm(pocket.node.tx([], [(pocket.own(0), 8_000)], minted=True))
+    mine(pocket, 9)
+    pocket("balance")
+    pocket.node.undo(10)
+    pocket("balance")
+    with wallet() as own:
+        events = EventLog(own.book).after(None, 9)
+    assert [(event.type, event.deposit.sats, event.deposit.coinbase) for event in events] == [
+        (f"deposit.{what}", 8_000, True) for what in ("confirmed", "final", "reverted")
+    ]
