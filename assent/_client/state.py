@@ -17,17 +17,18 @@ from assent._client.payment_state.upgrade import migrate_old_tables, restore_old
 from assent._client.payment_state.upkeep import refresh
 from assent._client.swap_proofs import with_swap_proofs
 from assent._client.sync_progress import SyncProgress
-from assent.events import Progress
+from assent.events import Progress, ignore
 from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.devices.activity import ListedRequest
 from cluster.devices.client_wallets import Proposed
-from cluster.errors import ChainError
+from cluster.errors import ChainError, StateError
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels
+from cluster.walletdb.schema import has_current_version
 from cluster.walletdb.swaps import StoredSwap, Swaps
 from cluster.walletdb.sync import follow
 from cluster.wallets.lanes import Lane
@@ -39,6 +40,7 @@ __all__ = [
     "SyncedWallet",
     "backend_unreachable",
     "open_wallet",
+    "stored_wallet",
     "synced_wallet",
 ]
 
@@ -197,10 +199,38 @@ def open_wallet(
     `party` is the client's data directory, if the caller has opened it. Its lock is released, so that a slow sync
     blocks no other command.
     """
+    with ExitStack() as stack:
+        if party is None and read_config(datadir).role == "client":
+            party = stack.enter_context(opened(datadir, "client"))
+        wallet = stack.enter_context(_opened_database(progress, datadir, known, party))
+        ledger = wallet.ledger
+        with ledger.locked():  # this also indexes the records
+            migrate_old_tables(ledger, known.wallet, progress)
+        if ledger.labels.were_lost():
+            progress(LabelsLost(str(ledger.labels.marker)))
+        yield wallet
+
+
+@contextmanager
+def stored_wallet(datadir: DataDir, known: KnownWallet) -> Iterator[SyncedWallet]:
+    """Yield a wallet for reading, as its last user left it. This neither takes the client's lock nor indexes records.
+
+    Raises:
+        StateError: there is no database, or it has another version. A process of that version may still be using it.
+    """
+    file = datadir.coins_file(known.wallet.wallet_id)
+    if not has_current_version(file):
+        raise StateError(f"{file}: missing, or written by another version; `assent balance` updates it")
+    with _opened_database(ignore, datadir, known, None) as wallet:
+        yield wallet
+
+
+@contextmanager
+def _opened_database(
+    progress: Progress, datadir: DataDir, known: KnownWallet, party: Party | None
+) -> Iterator[SyncedWallet]:
     config, reporter = read_config(datadir), SyncProgress(progress)
     with ExitStack() as stack:
-        if party is None and config.role == "client":
-            party = stack.enter_context(opened(datadir, "client"))
         book = stack.enter_context(WalletDb.opened(datadir, known.wallet))
         ledger = Ledger(book, known.wallet.wallet_id, party, progress)
         wallet = SyncedWallet(
@@ -220,10 +250,6 @@ def open_wallet(
         )
         stack.callback(wallet.disconnect)
         stack.callback(wallet.locks.close)
-        with wallet.ledger.locked():  # this also indexes the records
-            migrate_old_tables(wallet.ledger, known.wallet, progress)
-        if ledger.labels.were_lost():
-            progress(LabelsLost(str(ledger.labels.marker)))
         yield wallet
 
 

@@ -33,6 +33,8 @@ GROUPS = {
         "run": Entry("device_run:device_run", "Start this device's node, coordinator and wallet service."),
         "stop": Entry("device_run:stop", "Stop this device's processes."),
         "doctor": Entry("doctor:doctor", "Check this device for problems and suggest fixes."),
+        "health": Entry("monitoring:health_command", "Check that this device's processes can do their work."),
+        "metrics": Entry("monitoring:metrics", "Serve this device's metrics and health to Prometheus."),
         "chain": Entry("money.chain:chain", "Choose and test the chain backend."),
         "phone": Entry("phones:phone", "Export the phone app's files, or show its link."),
         "offline": Entry("offline.commands:offline", "Use an air-gapped signer through files or QR codes."),

@@ -21,6 +21,7 @@ _HINTS = {
     "fee-estimate-too-high": _FEE,
     "lockup-unknown": "with --lockup TX and --fee RATE, no backend is needed",
     "no-datadir": "--datadir chooses another directory",
+    "metrics-need-tls": "give --certificate, --key and --token-file, or listen on 127.0.0.1",
     "no-payee": "give PAYEE AMOUNT, --batch FILE, or --all PAYEE",
     "no-provider": "give --provider URL, which is saved for later payments",
     "offer-failed": "choose the provider with --provider URL",

@@ -7,7 +7,19 @@ from typing import ClassVar
 from assent.events import Event, Level
 from cluster.errors import ClusterError
 
-__all__ = ["ServiceTrouble", "StatusChanged"]
+__all__ = ["ChainChecked", "ServiceTrouble", "StatusChanged"]
+
+
+class ChainChecked(Event, frozen=True):
+    """A wallet's sync has ended. `tip_time` is the Unix time of the newest block, or None if the backend failed."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    wallet_id: bytes
+    tip_time: int | None
+
+    def describe(self) -> str:
+        """Return whether the sync worked."""
+        return "the chain backend did not answer" if self.tip_time is None else "synced with the chain"
 
 
 class StatusChanged(Event, frozen=True):

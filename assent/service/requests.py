@@ -63,6 +63,11 @@ class OpenRequests:
         """True while `poll` has work to do."""
         return self._link is not None
 
+    @property
+    def has_coordinator(self) -> bool | None:
+        """False once the coordinators have been reported as unreachable, and None while no request needs them."""
+        return None if (link := self._link) is None else not link.is_reported_down
+
     def poll(self) -> None:
         """Have the coordinators' messages handled. This does not wait."""
         if self.is_connected and self._polling.done():
@@ -139,7 +144,7 @@ class _Link:
         self._client = self._connection.client
         self._closings: dict[Closing, float] = {}
         self._used_at = self._reached_at = time.monotonic()
-        self._is_reported_down = False
+        self.is_reported_down = False
 
     def knows(self, wallet_id: bytes) -> bool:
         return wallet_id in self._client.book.by_id
@@ -189,9 +194,9 @@ class _Link:
     def _report_if_down(self) -> None:
         states = {link.state for link in self._connection.coordinators()}
         if LinkState.CONNECTED.value in states:
-            self._reached_at, self._is_reported_down = time.monotonic(), False
-        elif not self._is_reported_down and time.monotonic() - self._reached_at > CONNECT_S:
-            self._is_reported_down = True
+            self._reached_at, self.is_reported_down = time.monotonic(), False
+        elif not self.is_reported_down and time.monotonic() - self._reached_at > CONNECT_S:
+            self.is_reported_down = True
             is_refused = states == {LinkState.REFUSED.value}
             code, reason = (
                 ("unknown-device", "does not know this device; is the roster the same?")

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from threading import Thread
 
+from assent._device.monitoring.service_status import ServiceStatus
 from assent.events import Progress
 from assent.service.changes import LogWatch
 from assent.service.devices import DeviceRequests
@@ -21,9 +22,10 @@ from assent.service.driving import drive_wallet
 from assent.service.events import ServiceTrouble
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
+from assent.service.status import StatusBoard
 from cluster.errors import StateError
 from cluster.keys.seed import Keys, Seed
-from cluster.process.control_socket import ControlServer
+from cluster.process.control_socket import ControlServer, Deferred, Reply, Request
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
 
@@ -55,7 +57,11 @@ def serve(
             keys = party.keys(seed)
         requests, devices = OpenRequests(progress, datadir, keys), DeviceRequests(progress, datadir, keys)
         wallets = _Wallets(progress, datadir, keys, requests)
-        with closing(ControlServer(datadir.control_socket, devices.accept)) as server:
+
+        def answer(request: Request) -> Reply | Deferred:
+            return wallets.status() if request.get("do") == "status" else devices.accept(request)
+
+        with closing(ControlServer(datadir.control_socket, answer)) as server:
             on_ready()
             while not is_stopped():
                 wallets.start_workers()
@@ -98,6 +104,10 @@ class _Wallets:
         self._threads: dict[bytes, Thread] = {}
         self._changed: set[bytes] = set()
         self._look_at_all_at = 0.0
+        self._board = StatusBoard(progress)
+
+    def status(self) -> ServiceStatus:
+        return self._board.status(self._threads, has_coordinator=self._requests.has_coordinator)
 
     def start_workers(self) -> None:
         if self._retry.is_due:
@@ -125,8 +135,10 @@ class _Wallets:
         retry = Retry(_LONGEST_RETRY_S)
         while True:
             try:
-                return drive_wallet(self._progress, self._datadir, self._keys, self._requests, wallet_id)
+                drive_wallet(self._board.report, self._datadir, self._keys, self._requests, wallet_id)
+                return self._board.forget(wallet_id)
             except Exception as error:
+                self._board.note_failure(wallet_id)
                 retry.postpone()
                 retry.report(self._progress, ServiceTrouble.of(f"wallet {wallet_id.hex()[:16]}", error))
             while not retry.is_due:

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from enum import Enum, auto
 from typing import NamedTuple
 
+from assent._client.holdings import freshness
 from assent._client.lightning.refund import request_due_refunds
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
@@ -22,7 +23,7 @@ from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet, backend_unreachable
 from assent.service.changes import log_stamp
-from assent.service.events import ServiceTrouble, StatusChanged
+from assent.service.events import ChainChecked, ServiceTrouble, StatusChanged
 from assent.service.queueing import QueueWorker
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
@@ -157,6 +158,7 @@ class WalletWorker:
         wallet, before = self._wallet, self._wallet.backend_and_tip
         with wallet.ledger.limited_to(Extent.ACTIVE):  # after a new block, `_load` reads all payments
             wallet.sync()
+        wallet.progress(ChainChecked(wallet.ledger.wallet_id, freshness(wallet).tip_time))
         if wallet.source is None:
             self._reconnect.postpone()
             trouble = ServiceTrouble.of("chain", backend_unreachable(wallet.trouble))

@@ -139,6 +139,7 @@ class NodeQueries:
             wrong_clocks=dict(clocks.others),
             clocks_say=str(clocks),
             chain=chain_shown(node),
+            verdicts=dict(node.signing.verdicts.counts),
         )
 
     def _wallets(self, now: Now) -> list[replies.NodeWallet]:

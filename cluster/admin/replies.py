@@ -252,6 +252,7 @@ class NodeStatus(Struct, frozen=True):
     machine_copies_heard: bool = False
     chain: ChainShown | None = None
     chain_trouble: str = ""
+    verdicts: dict[str, int] = {}  # stored since this start, by decision
 
 
 class NodeReach(Struct, frozen=True):

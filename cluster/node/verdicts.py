@@ -71,6 +71,7 @@ class Verdicts:
         self._wallets = wallets
         self._tickets = tickets
         self._heads = heads
+        self.counts = {decision.name.lower(): 0 for decision in Decision}
 
     # Messages from the coordinator.
 
@@ -182,6 +183,7 @@ class Verdicts:
             self.drop_nonces(ticket)
         if ticket.judged is not None and ticket.judgement.same_as(before):
             return
+        self.counts[ticket.judgement.decision.name.lower()] += 1
         store_chain_facts(ticket, turn)
         turn.store(
             JudgedRecord(

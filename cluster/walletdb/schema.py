@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
 from cluster.errors import StateError
 from cluster.storage.files import write_private
 from cluster.walletdb.sqlite_file import SqliteFile
@@ -90,6 +94,15 @@ _VIEWS = (
         " (SELECT 1 FROM spend s WHERE s.by = t.txid AND NOT EXISTS (SELECT 1 FROM tx WHERE txid = s.txid)))",
     ),
 )
+
+
+def has_current_version(file: Path) -> bool:
+    """Return True if `file` is a database that needs no upgrade. This creates and changes nothing."""
+    try:
+        with closing(sqlite3.connect(f"{file.absolute().as_uri()}?mode=rw", uri=True)) as db:
+            return bool(db.execute("PRAGMA user_version").fetchone()[0] == VERSION)
+    except sqlite3.Error:
+        return False
 
 
 def prepare(database: SqliteFile) -> None:

@@ -1,0 +1,146 @@
+"""Decide whether a device's processes can do their work. An owner's choice, such as a freeze, is never a fault.
+
+A process is judged by its own state, not by its peers', so that a supervisor restarts or waits for the right one.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator
+from enum import StrEnum
+
+from msgspec import Struct
+
+from assent._device.monitoring.readings import Reading, Role, read_parties
+from assent._device.monitoring.service_status import ServiceStatus
+from cluster.admin.replies import NodeStatus, StoreShown
+from cluster.errors import ClusterError
+from cluster.messages.states import StoreState
+from cluster.storage.datadir import DataDir
+from cluster.transport.connector import LinkState
+
+__all__ = ["Health", "Reason", "ReasonCode", "faults_of", "health", "is_store_working"]
+
+_STALE_TIP_S = 4 * 3600
+"""The age at which a chain tip is stale. A node uses the same limit."""
+
+
+class ReasonCode(StrEnum):
+    """Why a process is unhealthy. The values appear in JSON and in labels, and do not change."""
+
+    NOT_RUNNING = "not-running"
+    NOT_ANSWERING = "not-answering"
+    DATADIR_UNREADABLE = "datadir-unreadable"
+    COORDINATOR_UNREACHABLE = "coordinator-unreachable"
+    CLOCK_IN_DOUBT = "clock-in-doubt"
+    QUARANTINED = "quarantined"
+    ROLLBACK_UNPROVEN = "rollback-unproven"
+    STATE_STORE_FAILING = "state-store-failing"
+    BACKEND_UNREACHABLE = "backend-unreachable"
+    CHAIN_STALE = "chain-stale"
+    CHAIN_DISTRUSTED = "chain-distrusted"
+    WALLET_FAILING = "wallet-failing"
+
+
+# Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
+_TEXTS = {
+    ReasonCode.NOT_RUNNING: "the process is not running; start it with `assent run`",
+    ReasonCode.NOT_ANSWERING: "the process does not answer on its control socket; read its log, and restart it",
+    ReasonCode.DATADIR_UNREADABLE: "a data directory cannot be read; `assent status` says why",
+    ReasonCode.COORDINATOR_UNREACHABLE: "no coordinator can be reached, so nothing is signed; see `assent doctor`",
+    ReasonCode.CLOCK_IN_DOUBT: (
+        "the clock is in doubt, so budgets do not refill; wait for the other nodes, or run `assent clock confirm`"
+    ),
+    ReasonCode.QUARANTINED: (
+        "the node's data seems to be an old copy, so it signs nothing; see `assent quarantine show`"
+    ),
+    ReasonCode.ROLLBACK_UNPROVEN: (
+        "the node signs nothing until its peers confirm that its data is the latest; see `assent quarantine show`"
+    ),
+    ReasonCode.STATE_STORE_FAILING: "new records do not reach the state store; see `assent status`",
+    ReasonCode.BACKEND_UNREACHABLE: "the chain backend cannot be reached; see `assent chain test`",
+    ReasonCode.CHAIN_STALE: "the chain backend has had no new block for hours; see `assent chain test`",
+    ReasonCode.CHAIN_DISTRUSTED: "the chain backends disagree, or their tip went back; see `assent status`",
+    ReasonCode.WALLET_FAILING: "the wallet service cannot work on a wallet; read its log",
+}
+
+
+class Reason(Struct, frozen=True):
+    """One reason why a device is unhealthy. `role` names the process, or is None if that is unknown."""
+
+    code: ReasonCode
+    role: Role | None
+    text: str
+
+
+class Health(Struct, frozen=True):
+    """The result of a health check. `ok` is True if there are no `reasons`."""
+
+    ok: bool
+    reasons: tuple[Reason, ...]
+
+
+def health(datadirs: Iterable[DataDir], *, needs_service: bool = False) -> Health:
+    """Check the processes of these parties. This reads no database, and raises no ClusterError.
+
+    With `needs_service`, even the wallet service of a client that is alone and has no service.yaml must be running.
+    """
+    try:
+        readings = read_parties(datadirs, needs_service=needs_service)
+    except ClusterError:
+        code = ReasonCode.DATADIR_UNREADABLE
+        return Health(ok=False, reasons=(Reason(code, None, _TEXTS[code]),))
+    reasons = tuple(
+        Reason(code, reading.role, _TEXTS[code]) for reading in readings for code in faults_of(reading)
+    )
+    return Health(not reasons, reasons)
+
+
+def faults_of(reading: Reading) -> list[ReasonCode]:
+    """Return what is wrong with one process."""
+    match reading.status:
+        case NodeStatus() as node:
+            return list(_node_faults(node))
+        case ServiceStatus() as service:
+            return list(dict.fromkeys(_service_faults(service, reading.datadir.network)))
+        case None if reading.failure and reading.is_required:
+            is_stopped = reading.failure == "not-running"
+            return [ReasonCode.NOT_RUNNING if is_stopped else ReasonCode.NOT_ANSWERING]
+        case _:
+            return []
+
+
+def is_store_working(store: StoreShown) -> bool:
+    """Return True unless the state store is unreachable, or the node has stopped using it."""
+    return not store.trouble and store.finding is None and store.state != StoreState.HALTED
+
+
+def _node_faults(node: NodeStatus) -> Iterator[ReasonCode]:
+    if node.links and LinkState.CONNECTED.value not in node.links.values():
+        yield ReasonCode.COORDINATOR_UNREACHABLE
+    if node.heads.quarantine is not None:
+        yield ReasonCode.QUARANTINED
+    elif not node.heads.settled:
+        yield ReasonCode.ROLLBACK_UNPROVEN
+    if node.clock_in_doubt:
+        yield ReasonCode.CLOCK_IN_DOUBT
+    if node.state_store is not None and not is_store_working(node.state_store):
+        yield ReasonCode.STATE_STORE_FAILING
+    if node.chain_trouble:
+        yield ReasonCode.BACKEND_UNREACHABLE
+    if node.chain is not None and node.chain.fault:
+        is_stale = node.chain.fault == "chain-stands-still"
+        yield ReasonCode.CHAIN_STALE if is_stale else ReasonCode.CHAIN_DISTRUSTED
+
+
+def _service_faults(service: ServiceStatus, network: str) -> Iterator[ReasonCode]:
+    if service.has_coordinator is False:
+        yield ReasonCode.COORDINATOR_UNREACHABLE
+    for wallet in service.wallets.values():
+        if wallet.is_failing:
+            yield ReasonCode.WALLET_FAILING
+        if wallet.has_backend is False:
+            yield ReasonCode.BACKEND_UNREACHABLE
+        # Regtest blocks are mined on demand.
+        elif network != "regtest" and wallet.tip_time and time.time() - wallet.tip_time > _STALE_TIP_S:
+            yield ReasonCode.CHAIN_STALE

@@ -1,0 +1,79 @@
+"""Turn the status of a process into samples. What a process did not report is left out, and is never given as 0."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping
+
+from assent._device.monitoring.catalogue import Sample
+from assent._device.monitoring.checks import faults_of, is_store_working
+from assent._device.monitoring.readings import Reading
+from assent._device.monitoring.service_status import ServiceStatus
+from cluster.admin.replies import CoordinatorStatus, NodeStatus
+from cluster.messages.states import Stage
+from cluster.transport.connector import LinkState
+
+__all__ = ["process_samples"]
+
+
+def process_samples(reading: Reading, version: str) -> Iterator[Sample]:
+    """Yield the samples that describe one process. `version` is that of this installation."""
+    faults = faults_of(reading)
+    yield Sample("info", 1, (version, reading.datadir.network))
+    yield Sample("up", not reading.failure)
+    yield Sample("required", reading.is_required)
+    yield Sample("healthy", not faults)
+    yield from (Sample("unhealthy_reason", 1, (code,)) for code in faults)
+    yield from (Sample("wallet_threshold", wallet.t, (wallet.name,)) for wallet in reading.wallets)
+    match reading.status:
+        case NodeStatus() as node:
+            heard = {peer.name: peer.heard_s is not None and not peer.hidden for peer in node.heads.peers}
+            yield from _member(node, heard)
+            yield from _signer(node)
+            yield from _connections(node)
+        case CoordinatorStatus() as coordinator:
+            yield from _member(coordinator, {node.name: node.reach == "online" for node in coordinator.nodes})
+        case ServiceStatus() as service:
+            yield from _service(service)
+
+
+def _member(status: NodeStatus | CoordinatorStatus, peers: Mapping[str, bool]) -> Iterator[Sample]:
+    yield Sample("peers_connected", sum(peers.values()))
+    yield from (Sample("peer_up", is_up, (name,)) for name, is_up in peers.items())
+    yield Sample("requests_open", status.requests.get("open", 0))
+    yield from (Sample("requests", count, (state,)) for state, count in status.requests.items())
+    yield Sample("records", status.records)
+    yield Sample("invalid_messages_total", sum(complaint.count for complaint in status.complaints))
+
+
+def _signer(node: NodeStatus) -> Iterator[Sample]:
+    yield from (Sample("verdicts_total", count, (decision,)) for decision, count in node.verdicts.items())
+    yield Sample("approvals_pending", node.pending)
+    yield Sample("policies", len(node.policies))
+    for wallet in node.wallets:
+        yield Sample("frozen", bool(wallet.frozen), (wallet.name,))
+        yield Sample("drill_due", wallet.stage == Stage.COMPLETE and wallet.drill_due, (wallet.name,))
+    yield Sample("clock_in_doubt", node.clock_in_doubt)
+    yield Sample("quarantined", node.heads.quarantine is not None)
+    yield Sample("rollback_unproven", node.heads.quarantine is None and not node.heads.settled)
+    yield from (Sample("alarm", 1, (alarm.code, alarm.about)) for alarm in node.heads.alarms)
+
+
+def _connections(node: NodeStatus) -> Iterator[Sample]:
+    if node.links:
+        yield Sample("coordinator_up", LinkState.CONNECTED.value in node.links.values())
+    if node.state_store is not None:
+        yield Sample("state_store_up", is_store_working(node.state_store))
+        yield Sample("state_store_lag_records", node.state_store.behind)
+    if node.chain is not None or node.chain_trouble:
+        yield Sample("chain_backend_up", not node.chain_trouble)
+    if node.chain is not None:  # one backend serves all of a node's wallets
+        yield Sample("chain_height", node.chain.height, ("",))
+        yield Sample("chain_tip_age_seconds", max(0, int(time.time()) - node.chain.tip_time), ("",))
+
+
+def _service(service: ServiceStatus) -> Iterator[Sample]:
+    if service.has_coordinator is not None:
+        yield Sample("coordinator_up", service.has_coordinator)
+    if tried := [wallet.has_backend for wallet in service.wallets.values() if wallet.has_backend is not None]:
+        yield Sample("chain_backend_up", all(tried))

@@ -1,0 +1,151 @@
+"""Find a device's parties, and ask each one's process for its status through the control socket."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from typing import TypeVar
+
+from msgspec import Struct, ValidationError, convert
+
+from assent._client.service_config import service_file
+from assent._device.monitoring.service_status import ServiceStatus
+from cluster.admin import requests
+from cluster.admin.replies import CoordinatorStatus, NodeStatus, WalletShown
+from cluster.errors import ClusterError, ConfigError, PeerError, StateError, UsageError
+from cluster.process.control_socket import control_call
+from cluster.process.party import public_file
+from cluster.roster.public_part import read_public_part
+from cluster.roster.roster import RosterError
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import read_file
+
+__all__ = ["Reading", "Role", "device_parties", "read_parties"]
+
+_Reply = TypeVar("_Reply", bound=Struct)
+
+TIMEOUT_S = 3.0
+"""How long a process may take to answer before it counts as down."""
+
+
+class Role(StrEnum):
+    """A kind of process. SERVICE is a client's wallet service. The values appear in labels and in JSON."""
+
+    NODE = "node"
+    COORDINATOR = "coordinator"
+    SERVICE = "service"
+
+
+_ROLES = {"node": Role.NODE, "coordinator": Role.COORDINATOR, "client": Role.SERVICE}
+
+
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """What one party's process said about itself.
+
+    Attributes:
+        is_required: False for a wallet service that may be stopped on purpose.
+        failure: the code of the error if the process did not answer, and otherwise "".
+        status: None if the process did not answer, or is a wallet service too old to report its status.
+        wallets: the wallets of a node or a coordinator.
+    """
+
+    datadir: DataDir
+    role: Role
+    name: str
+    is_required: bool = True
+    failure: str = ""
+    status: NodeStatus | CoordinatorStatus | ServiceStatus | None = None
+    wallets: tuple[WalletShown, ...] = ()
+
+
+def device_parties(datadir: DataDir, roles: Collection[Role] = ()) -> list[DataDir]:
+    """Return the data directories of all parties on the device of `datadir`, or of those with one of `roles`.
+
+    Raises:
+        ConfigError: `datadir` is an approver's, or the device lacks one of `roles`.
+        StateError: a party's public.json is missing or damaged.
+    """
+    parent = DataDir(datadir.root.parent, datadir.network)
+    if datadir.root.name in ("coordinator", "client") and _is_party(parent, Role.NODE):
+        datadir = parent
+    parties = {_identify(datadir).role: datadir}
+    if Role.NODE in parties:
+        beside = {Role.COORDINATOR: datadir.beside("coordinator"), Role.SERVICE: datadir.beside("client")}
+        parties |= {role: party for role, party in beside.items() if _is_party(party, role)}
+    if missing := sorted(set(roles) - parties.keys()):
+        raise ConfigError(
+            f"{datadir.path}: this device has no {missing[0]}; it has: {', '.join(parties)}",
+            code="wrong-role",
+        )
+    return [party for role, party in parties.items() if not roles or role in roles]
+
+
+def read_parties(datadirs: Iterable[DataDir], *, needs_service: bool) -> list[Reading]:
+    """Ask all the processes at once, so that one that hangs delays the answer only by its own timeout.
+
+    A wallet service is required if `needs_service`, beside a node, with a service.yaml, or if its socket exists:
+    only a clean stop removes that.
+    """
+    parties = [_identify(datadir) for datadir in datadirs]
+    needs_service = needs_service or any(party.role is Role.NODE for party in parties)
+    with ThreadPoolExecutor(len(Role)) as pool:
+        readings = list(pool.map(_ask, parties))
+    return [
+        reading if needs_service or not _is_optional(reading) else replace(reading, is_required=False)
+        for reading in readings
+    ]
+
+
+def _is_optional(reading: Reading) -> bool:
+    files = (service_file(reading.datadir), reading.datadir.control_socket)
+    return reading.role is Role.SERVICE and not any(file.exists() for file in files)
+
+
+def _is_party(datadir: DataDir, role: Role) -> bool:
+    return datadir.config_file.exists() and _identify(datadir).role is role
+
+
+def _identify(datadir: DataDir) -> Reading:
+    """Read a party's role and name from public.json, since config.yaml may be in the middle of an edit."""
+    try:
+        part = read_public_part(read_file(public_file(datadir)))
+    except RosterError as error:
+        raise StateError(f"{public_file(datadir)}: {error}", code="invalid-public-part") from None
+    if part.role not in _ROLES:
+        raise ConfigError(
+            f"{datadir.path}: this is an approver's data directory, and an approver runs no process",
+            code="wrong-role",
+        )
+    return Reading(datadir, _ROLES[part.role], part.name)
+
+
+def _ask(party: Reading) -> Reading:
+    try:
+        match party.role:
+            case Role.NODE:
+                node = _call(party.datadir, requests.GetStatus())
+                return replace(party, status=node, wallets=node.wallets)
+            case Role.COORDINATOR:
+                status = _call(party.datadir, requests.GetCoordinatorStatus())
+                wallets = _call(party.datadir, requests.ListCoordinatorWallets()).wallets
+                return replace(party, status=status, wallets=tuple(wallets))
+            case Role.SERVICE:
+                return replace(party, status=_service_status(party.datadir))
+    except ClusterError as error:
+        return replace(party, failure=error.code)
+
+
+def _call(datadir: DataDir, request: requests.Request[_Reply]) -> _Reply:
+    return request.parse_reply(control_call(datadir.control_socket, request.to_json(), TIMEOUT_S))
+
+
+def _service_status(datadir: DataDir) -> ServiceStatus | None:
+    try:
+        return convert(control_call(datadir.control_socket, {"do": "status"}, TIMEOUT_S), ServiceStatus)
+    except UsageError:
+        return None  # releases up to 4 refuse the request, which shows just as well that their loop runs
+    except ValidationError:
+        raise PeerError("the wallet service sent a malformed status", code="malformed-reply") from None

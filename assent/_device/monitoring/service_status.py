@@ -1,0 +1,33 @@
+"""The wallet service's reply to `status` on its control socket. A field added later needs a default."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+__all__ = ["FollowedWallet", "ServiceStatus"]
+
+
+class FollowedWallet(Struct, frozen=True):
+    """A wallet that the service is working on.
+
+    Attributes:
+        has_backend: whether the last sync reached the chain backend, or None before the first one has ended.
+        tip_time: the Unix time of the newest block at the last successful sync, or None if there was none.
+        is_failing: an error ended the last try to work on the wallet.
+    """
+
+    has_backend: bool | None = None
+    tip_time: int | None = None
+    is_failing: bool = False
+
+
+class ServiceStatus(Struct, frozen=True):
+    """The state of a running wallet service.
+
+    Attributes:
+        wallets: the followed wallets, by id in hex.
+        has_coordinator: whether a coordinator can be reached, or None while no request needs one.
+    """
+
+    wallets: dict[str, FollowedWallet]
+    has_coordinator: bool | None

@@ -1,0 +1,86 @@
+"""Read the figures of a client's wallets from their databases, without a sync and without writing a payment."""
+
+from __future__ import annotations
+
+import sqlite3
+import time
+from collections.abc import Iterator
+from functools import lru_cache
+from pathlib import Path
+
+from assent._client.holdings import balance
+from assent._client.payments.counting import count_payments
+from assent._client.records import wallets_of_client
+from assent._client.state import KnownWallet, SyncedWallet, stored_wallet
+from assent._device.monitoring.catalogue import Sample
+from assent._device.monitoring.readings import Reading
+from assent._device.monitoring.service_status import ServiceStatus
+from cluster.errors import ClusterError
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+__all__ = ["wallet_samples"]
+
+_LOCK_WAIT_S = 2.0
+_READ_ERRORS = (ClusterError, sqlite3.Error, OSError, ValueError)
+
+
+def wallet_samples(client: Reading) -> Iterator[Sample]:
+    """Yield the samples of each wallet that has a database. A wallet that cannot be read is left out."""
+    is_readable = True
+    try:
+        wallets = _wallets(client.datadir)
+    except _READ_ERRORS:
+        wallets, is_readable = {}, False
+    for name, known in wallets.items():
+        if isinstance(client.status, ServiceStatus):
+            yield Sample("wallet_followed", known.wallet.wallet_id.hex() in client.status.wallets, (name,))
+        try:
+            yield from _figures(client.datadir, name, known)
+        except _READ_ERRORS:
+            is_readable = False
+    yield Sample("wallets_readable", is_readable)
+
+
+def _wallets(datadir: DataDir) -> dict[str, KnownWallet]:
+    databases = frozenset(datadir.path.glob("coins-*.sqlite3"))
+    return _wallets_with(datadir.root, datadir.network, databases) if databases else {}
+
+
+@lru_cache(maxsize=4)
+def _wallets_with(root: Path, network: str, databases: frozenset[Path]) -> dict[str, KnownWallet]:
+    """Read the wallets from the record log. Only this needs the client's lock, so it is done once for each set."""
+    datadir = DataDir(root, network)
+    datadir.lock(_LOCK_WAIT_S).release()  # `opened` would wait for longer than a scrape may take
+    with opened(datadir, "client") as party:
+        wallets = {name: KnownWallet.of(entry) for name, entry in wallets_of_client(party).wallets.items()}
+    return {
+        name: known
+        for name, known in wallets.items()
+        if datadir.coins_file(known.wallet.wallet_id) in databases
+    }
+
+
+def _figures(datadir: DataDir, name: str, known: KnownWallet) -> list[Sample]:
+    with stored_wallet(datadir, known) as wallet:
+        samples = [*_payments(wallet), *_coins(wallet)]
+    return [sample._replace(labels=(name, *sample.labels)) for sample in samples]
+
+
+def _payments(wallet: SyncedWallet) -> Iterator[Sample]:
+    counts, now_ms = count_payments(wallet), wallet.ledger.now_ms()
+    yield from (Sample("payments", count, (status,)) for status, count in counts.by_status.items())
+    yield Sample("oldest_open_payment_seconds", max(0, now_ms - (counts.oldest_open_ms or now_ms)) // 1000)
+
+
+def _coins(wallet: SyncedWallet) -> Iterator[Sample]:
+    tip_s = wallet.ledger.synced_s
+    if tip_s is None:
+        return
+    sums = balance(wallet)
+    for kind in ("available", "reserved", "unconfirmed", "frozen", "in_swaps"):
+        yield Sample("balance_sats", getattr(sums, f"{kind}_sats"), (kind,))
+    if wallet.book.height >= 0:
+        yield Sample("chain_height", wallet.book.height)
+    if tip_s:
+        yield Sample("chain_tip_age_seconds", max(0, int(time.time()) - tip_s))

@@ -1,0 +1,46 @@
+"""What the wallet service knows of its own state, for `assent health` and the metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from assent._device.monitoring.service_status import FollowedWallet, ServiceStatus
+from assent.events import Event, Progress
+from assent.service.events import ChainChecked
+
+__all__ = ["StatusBoard"]
+
+
+class StatusBoard:
+    """Keeps the latest news of each wallet's thread. Only that thread writes its entry, so no lock is needed."""
+
+    def __init__(self, progress: Progress) -> None:
+        self._progress = progress
+        self._wallets: dict[bytes, FollowedWallet] = {}
+
+    def report(self, event: Event) -> None:
+        """Note the result of a sync, and pass any other event on."""
+        if not isinstance(event, ChainChecked):
+            self._progress(event)
+            return
+        tip_time = event.tip_time or self._of(event.wallet_id).tip_time
+        self._wallets[event.wallet_id] = FollowedWallet(event.tip_time is not None, tip_time)
+
+    def note_failure(self, wallet_id: bytes) -> None:
+        """Note that an error ended the work on a wallet. Its next sync clears this."""
+        self._wallets[wallet_id] = replace(self._of(wallet_id), is_failing=True)
+
+    def forget(self, wallet_id: bytes) -> None:
+        """Drop the news of a wallet that needs no more work."""
+        self._wallets.pop(wallet_id, None)
+
+    def status(self, followed: Iterable[bytes], *, has_coordinator: bool | None) -> ServiceStatus:
+        """Return the reply to `status`, given the ids of the wallets that have a thread."""
+        return ServiceStatus(
+            {wallet_id.hex(): self._of(wallet_id) for wallet_id in followed}, has_coordinator
+        )
+
+    def _of(self, wallet_id: bytes) -> FollowedWallet:
+        return self._wallets.get(wallet_id, FollowedWallet())
