@@ -24,6 +24,7 @@ PARTS = (
     "flood",
     "growth",
     "payments",
+    "service",
     "wallet",
     "swaps",
     "joining",
