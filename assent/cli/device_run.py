@@ -8,6 +8,7 @@ from assent._device.processes import in_background, is_service_running, log_file
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.service_configure import configure
 from assent.cli.service_install import service_install
+from assent.cli.service_openapi import openapi
 from cluster.errors import ConfigError, StateError
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
@@ -48,6 +49,7 @@ def service() -> None:
 
 service.add_command(configure)
 service.add_command(service_install)
+service.add_command(openapi)
 
 
 @service.command("run")

@@ -2,39 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-from pathlib import Path
-
 from assent._client.records import wallets_of_client
+from assent._client.stamps import file_id, file_stamp, log_stamp
 from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
-from cluster.storage.witness import Witness
 
 __all__ = ["LogWatch", "file_id", "file_stamp", "log_stamp"]
 
 _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final"})
-
-
-def log_stamp(datadir: DataDir) -> bytes:
-    """Return a value that changes whenever a record is added to the log."""
-    with suppress(OSError):
-        return Witness.beside(datadir.database).read_bytes()
-    return b""
-
-
-def file_stamp(path: Path) -> tuple[int, ...]:
-    """Return a value that changes whenever a file is written, replaced or deleted."""
-    with suppress(OSError):
-        status = path.stat()
-        return status.st_ino, status.st_size, status.st_ctime_ns
-    return ()
-
-
-def file_id(path: Path) -> int | None:
-    """Return a value that changes when an open file is replaced or deleted, but not when it is written."""
-    with suppress(OSError):
-        return path.stat().st_ino
-    return None
 
 
 class LogWatch:

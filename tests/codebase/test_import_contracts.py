@@ -24,6 +24,8 @@ FORBIDDEN = {
         "import assent.service.serving",
     ),
     "Nothing imports the shim cluster.cli": ("assent/cli/sign", "import cluster.cli"),
+    "Only the HTTP server imports Starlette and uvicorn": ("assent/http/routes", "import uvicorn"),
+    "Only the wallet service starts the HTTP server": ("assent/cli/device_run", "import assent.http.server"),
     "Only assent.cli imports click": ("assent/_client/state", "import click"),
     "Imports go down only, and taproot, frost and musig2 never meet": ("frost", "import taproot"),
     "policy sees plain facts: nothing of frost, nothing that parses": ("policy", "import yaml"),

@@ -1,0 +1,194 @@
+"""What the API accepts and returns. `descriptions` explains each field to the API's users."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from assent._client.holdings import Balance, Utxo
+from assent._client.payment_state.event_log import WalletEvent
+from assent._client.payment_state.model import Status
+from assent._client.payments.accepting import MAX_PAYEES
+from assent._client.payments.results import Outcome, PaymentInfo
+from cluster.messages.types import MAX_NOTE_CHARS
+from cluster.records.payments import MAX_KEY_CHARS, MAX_NAME_CHARS
+from taproot.spend import MAX_MONEY_SATS
+
+__all__ = [
+    "MAX_BODY_BYTES",
+    "AddressReply",
+    "AddressRequest",
+    "BalanceReply",
+    "BumpRequest",
+    "CancelRequest",
+    "CoinList",
+    "ErrorReply",
+    "EventList",
+    "EventQuery",
+    "Nothing",
+    "OutputRequest",
+    "PaymentId",
+    "PaymentList",
+    "PaymentQuery",
+    "PaymentReply",
+    "PaymentRequest",
+    "PreviewRequest",
+    "StoredPayment",
+    "WalletEntry",
+    "WalletList",
+]
+
+MAX_BODY_BYTES = 1_000_000
+
+PaymentId = Annotated[str, Meta(pattern="^[0-9a-f]{32}$", max_length=32)]
+_Key = Annotated[str, Meta(min_length=1, max_length=MAX_KEY_CHARS)]
+_Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
+_FeeRate = Annotated[float, Meta(ge=0.1, le=1_000_000)]
+_Blocks = Annotated[int, Meta(ge=1, le=1008)]
+
+
+class _Strict(Struct, frozen=True, forbid_unknown_fields=True):
+    pass
+
+
+class Nothing(_Strict, frozen=True):
+    """The query or the body of a route that takes none."""
+
+
+class OutputRequest(_Strict, frozen=True):
+    """A payee and an amount."""
+
+    address: Annotated[str, Meta(min_length=1, max_length=4096)]
+    sats: Annotated[int, Meta(ge=1, le=MAX_MONEY_SATS)]
+    name: _Name = ""
+
+
+_Outputs = Annotated[tuple[OutputRequest, ...], Meta(min_length=1, max_length=MAX_PAYEES)]
+
+
+class PreviewRequest(_Strict, frozen=True):
+    """A payment to draft without storing it."""
+
+    outputs: _Outputs
+    fee_rate: _FeeRate | None = None
+    within: _Blocks | None = None
+
+
+class PaymentRequest(_Strict, frozen=True):
+    """A payment to make."""
+
+    key: _Key
+    outputs: _Outputs
+    note: Annotated[str, Meta(max_length=MAX_NOTE_CHARS)] = ""
+    fee_rate: _FeeRate | None = None
+    within: _Blocks | None = None
+    batch: bool = False
+    replaces: _Key | None = None
+
+
+class BumpRequest(_Strict, frozen=True):
+    """A new fee rate. It is required, because a repeat at a later estimate would raise the fee again."""
+
+    fee_rate: _FeeRate
+
+
+class CancelRequest(_Strict, frozen=True):
+    """How to cancel a payment."""
+
+    fee_rate: _FeeRate | None = None
+    on_chain: bool = False
+
+
+class AddressRequest(_Strict, frozen=True):
+    """A receiving address to hand out."""
+
+    key: _Key
+    label: _Name = ""
+
+
+class PaymentQuery(_Strict, frozen=True):
+    """Which payments to list."""
+
+    limit: Annotated[int, Meta(ge=1, le=200)] = 50
+    before: PaymentId | None = None
+    status: Status | None = None
+    key: _Key | None = None
+
+
+class EventQuery(_Strict, frozen=True):
+    """Which events to list, and how many seconds to wait for the first."""
+
+    after: Annotated[str, Meta(min_length=1, max_length=64)] | None = None
+    wait: Annotated[int, Meta(ge=0, le=60)] = 0
+    limit: Annotated[int, Meta(ge=1, le=1000)] = 100
+
+
+class ErrorReply(Struct, frozen=True):
+    """Why a request failed."""
+
+    code: str
+    message: str
+
+
+class WalletEntry(Struct, frozen=True):
+    """A wallet that the token may use."""
+
+    name: str
+    wallet_id: str
+    network: str
+
+
+class WalletList(Struct, frozen=True):
+    """The wallets that the token may use."""
+
+    wallets: tuple[WalletEntry, ...]
+
+
+class BalanceReply(Balance, frozen=True):
+    """A balance, and the block that it is from."""
+
+    height: int
+    synced_time: int | None
+
+
+class CoinList(Struct, frozen=True):
+    """A wallet's UTXOs, and the block that they are from."""
+
+    coins: tuple[Utxo, ...]
+    height: int
+    synced_time: int | None
+
+
+class AddressReply(Struct, frozen=True):
+    """The receiving address of a key."""
+
+    address: str
+    index: int
+
+
+class StoredPayment(Struct, frozen=True):
+    """One payment."""
+
+    payment: PaymentInfo
+
+
+class PaymentReply(Struct, frozen=True):
+    """A payment after an instruction."""
+
+    payment: PaymentInfo
+    outcome: Outcome
+
+
+class PaymentList(Struct, frozen=True):
+    """A page of payments, and the value of `before` for the next page."""
+
+    payments: tuple[PaymentInfo, ...]
+    next: str | None
+
+
+class EventList(Struct, frozen=True):
+    """Events, and the value of `after` for the next request."""
+
+    events: tuple[WalletEvent, ...]
+    cursor: str

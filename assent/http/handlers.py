@@ -1,0 +1,324 @@
+"""Answers each route by calling the workflows in the right thread.
+
+Work that can take long has threads of its own, so that it holds up neither new payments nor reads.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
+from dataclasses import dataclass
+from itertools import islice
+from typing import Generic, NamedTuple, TypeVar
+
+import msgspec
+
+from assent._client import holdings
+from assent._client.addresses import address_for_key
+from assent._client.dry_run import Preview, preview_plan
+from assent._client.export import csv_lines
+from assent._client.fees import Fee
+from assent._client.payment_state.event_log import EventLog
+from assent._client.payments.authority import Authority
+from assent._client.payments.other_clients import look_at_other_clients
+from assent._client.payments.paging import page_of_payments, payment_with_id
+from assent._client.payments.replacing import ReplacementPlanner
+from assent._client.payments.results import PaymentInfo, outcome_of
+from assent._client.payments.starting import PaymentPlanner
+from assent._client.payments.token_changes import change_payment
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
+from assent._client.tokens import TokenStore
+from assent._device.monitoring import Health, device_parties, health, metrics_text
+from assent.events import Progress
+from assent.http import bodies
+from assent.http.intake import Intake
+from assent.http.openapi import openapi_document
+from assent.http.orders import fee_of, preview_order
+from assent.http.sharing import Shared
+from assent.http.threads import WorkThread, busy
+from assent.http.wallets import WalletThread
+from cluster.errors import ChainError
+from cluster.keys.seed import ConnectionKeys
+from cluster.process.party import Party
+from cluster.records.payments import Role
+from cluster.records.tokens import TokenRecord
+from cluster.storage.datadir import DataDir
+
+__all__ = ["Call", "Handlers", "Reply"]
+
+_Input = TypeVar("_Input")
+
+_MOST_QUEUED, _MOST_SLOW = 1_000, 16
+_MOST_EXPORTS = 2
+_LINES_PER_CHUNK = 200
+_LOOK_FOR_EVENTS_S = 0.1
+_REUSE_READINGS_S = 1.0
+"""How long health and metrics are reused, which limits how often callers can make a signer answer."""
+
+
+@dataclass(frozen=True, slots=True)
+class Call(Generic[_Input]):
+    """A checked request to a route that needs a token.
+
+    Attributes:
+        given: the decoded body of a POST, or the decoded query of a GET.
+        wallet, payment: the name and the id in the path, or "".
+        has_left: returns True once the caller's connection has closed.
+        check_token: raises if the token has been revoked since the request arrived.
+    """
+
+    token: TokenRecord
+    given: _Input
+    wallet: str
+    payment: str
+    has_left: Callable[[], bool]
+    check_token: Callable[[], Awaitable[object]]
+
+    @property
+    def payment_id(self) -> bytes:
+        """The id in the path, or bytes that no payment has."""
+        return bytes.fromhex(self.payment) if re.fullmatch("[0-9a-f]{32}", self.payment) else b"?"
+
+
+class Reply(NamedTuple):
+    """A struct to send as JSON, or bytes, or a generator of bytes to stream."""
+
+    body: object
+    status: int = 200
+
+
+class Handlers:
+    """Has a coroutine for each route, with the route's name. One whose route needs no token takes no `Call`."""
+
+    def __init__(self, progress: Progress, datadir: DataDir, keys: ConnectionKeys) -> None:
+        self._datadir, self._keys, self._identity = datadir, keys, keys.identity()
+        self._tokens, self._checking = TokenStore(datadir, keys), WorkThread("http-tokens", 4 * _MOST_QUEUED)
+        self._monitoring = WorkThread("http-monitoring", _MOST_SLOW)
+        self._writes = WalletThread(progress, datadir, "writes", _MOST_QUEUED)
+        self._reads = WalletThread(progress, datadir, "reads", _MOST_QUEUED)
+        self._coins = WalletThread(progress, datadir, "coins", _MOST_QUEUED)
+        self._chain = WalletThread(progress, datadir, "chain", _MOST_SLOW)
+        self._exports = [WalletThread(progress, datadir, "export", _MOST_SLOW) for _ in range(_MOST_EXPORTS)]
+        self._free_exports = list(self._exports)
+        self._intake = Intake(self._writes, self._authority)
+        self._latest = Shared[str]()
+        self._health, self._metrics = Shared[Health](_REUSE_READINGS_S), Shared[bytes](_REUSE_READINGS_S)
+        self._document = b""
+
+    def close(self) -> None:
+        """Let the threads end."""
+        for wallets in (self._writes, self._reads, self._coins, self._chain, *self._exports):
+            wallets.close()
+        self._checking.stop()
+        self._monitoring.stop()
+
+    async def authenticate(self, text: str) -> TokenRecord:
+        """Return a token's record, or raise AuthenticationError. After a change of the tokens this takes a lock."""
+        return await self._checking.run(lambda: self._tokens.authenticate(text))
+
+    async def list_wallets(self, call: Call[bodies.Nothing]) -> Reply:
+        """List the token's wallets."""
+        visible, network = await self._coins.visible(call.token), self._datadir.network
+        entries = (bodies.WalletEntry(name, wallet_id.hex(), network) for name, wallet_id in visible.items())
+        return Reply(bodies.WalletList(tuple(entries)))
+
+    async def get_balance(self, call: Call[bodies.Nothing]) -> Reply:
+        """Return the balance as of the last sync."""
+
+        def read(wallet: SyncedWallet) -> bodies.BalanceReply:
+            height, synced_time = _last_sync(wallet)
+            sums = msgspec.structs.asdict(holdings.balance(wallet))
+            return bodies.BalanceReply(**sums, height=height, synced_time=synced_time)
+
+        return Reply(await self._coins.run(call.wallet, call.token, read))
+
+    async def list_coins(self, call: Call[bodies.Nothing]) -> Reply:
+        """Return the UTXOs as of the last sync."""
+
+        def read(wallet: SyncedWallet) -> bodies.CoinList:
+            synced = _last_sync(wallet)
+            return bodies.CoinList(holdings.utxos(wallet), *synced)
+
+        return Reply(await self._coins.run(call.wallet, call.token, read))
+
+    async def create_address(self, call: Call[bodies.AddressRequest]) -> Reply:
+        """Return the address of a key."""
+        key, label = call.given.key, call.given.label
+        new, is_new = await self._writes.run(
+            call.wallet, call.token, lambda wallet: address_for_key(_party(wallet), wallet, key, label)
+        )
+        return Reply(bodies.AddressReply(new.address, new.index), 201 if is_new else 200)
+
+    async def create_payment(self, call: Call[bodies.PaymentRequest]) -> Reply:
+        """Queue a payment, or return the one that has its key."""
+        accepted = await self._intake.submit(call.wallet, call.token, call.given)
+        return Reply(_with_outcome(accepted.payment), 201 if accepted.is_new else 200)
+
+    async def list_payments(self, call: Call[bodies.PaymentQuery]) -> Reply:
+        """Return a page of payments."""
+        query = call.given
+        before = None if query.before is None else bytes.fromhex(query.before)
+        page = await self._reads.run(
+            call.wallet,
+            call.token,
+            lambda w: page_of_payments(w, query.limit, before=before, status=query.status, key=query.key),
+        )
+        return Reply(bodies.PaymentList(page.payments, None if page.next is None else page.next.hex()))
+
+    async def get_payment(self, call: Call[bodies.Nothing]) -> Reply:
+        """Return one payment."""
+        info = await self._reads.run(call.wallet, call.token, lambda w: payment_with_id(w, call.payment_id))
+        return Reply(bodies.StoredPayment(info))
+
+    async def bump_payment(self, call: Call[bodies.BumpRequest]) -> Reply:
+        """Store a replacement at a higher fee rate."""
+        return await self._change(call, Role.BUMP, fee_of(call.given.fee_rate))
+
+    async def cancel_payment(self, call: Call[bodies.CancelRequest]) -> Reply:
+        """Withdraw a payment, or store its cancellation."""
+        return await self._change(
+            call, Role.CANCEL, fee_of(call.given.fee_rate), on_chain=call.given.on_chain
+        )
+
+    async def _change(self, call: Call[_Input], role: Role, fee: Fee, *, on_chain: bool = False) -> Reply:
+        """Try without the chain backend first, so that a withdrawal works while the backend hangs."""
+
+        def change(wallet: SyncedWallet) -> PaymentInfo:
+            planner = ReplacementPlanner(wallet, call.payment_id, role, fee, on_chain)
+            return change_payment(planner, self._authority(wallet), call.token)
+
+        try:
+            info = await self._writes.run(call.wallet, call.token, change)
+        except ChainError as error:
+            if error.code != "backend-unreachable":
+                raise
+            info = await self._chain.run(call.wallet, call.token, lambda wallet: change(self._synced(wallet)))
+        return Reply(_with_outcome(info))
+
+    async def preview_payment(self, call: Call[bodies.PreviewRequest]) -> Reply:
+        """Draft a payment and ask the nodes for their verdicts, without storing anything."""
+
+        def preview(wallet: SyncedWallet) -> Preview:
+            order = preview_order(wallet, call.given)
+            plan = PaymentPlanner(self._synced(wallet), order)()
+            return preview_plan(self._session(wallet), wallet, plan)
+
+        return Reply(await self._chain.run(call.wallet, call.token, preview))
+
+    async def list_events(self, call: Call[bodies.EventQuery]) -> Reply:
+        """Return the events after a cursor. While there are none, all who wait share each look at the database."""
+        query, until_s = call.given, time.monotonic() + call.given.wait
+
+        async def latest_cursor() -> str:
+            await asyncio.sleep(_LOOK_FOR_EVENTS_S)
+            return await self._reads.run(call.wallet, call.token, lambda w: EventLog(w.book).latest())
+
+        listed = await self._reads.run(call.wallet, call.token, lambda wallet: _events(wallet, query))
+        while not listed.events and time.monotonic() < until_s and not call.has_left():
+            if await self._latest.get(call.wallet, latest_cursor) != listed.cursor:
+                await call.check_token()
+                listed = await self._reads.run(call.wallet, call.token, lambda w: _events(w, query))
+        return Reply(listed)
+
+    async def export_csv(self, call: Call[bodies.Nothing]) -> Reply:
+        """Stream the books."""
+        return Reply(self._export(call))
+
+    async def _export(self, call: Call[bodies.Nothing]) -> AsyncGenerator[bytes, None]:
+        if not self._free_exports:
+            raise busy()
+        wallets, started = self._free_exports.pop(), list[Generator[str, None, None]]()
+
+        def start(wallet: SyncedWallet) -> bytes:
+            started.append(csv_lines(wallet))
+            return _chunk(started[0])
+
+        def end() -> None:
+            for lines in started:
+                lines.close()
+
+        try:
+            chunk = await wallets.run(call.wallet, call.token, start)
+            while chunk:
+                yield chunk
+                chunk = await wallets.thread.run(lambda: _chunk(started[0]))
+        finally:
+            wallets.thread.clean_up(end)  # only that thread may end the export's transaction
+            self._free_exports.append(wallets)
+
+    async def get_metrics(self, call: Call[bodies.Nothing]) -> Reply:
+        """Return the metrics of this device's processes."""
+
+        def read() -> bytes:
+            return metrics_text(device_parties(self._datadir), needs_service=True)
+
+        return Reply(await self._metrics.get(None, lambda: self._monitoring.run(read)))
+
+    async def get_health(self) -> Reply:
+        """Return the health of this device's processes."""
+
+        def read() -> Health:
+            return health(device_parties(self._datadir), needs_service=True)
+
+        result = await self._health.get(None, lambda: self._monitoring.run(read))
+        return Reply(result, 200 if result.ok else 503)
+
+    async def get_openapi(self) -> Reply:
+        """Return the OpenAPI document."""
+        self._document = self._document or msgspec.json.encode(openapi_document())
+        return Reply(self._document)
+
+    def _authority(self, wallet: SyncedWallet) -> Authority:
+        return Authority(self._identity, _party(wallet).need_roster().cluster_id, wallet.ledger.wallet_id)
+
+    def _session(self, wallet: SyncedWallet) -> ClientSession:
+        with wallet.ledger.locked():
+            return ClientSession(
+                wallet.progress, _party(wallet), self._keys, wallets_of_client(_party(wallet))
+            )
+
+    def _synced(self, wallet: SyncedWallet) -> SyncedWallet:
+        """Sync a wallet for a new draft. Raise ChainError if the chain backend is unreachable."""
+        was_connected = wallet.source is not None
+        wallet.sync()
+        if was_connected and wallet.source is None:
+            wallet.sync()  # a backend closes a connection that has been idle
+        wallet.online()
+        if len(_party(wallet).need_roster().clients) > 1:
+            look_at_other_clients(self._session(wallet), wallet)
+        return wallet
+
+
+def _party(wallet: SyncedWallet) -> Party:
+    assert wallet.ledger.party is not None  # the service runs on a client
+    return wallet.ledger.party
+
+
+def _with_outcome(info: PaymentInfo) -> bodies.PaymentReply:
+    return bodies.PaymentReply(info, outcome_of(info, was_broadcast=True))  # no request waits for a broadcast
+
+
+def _last_sync(wallet: SyncedWallet) -> tuple[int, int | None]:
+    """Return the height and the time of the last scanned block. Raise ChainError before the first sync."""
+    if wallet.ledger.synced_s is None:
+        raise ChainError(
+            "the wallet has not been synced with the chain yet; if this lasts, see /healthz",
+            code="never-synced",
+        )
+    freshness = holdings.freshness(wallet)
+    return freshness.height or 0, freshness.synced_time
+
+
+def _events(wallet: SyncedWallet, query: bodies.EventQuery) -> bodies.EventList:
+    log = EventLog(wallet.book)
+    with wallet.book.reading():
+        events = log.after(query.after, query.limit)
+        return bodies.EventList(tuple(events), events[-1].cursor if events else log.latest())
+
+
+def _chunk(lines: Iterator[str]) -> bytes:
+    return "".join(islice(lines, _LINES_PER_CHUNK)).encode()

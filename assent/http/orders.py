@@ -1,0 +1,58 @@
+"""Turns a request's body into an order, with the parsers that all front ends share."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+
+from assent._client.fees import Fee
+from assent._client.payees import listed_payees
+from assent._client.payments.order import Order, output_of
+from assent._client.state import SyncedWallet
+from assent._client.values import rate_kvb
+from assent.http.bodies import OutputRequest, PaymentRequest, PreviewRequest
+from cluster.errors import UsageError
+from cluster.records.payments import Origin, PaymentKind, PaymentOutput
+from cluster.records.tokens import TokenRecord
+
+__all__ = ["fee_of", "payment_order", "preview_order"]
+
+
+def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequest) -> Order:
+    """Return the order for a new payment. Raise UsageError if a payee, an amount or the fee is invalid."""
+    return Order(
+        PaymentKind.PAY,
+        _outputs(wallet, request.outputs),
+        fee_of(request.fee_rate, request.within),
+        key=request.key,
+        note=request.note,
+        replaces=request.replaces,
+        origin=Origin.TOKEN,
+        device=token.name,
+    )
+
+
+def preview_order(wallet: SyncedWallet, request: PreviewRequest) -> Order:
+    """Return the order to preview. Its unused key makes it a new payment, whatever was paid before."""
+    fee = fee_of(request.fee_rate, request.within)
+    return Order(PaymentKind.PAY, _outputs(wallet, request.outputs), fee, key=os.urandom(16).hex())
+
+
+def fee_of(fee_rate: float | None, within: int | None = None) -> Fee:
+    """Return the fee for a rate in sat/vB or a target in blocks. Raise UsageError if both are given."""
+    if fee_rate is None:
+        return Fee() if within is None else Fee(within=within)
+    if within is not None:
+        raise UsageError("give `fee_rate` or `within`, not both", code="invalid-fee-rate")
+    try:
+        return Fee(rate_kvb(f"{fee_rate}sat/vB", "fee_rate"))
+    except UsageError:
+        raise UsageError(
+            "`fee_rate` has more than three decimals; round it", code="invalid-fee-rate"
+        ) from None
+
+
+def _outputs(wallet: SyncedWallet, outputs: Sequence[OutputRequest]) -> tuple[PaymentOutput, ...]:
+    given = [(output.address, output.sats, output.name) for output in outputs]
+    payees = listed_payees(given, wallet.book.wallet.network, wallet.labels)
+    return tuple(output_of(payee.script, payee.sats, payee.name) for payee in payees)

@@ -1,0 +1,32 @@
+"""Lets any number of requests share one computation."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Hashable
+from typing import Generic, TypeVar
+
+__all__ = ["Shared"]
+
+_Result = TypeVar("_Result")
+
+
+class Shared(Generic[_Result]):
+    """Runs one computation at a time for each key, and reuses its result or error for `reuse_s` seconds."""
+
+    def __init__(self, reuse_s: float = 0) -> None:
+        self._reuse_s = reuse_s
+        self._running: dict[Hashable, asyncio.Future[_Result]] = {}
+
+    async def get(self, key: Hashable, compute: Callable[[], Awaitable[_Result]]) -> _Result:
+        """Return the result for `key`, and call `compute` unless another caller has."""
+        if key not in self._running:
+            self._running[key] = asyncio.ensure_future(compute())
+            self._running[key].add_done_callback(lambda done: self._forget_later(key, done))
+        return await asyncio.shield(self._running[key])
+
+    def _forget_later(self, key: Hashable, done: asyncio.Future[_Result]) -> None:
+        if self._reuse_s:
+            done.get_loop().call_later(self._reuse_s, self._running.pop, key)
+        else:
+            del self._running[key]

@@ -1,0 +1,89 @@
+"""Runs blocking work off the event loop, in long-lived threads, since an SQLite connection belongs to one thread."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from queue import SimpleQueue
+from threading import Thread
+from typing import Any, TypeVar
+
+from cluster.errors import StateError
+
+__all__ = ["WorkThread", "busy", "in_time", "settle"]
+
+_Result = TypeVar("_Result")
+
+_ANSWER_S = 30.0
+
+
+def busy() -> StateError:
+    """Return the error for a request that was not started, because too many others are waiting."""
+    return StateError("too many requests are waiting; repeat this one in a moment", code="service-busy")
+
+
+async def in_time(future: asyncio.Future[_Result]) -> _Result:
+    """Return a future's result. If that takes too long, cancel it and raise StateError."""
+    timer = future.get_loop().call_later(_ANSWER_S, _give_up, future)
+    try:
+        return await future
+    finally:
+        timer.cancel()
+
+
+def settle(future: asyncio.Future[Any], result: object) -> None:
+    """Give a future its result or exception, unless nobody waits for it any more."""
+    if future.done():
+        return
+    if isinstance(result, Exception):
+        future.set_exception(result)
+    else:
+        future.set_result(result)
+
+
+def _give_up(future: asyncio.Future[Any]) -> None:
+    text = f"no result within {_ANSWER_S:g} s; the request may still take effect, so repeat it unchanged"
+    settle(future, StateError(text, code="timed-out"))
+
+
+class WorkThread:
+    """Runs functions one at a time. At most `most_queued` may wait, and the thread starts with the first."""
+
+    def __init__(self, name: str, most_queued: int) -> None:
+        self._queue = SimpleQueue[tuple[Callable[[], object], asyncio.Future[Any] | None] | None]()
+        self._thread, self._most_queued = Thread(target=self._work, name=name, daemon=True), most_queued
+
+    async def run(self, task: Callable[[], _Result]) -> _Result:
+        """Return the function's result. Raise StateError if the queue is full, or if the result takes too long."""
+        if self._queue.qsize() >= self._most_queued:
+            raise busy()
+        if self._thread.ident is None:
+            self._thread.start()
+        future: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()
+        self._queue.put((task, future))
+        return await in_time(future)
+
+    def clean_up(self, task: Callable[[], object]) -> None:
+        """Queue a function that must run even if the queue is full, and ignore its result."""
+        self._queue.put((task, None))
+
+    def stop(self) -> None:
+        """End the thread once the queued functions have run, without waiting for that."""
+        self._queue.put(None)
+
+    def _work(self) -> None:
+        while (job := self._queue.get()) is not None:
+            _carry_out(*job)
+
+
+def _carry_out(task: Callable[[], object], future: asyncio.Future[Any] | None) -> None:
+    if future is not None and future.done():
+        return  # its caller was told to repeat it
+    try:
+        result = task()
+    except Exception as error:
+        result = error
+    if future is not None:
+        with suppress(RuntimeError):  # the server has stopped
+            future.get_loop().call_soon_threadsafe(settle, future, result)
