@@ -1,4 +1,4 @@
-"""Generate docs/config.md, the reference of config.yaml (`make docs`).
+"""Generate docs/config.md, the reference of config.yaml and service.yaml (`make docs`).
 
 A test checks that these keys are exactly the ones that the parsers accept, and that the examples parse.
 """
@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from assent._client.service_config import HttpConfig, ServiceConfig
 from cluster.process.config import CONFIG_VERSION, ROLES
 from cluster.process.gateway_config import GatewayConfig
 from cluster.requests.request_store import Quota
 
 
 class Section(NamedTuple):
-    """A mapping in config.yaml: each key's default and meaning, and an example for a data directory of `role`."""
+    """A mapping in a settings file: each key's default and meaning, and an example for a data directory of `role`."""
 
     title: str
     introduction: str
@@ -31,6 +32,7 @@ On the device that ran `assent start`, the coordinator's is below `DATADIR/coord
 and the client's below `DATADIR/client/`.
 The file must have mode 600. An unknown key is an error. A running process reads it once, at start.
 It holds no spending rules: those are in the [policy](policy.md).
+A client may also have a [`service.yaml`](#serviceyaml).
 """
 
 _REQUIRED = "required"
@@ -55,8 +57,8 @@ SECTIONS = {
             ),
             "socks": (
                 "Tor's local proxy, for onion services only",
-                "`HOST:PORT` of a SOCKS5 proxy, for onion services, and for chain backends and swap providers "
-                "outside the local network.",
+                "`HOST:PORT` of a SOCKS5 proxy, for onion services, and for chain backends, swap providers, "
+                "webhooks and ntfy servers outside the local network.",
             ),
             "open_requests": (
                 f"`{Quota().open}`",
@@ -73,7 +75,7 @@ SECTIONS = {
             "tell": (
                 "none",
                 "Coordinator: a command and its arguments, run without a shell when an approval is pending. "
-                "`ASSENT_AWAITED` holds the names of those who must approve.",
+                "`ASSENT_AWAITED` holds the names of those who must approve. See also [`notify`](#notify).",
             ),
         },
         "coordinator",
@@ -152,11 +154,91 @@ SECTIONS = {
     ),
 }
 
+_WALLETS = ("every wallet", "A list of wallet names.")
+_PLAIN_HTTP = ("`false`", "Allow `http://` to a host that is neither loopback nor an onion service.")
+
+SERVICE_SECTIONS = {
+    "": Section(
+        "service.yaml",
+        "The optional settings of the wallet service, beside the client's `config.yaml`, also with mode 600. "
+        "The service reads them at start, and does not start if they are invalid. "
+        "While the file exists, the service follows every wallet all the time. "
+        "`assent service configure` checks and changes the file.",
+        {
+            "http": ("off", "The [HTTP API](#http): `true`, a port on loopback, `IP:PORT`, or a mapping."),
+            "batch_every": (
+                f"`{ServiceConfig().batch_every_s}s`",
+                "How long payments with `batch: true` are collected, from `1s` to `12h`.",
+            ),
+            "batch_size": (
+                f"`{ServiceConfig().batch_size}`",
+                "The most payments in a batch, from 1 to 2000.",
+            ),
+            "webhooks": ("none", "A list of up to 16 [endpoints](#webhooks)."),
+            "notify": ("none", "A list of up to 16 [ways to notify people](#notify)."),
+        },
+        "client",
+        "http: true\nbatch_every: 10min",
+    ),
+    "http": Section(
+        "http",
+        "Where the HTTP API listens.",
+        {
+            "listen": (
+                f"`{HttpConfig().host}:{HttpConfig().port}`",
+                "A port, or an IP address and a port. Anything but loopback needs `certificate` and `key`.",
+            ),
+            "certificate": ("none", "Absolute path of the TLS certificate."),
+            "key": ("none", "Absolute path of the certificate's private key."),
+            "requests_per_second": (
+                f"`{HttpConfig().requests_per_second}`",
+                "The rate limit, from 1 to 100000.",
+            ),
+        },
+        "client",
+        "http:\n  listen: 0.0.0.0:8733\n  certificate: /etc/assent/api.pem\n  key: /etc/assent/api.key",
+    ),
+    "webhooks": Section(
+        "webhooks",
+        "The endpoints that [receive events](howto/webhooks.md). `assent service configure --webhook URL` adds one.",
+        {
+            "url": (_REQUIRED, "Where to post. Quote it if it has a `?`."),
+            "secret": (_REQUIRED, "`whsec_` and at least 24 random bytes in base64."),
+            "events": ("every type", "A list of [event types](events.md), `payment.*` or `deposit.*`."),
+            "wallets": _WALLETS,
+            "allow_plain_http": _PLAIN_HTTP,
+        },
+        "client",
+        "webhooks:\n  - url: https://shop.example/hooks\n    secret: whsec_REPLACE_ME\n    events: [deposit.*]",
+    ),
+    "notify": Section(
+        "notify",
+        "Who is [told when a payment needs a reply](howto/webhooks.md#notify-approvers). "
+        "Each entry has either `ntfy` or `command`.",
+        {
+            "ntfy": ("none", "The URL of an ntfy topic."),
+            "token": ("none", "ntfy: an access token."),
+            "amounts": ("`true`", "ntfy: whether the text has amounts."),
+            "allow_plain_http": _PLAIN_HTTP,
+            "command": (
+                "none",
+                "A program's absolute path and its arguments. It gets the event as JSON on stdin.",
+            ),
+            "events": ("none", "Further [event types](events.md) to tell of."),
+            "wallets": _WALLETS,
+        },
+        "client",
+        "notify:\n"
+        "  - {ntfy: https://ntfy.example/our-approvals, amounts: false}\n"
+        "  - {command: [/usr/local/bin/page, treasury], events: [payment.failed]}",
+    ),
+}
+
 
 def page() -> str:
     """Return the reference as Markdown."""
     lines = [_HEAD.rstrip()]
-    for section in SECTIONS.values():
+    for section in (*SECTIONS.values(), *SERVICE_SECTIONS.values()):
         lines += ["", f"## {section.title}", "", section.introduction, ""]
         lines += ["| key | default | meaning |", "|---|---|---|"]
         lines += [f"| `{key}` | {default} | {meaning} |" for key, (default, meaning) in section.keys.items()]

@@ -14,9 +14,11 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from threading import Thread
 
+from assent._client.service_config import read_service_config
 from assent._device.monitoring.service_status import ServiceStatus
 from assent.events import Progress
 from assent.service.changes import LogWatch
+from assent.service.delivery.destinations import start_deliveries
 from assent.service.devices import DeviceRequests
 from assent.service.driving import drive_wallet
 from assent.service.events import ServiceTrouble
@@ -55,6 +57,7 @@ def serve(
     with _only_service(datadir):
         with opened(datadir, "client") as party:
             keys = party.keys(seed)
+        start_deliveries(progress, datadir, read_service_config(datadir))
         requests, devices = OpenRequests(progress, datadir, keys), DeviceRequests(progress, datadir, keys)
         wallets = _Wallets(progress, datadir, keys, requests)
 

@@ -31,6 +31,8 @@ from cluster.process.control_socket import ControlServer
 from cluster.settings.strict_yaml import SettingsError
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
+from policy.profile.tree import Fields
+from tools.config_doc import SERVICE_SECTIONS
 
 SECRET = "whsec_" + base64.b64encode(b"a secret of twenty-4 b..").decode()
 SHIPPED = (REPOSITORY / "configs" / "settings" / "service.yaml").read_text()
@@ -80,6 +82,21 @@ def test_the_example_says_what_its_comments_claim() -> None:
     assert (ntfy.token, ntfy.amounts) == ("tk_example", False)
     assert command.command == ("/usr/local/bin/page", "treasury")
     assert not [word for word in ("tk_", "our-approvals", "/hooks", "secret") if word in repr(config)]
+
+
+def test_the_reference_lists_exactly_the_keys_that_the_parser_accepts(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    accepted, original = {}, Fields.__init__
+
+    def recording(fields: Fields, node: Any, known: tuple[str, ...]) -> None:
+        accepted[node.path.partition("[")[0]] = set(known)
+        original(fields, node, known)
+
+    monkeypatch.setattr(Fields, "__init__", recording)
+    for section in SERVICE_SECTIONS.values():
+        parse(section.example.replace("whsec_REPLACE_ME", SECRET))
+    assert accepted == {name: set(section.keys) for name, section in SERVICE_SECTIONS.items()}
 
 
 def test_a_copy_of_the_example_has_no_secret_that_others_know() -> None:

@@ -17,8 +17,10 @@ from pathlib import Path
 import pytest
 from e2e.chaos_proxy import ChaosProxy
 from msgspec.structs import replace
+from standardwebhooks import Webhook
 from worlds.btcd import Btcd
 from worlds.ports import free_port
+from worlds.receiver import receiving
 from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet, eventually
 
 from assent._client.fees import Fee
@@ -27,6 +29,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import Plan, commit
 from assent._client.payments.starting import PaymentPlanner
+from assent._client.service_config import service_file
 from assent._client.state import SyncedWallet
 from assent._device.program import started
 from assent.demo.local_cluster import CLIENT, COORDINATOR
@@ -37,6 +40,7 @@ from cluster.messages.codec import encode
 from cluster.process.party import opened, unseal_seed
 from cluster.records.payments import PaymentKind
 from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private
 from cluster.walletdb.sqlite_file import SqliteFile
 from taproot import Network, address_to_script
 
@@ -60,6 +64,63 @@ def instruct(wallet: ServedWallet, sats: int, coin: int = 0) -> Plan:
 def count_requests(wallet: ServedWallet) -> int:
     with opened(wallet.cluster.client, "client") as party:
         return sum((r.kind, r.wallet_id.hex()) == ("request", wallet.wallet_id) for r in party.records)
+
+
+@pytest.fixture
+def settings(cluster: ServedCluster) -> Iterator[Path]:
+    """The path of service.yaml, for one test. With it the service follows every wallet, so such tests come first."""
+    cluster.stop_service()
+    yield service_file(cluster.client)
+    cluster.stop_service()
+    service_file(cluster.client).unlink()
+
+
+def test_a_killed_service_delivers_every_event_and_announces_only_the_request_that_asks(
+    wallet: ServedWallet, settings: Path
+) -> None:
+    cluster = wallet.cluster
+    with receiving() as shop, receiving() as ntfy:
+        write_private(settings, f"notify: [{{ntfy: {ntfy.url}/topic}}]\n".encode())
+        secret = cluster.run(CLIENT, "service", "configure", "--webhook", f"{shop.url}/HIDDEN").need()[
+            "secret"
+        ]
+        shop.answer = lambda posted: 503
+        cluster.start_service()
+        wallet.fund(1_000_000, 1_000_000)
+        eventually(lambda: shop.requests)
+        wallet.pay(FRIEND, 20_000)
+        asked = wallet.ask_to_pay(55_000)
+        [notice] = eventually(lambda: ntfy.accepted)
+        assert notice.body.decode().endswith(f"assent approve {wallet.asked()[0][:16]}")
+        os.kill(cluster.service_pid(), signal.SIGKILL)
+        eventually(lambda: not cluster.service_pid())
+        shop.answer = lambda posted: 200
+        cluster.start_service()
+        wallet.approve()
+
+        def delivered() -> list[tuple[str, str | None]]:
+            events = [Webhook(secret).verify(posted.body, posted.headers)["data"] for posted in shop.accepted]
+            return [(event["type"], event["payment"] and event["payment"]["id"]) for event in events]
+
+        eventually(lambda: ("payment.broadcast", asked) in delivered())
+        assert delivered()[:2] == [("deposit.confirmed", None)] * 2
+        assert [kind for kind, _ in delivered()].count("payment.broadcast") == 2
+        assert len(ntfy.requests) == 1
+    assert "webhook 1 (127.0.0.1)" in cluster.service_log()
+    assert not [text for text in ("HIDDEN", secret[6:], "topic") if text in cluster.service_log()]
+
+
+def test_an_invalid_file_stops_only_the_service_and_only_until_it_is_corrected(
+    cluster: ServedCluster, settings: Path
+) -> None:
+    write_private(settings, b"http: true\nbatch_size: 0\n")
+    refused = cluster.run(CLIENT, "service", "run", "--background", passphrase=True)
+    assert f"{settings}:2: batch_size" in refused.facts["error"]["text"]
+    with cluster.running_whole_device() as parties:
+        assert (parties, cluster.node("home").is_running()) == (["node"], True)
+        assert (cluster.datadir("home") / "run.log").read_text().count(f"{settings}:2: batch_size") == 1
+        write_private(settings, b"batch_size: 1\n")
+        eventually(cluster.service_pid)
 
 
 def test_a_payment_approved_after_the_service_was_killed_is_mined(wallet: ServedWallet) -> None:

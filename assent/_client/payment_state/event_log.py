@@ -171,6 +171,12 @@ class EventLog:
         with self._book.reading():
             return f"{self.epoch.id}-{self._last()[1]}"
 
+    def before(self, time_ms: int) -> str:
+        """Return the cursor after which the events from this time on come."""
+        query = "SELECT number FROM wallet_event WHERE time_ms < ? ORDER BY position DESC LIMIT 1"
+        with self._book.reading():
+            return f"{self.epoch.id}-{next((number for (number,) in self._book.rows(query, time_ms)), 0)}"
+
     def count_after(self, cursor: str | None) -> int:
         """Return the number of events after `cursor`, in constant time. Raise as `after` does."""
         with self._book.reading():

@@ -1,0 +1,96 @@
+"""What a person is told of an event, in plain sentences.
+
+A payment's note, names and key are left out: whoever requests a payment chooses them, and a notification must not
+lend them credibility. `assent approve` shows what the node itself has checked.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from assent._client.payment_state.event_log import EventPayment, EventType, WalletEvent
+from assent._client.payment_state.model import Attempt
+from assent._client.signing_events import APPROVER_CODES
+from assent._client.verdicts import NodeVerdict
+from cluster.errors import one_line
+from cluster.messages.states import UNPROVEN
+from cluster.records.payments import Role
+
+__all__ = ["Notice", "asked_in", "event_notice", "request_notice", "still_asking"]
+
+_SUBJECTS = {Role.PAY: "", Role.BUMP: "a higher fee for ", Role.CANCEL: "the cancellation of "}
+
+_HAPPENED = {
+    EventType.PAYMENT_AWAITING_APPROVAL: "awaits approval",
+    EventType.PAYMENT_APPROVAL: "has a new answer to its request",
+    EventType.PAYMENT_CANCELLING: "is being cancelled",
+    EventType.PAYMENT_FAILED: "has failed",
+    EventType.PAYMENT_PAID_AFTER_STOP: "was mined although it had been stopped",
+    EventType.DEPOSIT_REVERTED: "was reverted by a reorganisation",
+}
+
+
+class Notice(NamedTuple):
+    """An event and its text. `needs_reply` marks a request for approval."""
+
+    event: WalletEvent
+    text: str
+    needs_reply: bool
+
+
+def asked_in(event: WalletEvent) -> tuple[str, ...]:
+    """Return the nodes that waited for a person's reply according to an event."""
+    approval = None if event.payment is None else event.payment.approval
+    return () if approval is None else approval.asked
+
+
+def still_asking(event: WalletEvent, attempt: Attempt) -> list[NodeVerdict]:
+    """Return the nodes that wait for a person now. After a restart, one that asked may have no verdict for a time."""
+    return [
+        verdict
+        for verdict in attempt.verdicts
+        if (verdict.decision == "ask" and UNPROVEN not in verdict.codes)
+        or (verdict.decision is None and verdict.node in asked_in(event))
+    ]
+
+
+def request_notice(event: WalletEvent, attempt: Attempt, *, amounts: bool) -> Notice:
+    """Say that a request needs a reply, from whom, and what to type."""
+    payment, verdicts = event.payment, still_asking(event, attempt)
+    assert payment is not None
+    assert payment.request_id is not None
+    by_owner = [v.node for v in verdicts if not v.codes or not set(v.codes) <= APPROVER_CODES]
+    by_approvers = [v.node for v in verdicts if APPROVER_CODES & set(v.codes)]
+    groups = {"the owner of": by_owner, "the approvers in the policy of": by_approvers}
+    asked = "; ".join(f"{who} {', '.join(nodes)}" for who, nodes in groups.items() if nodes)
+    subject = _SUBJECTS[attempt.record.role] + _named(payment, amounts=amounts)
+    text = f"{subject} needs a reply. Asked: {asked}. To review it, run: assent approve {payment.request_id[:16]}"
+    return Notice(event, _in_wallet(event, text), needs_reply=True)
+
+
+def event_notice(event: WalletEvent, *, amounts: bool) -> Notice:
+    """Say what has happened to a payment or a deposit."""
+    happened = _HAPPENED.get(event.type, f"is {event.type.partition('.')[2]}")
+    if (payment := event.payment) is not None:
+        reason = "" if payment.reason is None else f" ({payment.reason})"
+        others = (
+            "" if payment.batch in (None, payment.id) else " The same may be true of the rest of its batch."
+        )
+        text = f"{_named(payment, amounts=amounts)} {happened}{reason}.{others} See: assent payments {payment.id[:12]}"
+    else:
+        assert event.deposit is not None
+        text = f"a deposit{_amount(event.deposit.sats, amounts)} {happened}. See: assent history"
+    return Notice(event, _in_wallet(event, text), needs_reply=False)
+
+
+def _named(payment: EventPayment, *, amounts: bool) -> str:
+    kind = "batch" if payment.batch == payment.id else "payment"
+    return f"{kind} {payment.id[:12]}{_amount(payment.sats, amounts)}"
+
+
+def _amount(sats: int, is_shown: bool) -> str:
+    return f" of {sats:,} sat" if is_shown else ""
+
+
+def _in_wallet(event: WalletEvent, text: str) -> str:
+    return one_line(f"Wallet {event.wallet}: {text}")
