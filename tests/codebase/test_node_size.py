@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import json
 import os
+import subprocess
 import sys
 import time
 from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
+from e2e.warm import WarmCluster
 
 from assent.demo.chain_server import ChainServer
 from assent.demo.demo import FRIEND
@@ -51,8 +53,12 @@ main()
 """
 
 
-class RecordingCluster(LocalCluster):
-    """A local cluster in which one `assent node run` process reports its modules."""
+class RecordingCluster(WarmCluster):
+    """A local cluster in which one `assent node run` process starts with no module preloaded, and reports them."""
+
+    def _opened(self, command, errors=subprocess.PIPE):
+        start = subprocess.Popen if RECORDING in command else self.popen
+        return start([*command, "--json"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors)
 
     def words(self, name: str, *words: str, passphrase: bool = False) -> list[str]:
         command = super().words(name, *words, passphrase=passphrase)

@@ -14,13 +14,15 @@ import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
+from multiprocessing import forkserver
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 from multiprocessing.util import get_temp_dir
 from pathlib import Path
 from threading import Lock, Timer
 from typing import IO
+from unittest.mock import patch
 
 from e2e import stretched
 
@@ -28,7 +30,7 @@ from assent.cli.command_table import COMMANDS
 from assent.demo.local_cluster import LocalCluster
 from cluster.process import ownership
 from cluster.roster import roster
-from taproot import WalletPath
+from taproot import WalletPath, descriptors
 from taproot.wallet import _Derived
 
 FORKS = multiprocessing.get_context("forkserver")
@@ -41,10 +43,15 @@ _LATE = (
     "cluster.process.ownership",
     "cluster.admin.node_handler",
     "btclib_wallet.descriptors",
+    "btclib_wallet.coin_selection",
+    "cluster.process.device_snapshots",
+    "assent.__main__",
+    "assent.cli.commands",
+    "encodings.idna",
+    "pkgutil",
 )
-FORKS.set_forkserver_preload(
-    [*(f"assent.cli.{entry.target.partition(':')[0]}" for entry in COMMANDS.values()), *_LATE]
-)
+PRELOADED = (*(f"assent.cli.{entry.target.partition(':')[0]}" for entry in COMMANDS.values()), *_LATE)
+FORKS.set_forkserver_preload(["e2e.warm_server"])
 _STARTING = Lock()
 _ADDRESSES = 25
 
@@ -136,6 +143,7 @@ def _forked(
     connect: Callable[..., None], typed: Sequence[str], env: Mapping[str, str], *ends: object
 ) -> BaseProcess:
     with _STARTING:
+        _start_server()
         process = FORKS.Process(
             target=_become,
             args=(partial(connect, *ends), typed, dict(env), Path(get_temp_dir()), roster.WORDS_MEMORY_BYTES),
@@ -145,6 +153,13 @@ def _forked(
         # it.
         multiprocessing.process._children.discard(process)
     return process
+
+
+@cache
+def _start_server() -> None:
+    """Start the fork server with tests/ on its path, which it does not inherit."""
+    with patch.dict(os.environ, PYTHONPATH=str(Path(__file__).parents[1])):
+        forkserver.ensure_running()
 
 
 def _piped(out: Connection, errors: Path) -> None:
@@ -161,11 +176,11 @@ def _seated(terminal: Connection) -> None:
 
 
 def _share(folder: Path) -> None:
-    """Cache work that every party repeats: key derivation, 2,000 addresses and the scan of installed packages.
+    """Cache work that every party repeats: key derivation, 2,000 addresses and the scans of installed packages.
 
     Addresses are derived on demand; only normally started processes derive them in advance.
     """
-    extend, look = _Derived._extend, ownership._claimed_by_another
+    extend = _Derived._extend
 
     def extending(derived: _Derived, branch: int, wanted: bytes) -> WalletPath | None:
         first = derived._next[branch]
@@ -178,11 +193,20 @@ def _share(folder: Path) -> None:
     stretched.share(folder)
     _Derived._extend = extending
     _Derived.look_ahead = lambda *_: False
-    ownership._claimed_by_another = partial(_once, folder, sys.path, look)
+    descriptors.branch_scripts = _shared(folder, descriptors.branch_scripts)
+    ownership._claimed_by_another = _shared(folder, ownership._claimed_by_another, sys.path)
+    ownership._not_installed_here = _shared(folder, ownership._not_installed_here, sys.path)
+
+
+def _shared(folder: Path, function: Callable[..., object], *context: object) -> Callable[..., object]:
+    return lambda *given: _once(folder, (function.__name__, given, context), lambda: function(*given))
 
 
 def _once(folder: Path, key: object, compute: Callable[[], object]):
-    return pickle.loads(stretched.once(folder, key, lambda: pickle.dumps(compute())))
+    try:
+        return pickle.loads(stretched.once(folder, key, lambda: pickle.dumps(compute())))
+    except OSError:  # a test has filled the disk
+        return compute()
 
 
 def _become(

@@ -36,6 +36,8 @@ class Plant:
     rule: str
     party: str
     planted: Callable[[], AbstractContextManager[Any]]
+    likely_seed: int = 1
+    """The seed to try first. It only saves time."""
 
 
 def _not_storing(who: bytes, *kinds: type) -> AbstractContextManager[Any]:
@@ -137,7 +139,7 @@ def signs_unapproved() -> AbstractContextManager[Any]:
 PLANTS = (
     Plant("N1", "coord", forgets_requests),
     Plant("N2", NODE, keeps_no_psigs),
-    Plant("N3", "", uses_nonces_twice),
+    Plant("N3", "", uses_nonces_twice, likely_seed=9),
     Plant("N4", NODE, counts_nothing),
     Plant("N5", NODE, forks_its_chain),
     Plant("N6", NODE, signs_unapproved),

@@ -65,7 +65,7 @@ def test_a_seed_is_the_same_bytes_every_time() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("plant", PLANTS, ids=lambda plant: plant.planted.__name__)
 def test_a_planted_bug_is_found(plant: Plant) -> None:
-    for seed in LOOK_FOR:
+    for seed in dict.fromkeys((plant.likely_seed, *LOOK_FOR)):
         with plant.planted():
             outcome = run_seed(seed)
         if any(rule == plant.rule and plant.party in {"", f.party} for rule, f in outcome.breaches):
