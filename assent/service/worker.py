@@ -124,7 +124,10 @@ class WalletWorker:
         self._retries = {key: retry for key, retry in self._retries.items() if key[1] in numbers}
 
     def _load_all(self) -> None:
-        self._note(refresh(self._wallet.ledger, *self._statuses))
+        state = refresh(self._wallet.ledger, *self._statuses)
+        self._note(state)
+        # A block can have a transaction whose signature the coordinator withheld. Its request must still be closed.
+        self._due_ids |= {p.id for p in state.driven if any(attempt.request for attempt in p.attempts)}
         self._load_all_at = time.monotonic() + _LOAD_ALL_EVERY_S
 
     def _unusual_records(self) -> object:

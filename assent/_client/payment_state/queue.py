@@ -24,6 +24,7 @@ __all__ = [
     "index_queued",
     "index_token",
     "note_drafted",
+    "note_settled",
     "note_signed",
     "note_stopped",
     "withdraw_revoked",
@@ -56,7 +57,7 @@ _REVOKED = "its token was revoked"
 class Stage(IntEnum):
     """How far a queued payment has come. The SQL in this module uses the numbers."""
 
-    PASSED = 0  # signed, stopped, or taken into a batch
+    PASSED = 0  # signed, stopped, final, or taken into a batch
     UNSIGNED = 1
     TO_DRAFT = 2
     TO_BATCH = 3
@@ -113,6 +114,11 @@ def note_signed(db: Connection, psbt_hash: bytes) -> None:
         "UPDATE payment_queue SET stage = 0 WHERE payment IN (SELECT payment FROM payment_attempt WHERE psbt_hash = ?)",
         (psbt_hash,),
     )
+
+
+def note_settled(db: Connection, payment_id: bytes) -> None:
+    """Store that a payment's result is final. It may have been mined although its signature never arrived here."""
+    db.execute("UPDATE payment_queue SET stage = 0 WHERE payment = ?", (payment_id,))
 
 
 def note_stopped(db: Connection, entry: StopRecord, body: bytes) -> None:

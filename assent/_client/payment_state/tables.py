@@ -157,6 +157,7 @@ def _index_settled(db: Connection, entry: SettledRecord, body: bytes) -> None:
         "UPDATE payment_record SET settled = ?, is_paid = ?, is_closed = 1 WHERE id = ?",
         (body, bool(entry.txid), entry.payment),
     )
+    queue.note_settled(db, entry.payment)
     if entry.txid:
         query = "UPDATE payment_record SET is_paid = 1 WHERE id IN (SELECT member FROM batch_member WHERE batch = ?)"
         db.execute(query, (entry.payment,))
