@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from types import SimpleNamespace
+from typing import TypeVar
 
 from payments.coordinator import Connection, Coordinator
 from payments.stand_ins import CONFIG, MemoryStore
@@ -24,6 +25,8 @@ from cluster.records.log import Record
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 from cluster.walletdb.database import WalletDb
+
+_Kept = TypeVar("_Kept")
 
 
 class Crash(BaseException):
@@ -119,6 +122,10 @@ class Computer:
         self._wallet.locks.close()
         self._wallet.others = ()
         return self._wallet
+
+    def keep(self, process: AbstractContextManager[_Kept]) -> _Kept:
+        """Enter a context that lasts until the computer stops."""
+        return self._stack.enter_context(process)
 
     @contextmanager
     def another_process(self) -> Iterator[SyncedWallet]:

@@ -66,8 +66,12 @@ class Coordinator:
         return WalletActivity(tuple(listed), is_complete=True)
 
     def receive(self, request: ClientRequest) -> None:
+        self.on_request(request.subject)
+        self.judge(request)
+
+    def judge(self, request: ClientRequest) -> None:
+        """Keep a request, and sign it if the nodes approve now."""
         subject = request.subject
-        self.on_request(subject)
         self.requests[subject.spend.txid], self.expiries_ms[subject.request_id] = (
             subject,
             request.expires_at_ms,
@@ -126,10 +130,11 @@ class Connection:
         for view in self.signing.values() if self.heard else ():
             if view.state == StatusState.UNSENT:
                 self._coordinator.receive(view.asked)
-            self._answer(view)
+            self.answer(view)
         return until()
 
-    def _answer(self, view: SigningView) -> None:
+    def answer(self, view: SigningView) -> None:
+        """Give a request its signature, or else the nodes' verdicts."""
         coordinator, subject = self._coordinator, view.subject
         nodes, now_ms = coordinator.nodes, coordinator.setting.clock.now_s * 1000
         if subject.spend.txid in coordinator.signed and nodes not in ("withhold", "unproven refusal"):

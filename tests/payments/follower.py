@@ -34,6 +34,8 @@ def check_books(wallet: SyncedWallet, oracle: Oracle, total_sats: int) -> None:
     assert all(row["kind"] not in ("pruned", "shared") for row in rows), "books: an amount is unexplained"
     state = wallet.ledger.state(*oracle.payments)
     for payment_id, noted in oracle.payments.items():
+        if noted.members:
+            continue  # the books and the events name a batch's members instead
         own = [row for row in rows if row["id"].lstrip("'") == payment_id.hex()]
         assert {row["status"] for row in own} == {state.status(state.payments[payment_id])}, "books: a status"
         is_paid = bool(oracle.depth(noted) and noted.record.outputs)
@@ -50,11 +52,15 @@ class Follower:
         self._known: set[str] = set()
 
     def check(self, wallet: SyncedWallet, state: PaymentState) -> None:
-        """Read the new events of a client that has just synced, and compare the result with the facts."""
+        """Have a command's last changes logged, and `compare`."""
         record_events(wallet.ledger, state)  # a broadcast's evidence is logged by the next refresh
+        self.compare(wallet, state)
+
+    def compare(self, wallet: SyncedWallet, state: PaymentState) -> None:
+        """Read the new events of a client that has just synced, and compare the result with the facts."""
         for event in self._news(wallet):
             self._replay(event)
-        for payment in state.payments.values():
+        for payment in (payment for payment in state.payments.values() if not payment.members):
             told = self._payments.get(payment.id.hex())
             now = (
                 state.status(payment),
@@ -95,6 +101,9 @@ class Follower:
             self._deposits[coin] = what
             return
         payment = event.payment
+        if payment.id == payment.batch:
+            assert what == "approval", f"events: {event.type} is about a whole batch"
+            return
         status, is_final, _ = self._payments.get(payment.id, (None, False, None))
         assert not is_final, f"events: {event.type} came after the final result"
         assert what == payment.status or status == payment.status, "events: a status was not announced"

@@ -65,6 +65,8 @@ GOOD, ASK = Env(), Env("ask")
 class History:
     """Two clients in a simulated world. `reached` names the situations that have come up."""
 
+    oracle_type = Oracle
+
     def __init__(self, setting: Setting) -> None:
         setting.random.seed(0)
         setting.clock.now_s = 1_800_000_000
@@ -72,7 +74,7 @@ class History:
         self.bitcoin, self.power, self.who = Bitcoin(), Power(), 0
         self.coordinator = Coordinator(setting, self.bitcoin, self._on_request)
         self.bitcoin.on_send, self.bitcoin.on_answer = self._on_send, self._on_answer
-        self.oracles = [Oracle(self.coordinator, self.reached) for _ in setting.world.clients]
+        self.oracles = [self.oracle_type(self.coordinator, self.reached) for _ in setting.world.clients]
         self.computers = [
             Computer(name, self.coordinator, self.power, lambda records: self.oracle.stored(records))
             for name in setting.world.clients
@@ -285,7 +287,7 @@ class History:
         if what != "database":
             self.computers[who].lose_log()
             self.lost_logs[who] += 1
-            self.oracles[who] = Oracle(self.coordinator, self.reached)
+            self.oracles[who] = self.oracle_type(self.coordinator, self.reached)
             self.handed_out = {index: by for index, by in self.handed_out.items() if by != who}
 
     def forge(self, *, who=0) -> None:
@@ -321,14 +323,8 @@ class History:
         """Return the payments that are still open or being cancelled, with their status and last error."""
         calm_rounds = 0
         while True:
-            waiting, before = [], (len(self.bitcoin.mined), len(self.coordinator.requests))
-            for who, oracle in enumerate(self.oracles):
-                with self._process(who, GOOD) as wallet:
-                    errors = self.computers[who].serve(wallet)
-                    state = wallet.ledger.state()
-                waiting += [
-                    (oracle.payments[p.id], state.status(p), errors.get(p.id, "")) for p in state.holders()
-                ]
+            before = len(self.bitcoin.mined), len(self.coordinator.requests)
+            waiting = [row for who in range(len(self.computers)) for row in self._serve_unattended(who)]
             if not waiting and not self.bitcoin.mempool:
                 return []
             if calm_rounds == 2 and before == (len(self.bitcoin.mined), len(self.coordinator.requests)):
@@ -336,6 +332,12 @@ class History:
             self.blocks(FINAL if calm_rounds else 1)
             is_calm = before == (len(self.bitcoin.mined), len(self.coordinator.requests))
             calm_rounds = calm_rounds + 1 if is_calm else 0
+
+    def _serve_unattended(self, who: int) -> list[tuple[Noted, str, str]]:
+        with self._process(who, GOOD) as wallet:
+            errors = self.computers[who].serve(wallet)
+            state = wallet.ledger.state()
+        return [(self.oracle.payments[p.id], state.status(p), errors.get(p.id, "")) for p in state.holders()]
 
     def _check_balances(self) -> None:
         total_sats = sum(self.bitcoin.outputs[point][1] for point in self._unspent())

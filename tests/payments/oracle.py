@@ -15,7 +15,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payments.results import PaymentInfo
 from chain.source import ChainTx
 from cluster.records.journal import FinalRecord, read
-from cluster.records.log import Record
+from cluster.records.log import Body, Record
 from cluster.records.payments import AttemptRecord, Origin, PaymentKind, PaymentRecord, Role, StopRecord
 from cluster.requests.subject import Subject
 from taproot import OutPoint
@@ -37,10 +37,15 @@ class Noted:
     was_refused: bool = False
     is_forged: bool = False
     needs_owner: bool = False  # its latest cancellation has failed
+    token: bytes | None = None  # set if it was queued
+    members: Sequence[Noted] = ()
+    batches: list[Noted] = field(default_factory=list)
 
     @property
-    def paying(self) -> list[bytes]:
-        return [txid for txid, attempt in self.attempts.items() if attempt.role is not Role.CANCEL]
+    def paying(self) -> dict[bytes, AttemptRecord]:
+        """The attempts that pay its payees, including those of its batches."""
+        attempts = (attempt for carrier in (*self.batches, self) for attempt in carrier.attempts.values())
+        return {attempt.txid: attempt for attempt in attempts if attempt.role is not Role.CANCEL}
 
 
 class Oracle:
@@ -79,21 +84,27 @@ class Oracle:
 
     def stored(self, records: Sequence[Record]) -> None:
         for record in records:
-            match entry := read(record):
-                case PaymentRecord():
-                    self._started(entry)
-                case AttemptRecord():
-                    self._drafted(self.payments[entry.payments[0]], entry)
-                case StopRecord(txid=b""):
-                    self._check_cause(self.payments[entry.payment], entry.reason)
-                    self.payments[entry.payment].stop = entry.reason
-                    self._reached.add(f"stop: {entry.reason}")
-                case StopRecord():
-                    self._given_up.add(entry.txid)
-                    payment = self.payments[entry.payment]
-                    payment.needs_owner |= entry.txid not in payment.paying and entry.reason != "withdraw"
-                case FinalRecord():
-                    self._signed.add(self._bitcoin.by_raw[entry.transaction].txid)
+            self._note(read(record))
+
+    def _note(self, entry: Body) -> None:
+        match entry:
+            case PaymentRecord():
+                self._started(entry)
+            case AttemptRecord():
+                self._drafted(self.payments[entry.payments[0]], entry)
+            case StopRecord(txid=b""):
+                self._check_cause(self.payments[entry.payment], entry.reason)
+                self._stopped(self.payments[entry.payment], entry.reason)
+            case StopRecord():
+                self._given_up.add(entry.txid)
+                payment = self.payments[entry.payment]
+                payment.needs_owner |= entry.txid not in payment.paying and entry.reason != "withdraw"
+            case FinalRecord():
+                self._signed.add(self._bitcoin.by_raw[entry.transaction].txid)
+
+    def _stopped(self, payment: Noted, reason: str) -> None:
+        payment.stop = reason
+        self._reached.add(f"stop: {reason}")
 
     def _started(self, record: PaymentRecord) -> None:
         if record.again and record.kind is PaymentKind.PAY and not record.key:
@@ -141,7 +152,7 @@ class Oracle:
         has_cause = {
             "refused": payment.was_refused,
             "rejected": not self._rejected.isdisjoint(payment.attempts),
-            "expired": now_ms >= payment.record.at_ms + DAY_MS,
+            "expired": now_ms >= min(p.record.at_ms for p in (payment, *payment.members)) + DAY_MS,
             "duplicate": any(map(self.depth, self.line(payment)[1:])),
             "conflict": not any(self._has_confirmed_coins(a) and a.txid not in self._given_up for a in last),
         }
@@ -174,9 +185,13 @@ class Oracle:
         assert payees == [(o.script, o.sats or payees[0][1]) for o in owed], (
             "I2 a request departs from its record"
         )
-        payment.was_refused |= self._coordinator.nodes == "refuse"
-        payment.is_delayed |= self._coordinator.nodes == "delay"
+        self.judged(txid)
         assert not self._is_late(payment), "I4 a payment was requested after its deadline"
+
+    def judged(self, txid: bytes) -> None:
+        """Note the nodes' present answer to a request."""
+        self._owners[txid].was_refused |= self._coordinator.nodes == "refuse"
+        self._owners[txid].is_delayed |= self._coordinator.nodes == "delay"
 
     def sent(self, tx: ChainTx) -> None:
         payment = self._owners.get(tx.txid)
@@ -241,7 +256,7 @@ class Oracle:
             assert status != "broadcast" or state.best(payment).txid in self._evidence, (
                 "I5 there is no evidence"
             )
-            is_minable = any(self._has_confirmed_coins(noted.attempts[txid]) for txid in noted.paying)
+            is_minable = any(map(self._has_confirmed_coins, noted.paying.values()))
             assert not (is_minable and status == "cancelled"), "I3 a cancelled payment can be mined"
             assert is_final or (noted.final is None and depth < FINAL), "I3 a final result is no longer final"
             if is_final and noted.final is None:
@@ -280,7 +295,7 @@ class Oracle:
         for payment in self.own():
             line = [txid for member in self.line(payment) for txid in member.paying if txid in mined]
             assert len(line) <= 1, "I1 two attempts of a payment, or of those that it replaces, were mined"
-            if payment.record.kind is PaymentKind.PAY:
+            if payment.record.kind is PaymentKind.PAY and payment.token is None:
                 paid[payment.record.outputs[0].script] += sum(txid in mined for txid in payment.paying)
         assert all(times <= 1 + self._repeats[payee] for payee, times in paid.items()), (
             "I1 a bill was paid twice"

@@ -38,10 +38,14 @@ _CLOCK_READERS = (
     "assent._client.payment_state.ledger",
     "assent._client.payments.broadcasting",
     "assent._client.payments.command",
+    "assent._client.payments.queued",
     "assent._client.payments.requesting",
     "assent._client.payments.waiting",
     "assent._client.signing",
+    "assent.service.retrying",
+    "assent.service.worker",
     "cluster.process.device_connection",
+    "cluster.process.driver",
     "cluster.walletdb.database",
 )
 
@@ -96,7 +100,10 @@ class Setting:
         self._databases: dict[Path, _ReusedDatabase] = {}
         for module in _CLOCK_READERS:
             patch.setattr(f"{module}.time", self.clock)
-        patch.setattr("assent._client.payments.starting.os", SimpleNamespace(urandom=self.random.randbytes))
+        for module in ("accepting", "batches", "starting"):
+            patch.setattr(
+                f"assent._client.payments.{module}.os", SimpleNamespace(urandom=self.random.randbytes)
+            )
         patch.setattr("btclib_wallet.coin_selection.random", SimpleNamespace(Random=lambda: self.random))
         patch.setattr("cluster.devices.client_wallets.read_wallet", lambda *_: self.wallet)
         patch.setattr("assent._client.state.read_config", lambda _: CONFIG)

@@ -23,6 +23,7 @@ from payments.bitcoin import PEERS
 from payments.coordinator import NODES
 from payments.history import Env, History
 from payments.oracle import FINAL
+from payments.programs import ProgramHistory
 from payments.stand_ins import Setting
 
 from assent._client.payment_state.model import Status
@@ -52,6 +53,17 @@ EXPECTED = {
     "unsigned attempt superseded",
 }
 """The situations that a run must reach."""
+
+EXPECTED_OF_PROGRAMS = {
+    "balances compared with the chain",
+    "lost: database",
+    "order: known",
+    "open payment left out of a state",
+    "replaced batch mined",
+    "retry of a stopped payment",
+    "smaller batch",
+    "withdrawn by a revocation",
+}
 
 
 _one_of = st.sampled_from
@@ -98,9 +110,11 @@ _THEN = _one_of(["nothing", "mined", "mined later", "coin reused"])
 class Machine(RuleBasedStateMachine):
     """Draws the steps of one history, and adds the situations that it reached to `totals`."""
 
+    history_type = History
+
     def __init__(self, setting: Setting, totals: Counter[str]) -> None:
         super().__init__()
-        self.history, self.totals, self.steps = History(setting), totals, 0
+        self.history, self.totals, self.steps = self.history_type(setting), totals, 0
 
     @initialize(coins=st.integers(1, 3), lists_activity=st.booleans())
     def fund(self, coins: int, lists_activity: bool) -> None:
@@ -110,6 +124,10 @@ class Machine(RuleBasedStateMachine):
         self.totals.update(self.history.reached)
         self.totals.update(histories=1, steps=self.steps)
         self.history.close()
+
+
+class Owners(Machine):
+    """Two owners type commands."""
 
     # A rule that is listed several times is drawn more often.
     pay_1, pay_2, pay_3, pay_4 = (_rule("pay", **_PAY) for _ in range(4))
@@ -135,7 +153,49 @@ class Machine(RuleBasedStateMachine):
     quiet_week = _later_rule("quiet_week")
 
 
-def search(setting: Setting, histories: int) -> Counter[str]:
+_PROGRAM, _BATCH = _one_of([0, 0, 1]), _one_of([True, True, False])
+_QUEUE = {"count": _one_of([1, 1, 2, 3, 4]), "batch": _BATCH, "program": _PROGRAM, "rate": _RATE, "env": _ENV}
+_AGAIN = {"pick": _PICK, "batch": _BATCH, "program": _PROGRAM, "env": _ENV}
+_CHANGE = {"pick": _PICK, "whole": st.booleans(), "on_chain": _RARELY, "env": _ENV}
+_WORK = {"rounds": _one_of([None] * 4 + [1, 2]), "after_s": _one_of([0, 10, 15, 15]), "env": _ENV}
+
+
+class Programs(Machine):
+    """Programs use the wallet service, and now and then an owner types a command."""
+
+    history_type = ProgramHistory
+
+    queue = _rule("queue", **_QUEUE)
+    queue_1, queue_2, queue_3 = (_rule("queue_and_work", **_QUEUE) for _ in range(3))
+    work_1, work_2, work_3, work_4 = (_later_rule("work", **_WORK) for _ in range(4))
+    repeat = _later_rule("repeat", **_AGAIN)
+    retry_1, retry_2 = (_later_rule("retry", named=_one_of([True] * 3 + [False]), **_AGAIN) for _ in range(2))
+    change = _later_rule("change", role=_one_of(["cancel", "bump"]), rate=_one_of([None, 50_000]), **_CHANGE)
+    cancel_1, cancel_2 = (_later_rule("change_and_work", **_CHANGE) for _ in range(2))
+    bump = _later_rule("change_and_work", role=st.just("bump"), rate=_one_of([10_000, 50_000]), **_CHANGE)
+    leave = _rule(
+        "leave_a_batch",
+        env=_one_of([Env("ask"), Env("withhold")]),
+        pick=st.integers(0, 2),
+        then=_one_of(["nothing", "retry", "again", "mined"]),
+        batch=_BATCH,
+    )
+    revoke = _later_rule("revoke", program=_PROGRAM, env=_ENV)
+    restart = _later_rule("restart")
+    blocks_1, blocks_2, blocks_3 = (_rule("blocks", **_BLOCKS) for _ in range(3))
+    hostile_1, hostile_2 = (_later_rule("hostile_block", **_HOSTILE) for _ in range(2))
+    approve = _later_rule("approve")
+    replace_deposit = _rule("replace_deposit", pick=_PICK, version=st.integers(0, 3))
+    receive = _rule("receive", who=_WHO, env=_ENV)
+    wait = _later_rule("wait", hours=_one_of([1, 13, 13, 25, 7 * 24]))
+    lose = _later_rule("lose", what=_one_of(["database"] * 6 + ["record log", "both"]))
+    owner_pays = _rule("pay", **_PAY)
+    owner_cancels = _later_rule("cancel", **_CANCEL)
+    owner_bumps = _later_rule("bump", pick=_PICK, env=_ENV)
+    quiet_week = _later_rule("quiet_week")
+
+
+def search(setting: Setting, histories: int, machine: type[Machine] = Owners) -> Counter[str]:
     """Run random histories, and return in how many of them each situation came up."""
     totals, started_s = Counter[str](), time.process_time()
     options = settings(
@@ -150,7 +210,7 @@ def search(setting: Setting, histories: int) -> Counter[str]:
     with pytest.MonkeyPatch.context() as patch:
         # Hypothesis would spend most of the run on small variations of a few histories.
         patch.setattr(ConjectureRunner, "generate_mutations_from", lambda *_: None)
-        run_state_machine_as_test(seed(SEED)(lambda: Machine(setting, totals)), settings=options)
+        run_state_machine_as_test(seed(SEED)(lambda: machine(setting, totals)), settings=options)
     print(f"\n{totals['histories']} histories in {time.process_time() - started_s:.0f} s of CPU")
     print("\n".join(f"{count:7} {situation}" for situation, count in sorted(totals.items())))
     return totals
@@ -167,3 +227,10 @@ def test_the_invariants_hold(tmp_path, monkeypatch):
 def test_the_invariants_hold_with_real_psbts_signatures_and_files(tmp_path, monkeypatch):
     totals = search(Setting(tmp_path, monkeypatch, is_real=True), max(5, HISTORIES // 100))
     assert totals["status: confirmed"]
+
+
+@pytest.mark.slow
+@pytest.mark.patient
+def test_the_invariants_hold_for_programs(tmp_path, monkeypatch):
+    totals = search(Setting(tmp_path, monkeypatch), HISTORIES // 5, Programs)
+    assert EXPECTED_OF_PROGRAMS - totals.keys() == set()

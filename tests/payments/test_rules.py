@@ -2,21 +2,23 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from types import SimpleNamespace
 
 import pytest
 from payments.history import ASK, Env, History
 
 from assent._client import signing
-from assent._client.payment_state import ledger
+from assent._client.payment_state import ledger, queue
 from assent._client.payment_state.graph import TxGraph
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt
-from assent._client.payments import repeats, starting
+from assent._client.payments import accepting, batches, repeats, starting
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.drafting import read_payment
+from assent.service.worker import WalletWorker
 from cluster.records.payments import StopReason
 from cluster.walletdb.database import WalletDb
 from cluster.wallets.lanes import Lane
@@ -33,6 +35,7 @@ class Rule:
     name: str
     without: Callable
     steps: Callable[[History], None]
+    fixture: str
 
     def remove(self, patch: pytest.MonkeyPatch) -> None:
         patch.setattr(self.owner, self.name, self.without(getattr(self.owner, self.name)))
@@ -41,9 +44,11 @@ class Rule:
 RULES: dict[str, Rule] = {}
 
 
-def needs(invariant: str, owner: object, name: str, without: Callable):
+def needs(invariant: str, owner: object, name: str, without: Callable, fixture: str = "history"):
     """Register a history, named after a rule, that breaks `invariant` if the rule is removed."""
-    return lambda steps: RULES.setdefault(steps.__name__, Rule(invariant, owner, name, without, steps))
+    return lambda steps: RULES.setdefault(
+        steps.__name__, Rule(invariant, owner, name, without, steps, fixture)
+    )
 
 
 def returning(value):
@@ -279,15 +284,66 @@ def a_recovered_client_skips_the_paid_addresses(h):
     h.receive()
 
 
+def _replacing_nothing(batch_of):
+    return lambda *arguments, replaces: batch_of(*arguments, replaces=b"")
+
+
+@needs("I1", batches, "_batch_of", _replacing_nothing, "programs")
+def a_smaller_batch_replaces_the_old_one(h):
+    h.fund(2)
+    h.queue_and_work(3, WITHHOLD, batch=True)
+    h.change("cancel")
+    h.pay("rent", ASK)  # takes the old batch's coin, since that would make it final
+    h.work()
+    h.hostile_block(pick=-1, greedy=True)
+
+
+def _always_batched(queue_payment):
+    return lambda intake, submission, state, retried: queue_payment(
+        intake, submission, SimpleNamespace(now_ms=state.now_ms, guards=lambda _: []), retried
+    )
+
+
+@needs("I1", accepting._Intake, "_queue", _always_batched, "programs")
+def a_retry_that_needs_the_conflict_rule_joins_no_batch(h):
+    h.fund(2)
+    h.queue_and_work(env=WITHHOLD)
+    h.change("cancel")
+    h.pay("rent", ASK)
+    h.retry(batch=True)
+    h.work()
+    h.hostile_block(pick=-1, greedy=True)
+
+
+@needs("I9", queue, "withdraw_revoked", returning([]), "programs")
+def a_revocation_withdraws_what_is_unsigned(h):
+    h.fund()
+    h.queue()
+    h.work(ASK, rounds=1)
+    h.revoke()
+    h.restart()
+    h.work()
+
+
+@needs("events:", WalletWorker, "_unusual_records", returning(None), "programs")
+def the_worker_loads_all_payments_after_a_block(h):
+    h.fund()
+    h.queue_and_work()
+    h.work()
+    h.blocks()
+    h.work()
+
+
 @pytest.mark.parametrize("name", RULES)
-def test_the_history_passes_with_the_rule(name, history):
+def test_the_history_passes_with_the_rule(name, request):
+    history = request.getfixturevalue(RULES[name].fixture)
     RULES[name].steps(history)
     history.quiet_week()
 
 
 @pytest.mark.parametrize("name", RULES)
-def test_an_invariant_fails_without_the_rule(name, history, monkeypatch):
-    rule = RULES[name]
+def test_an_invariant_fails_without_the_rule(name, request, monkeypatch):
+    rule, history = RULES[name], request.getfixturevalue(RULES[name].fixture)
     rule.remove(monkeypatch)
     with pytest.raises(AssertionError, match=f"^{rule.invariant} "):
         rule.steps(history)

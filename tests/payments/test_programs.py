@@ -1,0 +1,44 @@
+"""Rare histories of programs' payments. Each step checks the invariants, and so does the quiet week at the end."""
+
+import pytest
+from payments.history import Env
+
+WITHHOLD = Env("withhold")
+
+
+def test_the_request_is_closed_when_its_withheld_signature_is_mined(programs):
+    programs.fund()
+    programs.queue_and_work(env=WITHHOLD)
+    programs.hostile_block()
+    programs.work(WITHHOLD)
+    assert not programs.coordinator.expiries_ms
+
+
+def test_nothing_stays_set_aside_for_a_payment_whose_withheld_signature_was_mined(programs):
+    programs.fund()
+    programs.queue_and_work(3, WITHHOLD, batch=True)
+    programs.hostile_block()
+    programs.quiet_week()
+
+
+def test_a_revocation_does_not_change_a_final_payment(programs):
+    programs.fund()
+    programs.queue_and_work(env=WITHHOLD)
+    programs.hostile_block(depth=5)
+    programs.work(WITHHOLD)
+    programs.revoke()
+    programs.work()
+    assert programs.info().status == "confirmed"
+
+
+@pytest.mark.parametrize("pick", [0, 1, 2])
+def test_any_of_a_batch_its_bump_and_its_cancellation_may_be_mined(programs, pick):
+    programs.fund()
+    programs.queue_and_work(3, batch=True)
+    programs.change_and_work("bump", rate=10_000)
+    assert programs.change("cancel") == "cancel-whole-batch"
+    programs.change_and_work("cancel", whole=True)
+    programs.hostile_block(pick=pick)
+    programs.work()
+    assert programs.retry() == ["already-paid" if pick else "new"]
+    programs.quiet_week()
