@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import fcntl
+import os
 import shutil
 import subprocess
 import sys
@@ -53,8 +55,22 @@ def synced_wallet(three_devices: Devices, tmp_path_factory: pytest.TempPathFacto
 
 @pytest.fixture(scope="session")
 def binaries(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The executables of an environment with the wheel installed, which borrows only dependencies from this one."""
-    folder = tmp_path_factory.mktemp("installed")
+    """The executables of an environment with the wheel installed, which borrows only dependencies from this one.
+
+    Parallel workers share it.
+    """
+    own = tmp_path_factory.getbasetemp()
+    folder = (own.parent if "PYTEST_XDIST_WORKER" in os.environ else own) / "installed"
+    with folder.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (folder / "complete").exists():
+            shutil.rmtree(folder, ignore_errors=True)
+            _install_wheel(folder)
+            (folder / "complete").touch()
+    return folder / "env" / "bin"
+
+
+def _install_wheel(folder: Path) -> None:
     pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--no-input"]
     build = ["wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", str(folder), str(REPOSITORY)]
     subprocess.run([*pip, *build], check=True, capture_output=True)
@@ -68,4 +84,3 @@ def binaries(tmp_path_factory: pytest.TempPathFactory) -> Path:
             (packages / package.name).symlink_to(package)
     shutil.copy(stretched.__file__, packages)
     (packages / "stretched.pth").write_text(f"import stretched; stretched.share({str(folder)!r})\n")
-    return python.parent

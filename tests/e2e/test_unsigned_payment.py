@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
 
 import pytest
 from e2e.joined import FRIEND, Devices
@@ -10,6 +13,13 @@ from e2e.terminals import Terminal
 from worlds.ports import free_port
 
 pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def three_devices(tmp_path: Path) -> Iterator[Devices]:
+    """Three owners whose commands start warm."""
+    with closing(Devices(tmp_path)) as devices:
+        yield devices
 
 
 def test_refusing_an_interrupted_payment_frees_its_coins(three_devices: Devices) -> None:
