@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
 import re
+import shutil
+import signal
 import subprocess
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -13,8 +17,9 @@ from typing import Any
 import pbk
 import pytest
 import wallycore
-from e2e.tour import Tour
+from e2e.tour import REPOSITORY, Tour, blocks
 from worlds.bitcoin_rules import core_accepts
+from worlds.ports import free_port
 
 from assent.demo.demo import FRIEND, PAID_SATS, STRANGER
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
@@ -209,3 +214,45 @@ def test_a_directory_that_exists_is_refused_and_stays_as_it_is(binaries: Path, t
     assert done.stderr.splitlines() == [f"assent: --dir {tmp_path} already exists; choose a new directory"]
     assert json.loads(done.stdout)["error"]["exit_code"] == 2
     assert [path.name for path in tmp_path.iterdir()] == ["mine"]
+
+
+def test_the_api_page_leads_from_it_to_a_mined_payment(ran: Ran, binaries: Path, tmp_path: Path) -> None:
+    if not (shutil.which("curl") and shutil.which("jq")):
+        pytest.skip("needs curl and jq")
+    tour = Tour(tmp_path, binaries=binaries)
+    first, rest = "".join(block.text for block in blocks(REPOSITORY / "docs" / "api.md")).split("\n", 1)
+    assert first == "assent demo --dir demo"
+    shutil.copytree(ran.root, tmp_path / "demo")
+    printed = run_in_one_shell(
+        tour, rest.replace("8733", str(tour.port)).replace("regtest --", f"regtest --port {free_port()} --")
+    )
+
+    [txid] = re.findall(r'^\["already_paid","confirmed","([0-9a-f]{64})"\]$', printed, re.MULTILINE)
+    assert txid in (tmp_path / "chain.log").read_text()
+    assert re.search(r'"address": "bcrt1p\w+"', printed)
+    assert "payment.queued" in printed
+    assert len(re.findall(rf"withdrawal-1,{txid},confirmed,.*,-?250000,", printed)) == 1
+    log = (tmp_path / "demo" / CLIENT / "run.log").read_text()
+    assert "HTTP API listening" in log
+    assert not re.search("assent_[0-9a-f]|withdrawal-1|order-1042|/v1/|bug", log)
+
+
+def run_in_one_shell(tour: Tour, script: str) -> str:
+    """Return what a script printed, and end the processes that it has left running."""
+    with (tour.home / "printed").open("w") as printed:
+        shell = subprocess.Popen(
+            ["bash", "-e", "-o", "pipefail", "-c", script],
+            cwd=tour.home,
+            env=tour.environment(),
+            stdin=subprocess.DEVNULL,
+            stdout=printed,
+            start_new_session=True,
+        )
+    try:
+        assert shell.wait(280) == 0, (tour.home / "printed").read_text()
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(shell.pid, signal.SIGKILL)
+        if DataDir(tour.home / "demo" / CLIENT, "regtest").control_socket.exists():
+            tour.assent("stop", "--datadir", f"demo/{CLIENT}")
+    return (tour.home / "printed").read_text()
