@@ -15,7 +15,7 @@ import os
 import re
 import threading
 import time
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -163,9 +163,16 @@ class TokenStore:
             AuthenticationError: `invalid-token`, or `token-revoked` for the exact text of a revoked token.
             StateError: the tokens have changed and cannot be read, so none is accepted.
         """
+        return self._check(text, self._tokens)
+
+    def authenticate_at_once(self, text: str) -> TokenRecord | None:
+        """Act as `authenticate`, but return None if that would wait for the client's lock."""
+        return self._check(text, lambda: self._loaded[1]) if self._is_current() else None
+
+    def _check(self, text: str, tokens: Callable[[], dict[bytes, StoredToken]]) -> TokenRecord:
         if parts := _TEXT.fullmatch(text):
             token_id, secret = bytes.fromhex(parts[1]), bytes.fromhex(parts[2])
-            token = self._tokens().get(token_id)
+            token = tokens().get(token_id)
             expected = token.record.secret_hash if token else bytes(32)
             if hmac.compare_digest(_secret_hash(token_id, secret), expected) and token:
                 if token.revoked_ms is None:

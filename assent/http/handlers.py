@@ -117,8 +117,9 @@ class Handlers:
         self._monitoring.stop()
 
     async def authenticate(self, text: str) -> TokenRecord:
-        """Return a token's record, or raise AuthenticationError. After a change of the tokens this takes a lock."""
-        return await self._checking.run(lambda: self._tokens.authenticate(text))
+        """Return a token's record, or raise AuthenticationError."""
+        token = self._tokens.authenticate_at_once(text)
+        return token or await self._checking.run(lambda: self._tokens.authenticate(text))
 
     async def list_wallets(self, call: Call[bodies.Nothing]) -> Reply:
         """List the token's wallets."""

@@ -11,8 +11,9 @@ from assent._client.records import wallets_of_client
 from assent._client.stamps import file_id, file_stamp, log_stamp
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Event, Level, Progress
+from assent.http.failures import failure_of
 from assent.http.threads import WorkThread
-from cluster.errors import AlreadyPaid, ChainError, ConfigError, Refused, UsageError
+from cluster.errors import ConfigError
 from cluster.process.party import opened
 from cluster.records.tokens import TokenRecord
 from cluster.storage.datadir import DataDir
@@ -73,10 +74,9 @@ class WalletThread:
     def _call(self, wallet_id: bytes, task: Callable[[SyncedWallet], _Result]) -> _Result:
         try:
             return task(self._wallet(wallet_id))
-        except (UsageError, ChainError, Refused, AlreadyPaid):
-            raise
-        except Exception:
-            self._close_wallets()  # the record log may have been replaced, or a write may have failed halfway
+        except Exception as error:
+            if failure_of(error).event is not None:
+                self._close_wallets()  # the record log may have been replaced, or a write may have failed halfway
             raise
 
     def _wallet(self, wallet_id: bytes) -> SyncedWallet:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from assent._client.records import wallets_of_client
-from assent._client.stamps import file_id, file_stamp, log_stamp
+from assent._client.stamps import log_stamp
 from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
 
-__all__ = ["LogWatch", "file_id", "file_stamp", "log_stamp"]
+__all__ = ["LogWatch", "log_stamp"]
 
 _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final"})
 

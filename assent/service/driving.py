@@ -7,9 +7,9 @@ import time
 from assent._client.records import wallets_of_client
 from assent._client.service_config import ServiceConfig, read_service_config, service_file
 from assent._client.session import ClientSession
+from assent._client.stamps import file_id, file_stamp
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import Event, Progress
-from assent.service.changes import file_id, file_stamp
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
 from cluster.keys.seed import ConnectionKeys

@@ -12,9 +12,9 @@ from typing import TypeVar
 from assent._client.records import wallets_of_client
 from assent._client.signing import record_if_ended, submit
 from assent._client.signing_errors import outcome_error
+from assent._client.stamps import file_stamp
 from assent._client.verdicts import NodeVerdict, Verdicts
 from assent.events import Progress
-from assent.service.changes import file_stamp
 from assent.service.events import ServiceTrouble
 from assent.service.tasks import TaskThread
 from cluster.devices.asked import ClientRequest

@@ -13,8 +13,8 @@ from assent._client.deliveries.store import DeliveryStore, forget_other_subscrip
 from assent._client.deliveries.subscriptions import Entry, Subscription, subscribe
 from assent._client.records import wallets_of_client
 from assent._client.service_config import ServiceConfig, WebhookConfig
+from assent._client.stamps import file_id
 from assent.events import Progress
-from assent.service.changes import file_id
 from assent.service.delivery.backlog import now_ms
 from assent.service.delivery.channels import publish, run_command
 from assent.service.delivery.notifier import Notifier
