@@ -118,8 +118,9 @@ class Handlers:
 
     async def authenticate(self, text: str) -> TokenRecord:
         """Return a token's record, or raise AuthenticationError."""
-        token = self._tokens.authenticate_at_once(text)
-        return token or await self._checking.run(lambda: self._tokens.authenticate(text))
+        if (token := self._tokens.authenticate_at_once(text)) is not None:
+            return token
+        return await self._checking.run(lambda: self._tokens.authenticate(text))
 
     async def list_wallets(self, call: Call[bodies.Nothing]) -> Reply:
         """List the token's wallets."""

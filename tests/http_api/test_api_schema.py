@@ -79,7 +79,7 @@ def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
     assert pocket.serve(60, lambda: {client.payment(one)["status"] for one in ids} == {"broadcast"})
     ids.append(client.pay("fuzzed queued")["payment"]["id"])
 
-    document, numbers, statuses = openapi_document(), count(), defaultdict(set)
+    document, numbers, statuses, invalid = openapi_document(), count(), defaultdict(set), []
     schema = schemathesis.openapi.from_dict(json.loads(json.dumps(document)))
     schema.validate()
     conformance = [
@@ -88,16 +88,19 @@ def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
         checks.content_type_conformance,
         checks.response_headers_conformance,
         checks.response_schema_conformance,
-        checks.negative_data_rejection,
     ]
 
     def check(route, case) -> None:
+        # An invalid path or header does not count, because this test corrects those.
+        parts = case.meta.components.items() if case.meta else ()
+        is_invalid = any(place in ("body", "query") and part.mode.is_negative for place, part in parts)
         response = case.call_and_validate(
             base_url=f"http://127.0.0.1:{client.port}",
             headers={"Authorization": f"Bearer {client.token}"},
-            checks=conformance,
+            checks=[*conformance, *[checks.negative_data_rejection] * is_invalid],
         )
         statuses[route.name].add(response.status_code)
+        invalid.append(is_invalid)
 
     def aimed(route, case):
         """Make most generated requests get past the wallet's name, the payment's id and the addresses."""
@@ -108,7 +111,11 @@ def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
             case.path_parameters["id"] = ids[number % 3]
         outputs = case.body.get("outputs") if isinstance(case.body, dict) else None
         for output in outputs if isinstance(outputs, list) and number % 4 else ():
-            if isinstance(output, dict) and isinstance(output.get("address"), str) and output["address"]:
+            if (
+                isinstance(output, dict)
+                and 0 < len(str(output.get("address"))) < 4096
+                and type(output.get("address")) is str
+            ):
                 output["address"] = example("PreviewRequest")["outputs"][0]["address"]
         if isinstance(case.query, dict) and re.fullmatch("[1-5]?[0-9]|60", str(case.query.get("wait"))):
             case.query["wait"] = 0
@@ -147,6 +154,10 @@ def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
             check(route, aimed(route, case))
 
         fuzz()
+    assert any(invalid)
     with pocket.capsys.disabled():
         if "ASSENT_API_EXAMPLES" in os.environ:
-            print(next(numbers), "requests:", {name: sorted(seen) for name, seen in statuses.items()})
+            print(
+                f"{len(invalid)} requests, {sum(invalid)} invalid:",
+                {name: sorted(seen) for name, seen in statuses.items()},
+            )
