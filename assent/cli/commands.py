@@ -5,13 +5,13 @@ from __future__ import annotations
 import importlib
 import os
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from io import TextIOWrapper
 
 import click
 from click.shell_completion import CompletionItem
 
-from assent.cli.command_table import COMMANDS, GROUPS, INTERNAL, SYNONYMS
+from assent.cli.command_table import COMMANDS, GROUPS, INTERNAL
 from assent.cli.output import Output, report_bug, report_error
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
 
@@ -39,7 +39,9 @@ class _Commands(click.Group):
         try:
             return super().resolve_command(ctx, args)
         except click.NoSuchCommand:
-            raise _unknown_command(args[0]) from None
+            from assent.cli.suggestions import unknown_command
+
+            raise unknown_command(args[0]) from None
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         names = [name for name in COMMANDS if name.startswith(incomplete)]
@@ -54,43 +56,6 @@ class _Commands(click.Group):
             with formatter.section(title):
                 formatter.write_dl([(name.ljust(width), entry.summary) for name, entry in group.items()])
         click.Command.format_options(self, ctx, formatter)
-
-
-def _unknown_command(name: str) -> UsageError:
-    from difflib import get_close_matches
-
-    wanted = name[:40].lower()
-    close = (
-        [wanted]
-        if wanted in SYNONYMS
-        else get_close_matches(wanted, [*COMMANDS, *SYNONYMS], n=2, cutoff=0.65)
-    )
-    advice = _did_you_mean(f"assent {SYNONYMS.get(match, match)}" for match in close) or _list_advice(
-        None, "commands"
-    )
-    return UsageError(f"no such command '{name[:40]}'; {advice}", code="unknown-command")
-
-
-def _unknown_subcommand(error: click.NoSuchCommand) -> UsageError:
-    group = "assent" if error.ctx is None else error.ctx.command_path
-    suggestions = (f"{group} {match}" for match in error.possibilities or ())
-    advice = _did_you_mean(suggestions) or _list_advice(error.ctx, "commands")
-    return UsageError(f"no such command '{error.command_name[:40]}'; {advice}", code="unknown-command")
-
-
-def _unknown_option(error: click.NoSuchOption) -> UsageError:
-    advice = _did_you_mean(error.possibilities or ()) or _list_advice(error.ctx, "options")
-    return UsageError(f"no such option '{error.option_name[:40]}'; {advice}")
-
-
-def _did_you_mean(suggestions: Iterable[str]) -> str:
-    quoted = " or ".join(f"`{text}`" for text in dict.fromkeys(suggestions))
-    return f"did you mean {quoted}?" if quoted else ""
-
-
-def _list_advice(context: click.Context | None, items: str) -> str:
-    command = "" if context is None else context.command_path.removeprefix("assent")
-    return f"`assent help{command}` lists the {items}"
 
 
 @click.group(
@@ -125,12 +90,10 @@ def run(arguments: Sequence[str]) -> int:
     except click.exceptions.NoArgsIsHelpError as error:
         print(error.format_message(), file=sys.stderr)
         return UsageError.exit_code
-    except click.NoSuchCommand as error:
-        return report_error(output, _unknown_subcommand(error))
-    except click.NoSuchOption as error:
-        return report_error(output, _unknown_option(error))
     except click.ClickException as error:
-        return report_error(output, UsageError(error.format_message()))
+        from assent.cli.suggestions import usage_error
+
+        return report_error(output, usage_error(error))
     except (click.Abort, KeyboardInterrupt):
         print("; ".join(filter(None, ["assent: interrupted", output.interruption_advice])), file=sys.stderr)
         return 130
