@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import sys
 from collections.abc import Sequence
 
@@ -13,6 +14,16 @@ _SERVICE_COMMANDS = ("serve-wallets", "serve-phones", "carry-payment")
 
 def run(arguments: Sequence[str]) -> int:
     """Run the command that the arguments name, and return its exit code."""
+    log_format = os.environ.get("ASSENT_LOG_FORMAT", "")
+    if log_format == "json" or any(argument.startswith("--log-format") for argument in arguments):
+        from assent._device.json_log import json_stderr
+
+        with json_stderr(arguments, log_format):
+            return _dispatch(arguments)
+    return _dispatch(arguments)
+
+
+def _dispatch(arguments: Sequence[str]) -> int:
     if arguments and arguments[0] in _SERVICE_COMMANDS:
         from assent.service.commands import run as run_service_command
 

@@ -1,11 +1,19 @@
-"""The log of a running node, coordinator or wallet service: lines of `key=value` pairs on stderr."""
+"""The log of a running node, coordinator or wallet service: lines of `key=value` pairs, or of JSON, on stderr."""
 
 from __future__ import annotations
 
 import sys
 from datetime import UTC, datetime
 
-__all__ = ["Log"]
+__all__ = ["FORMAT_VARIABLE", "Log", "entry_of"]
+
+FORMAT_VARIABLE = "ASSENT_LOG_FORMAT"
+
+
+def entry_of(level: str, event: str, role: str, facts: dict[str, object]) -> dict[str, object]:
+    """Return the fields of a log line that is written now."""
+    timestamp = datetime.now(UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")
+    return {"timestamp": timestamp, "level": level, "event": event, "role": role, **facts}
 
 
 class Log:
@@ -16,19 +24,17 @@ class Log:
 
     def info(self, event: str, **facts: object) -> None:
         """Log a normal event."""
-        self._write("info", event, facts)
+        _write(entry_of("info", event, self._role, facts))
 
     def warning(self, event: str, **facts: object) -> None:
         """Log an event that needs the owner's attention."""
-        self._write("warning", event, facts)
+        _write(entry_of("warning", event, self._role, facts))
 
-    def _write(self, level: str, event: str, facts: dict[str, object]) -> None:
-        timestamp = datetime.now(UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")
-        line = {"timestamp": timestamp, "level": level, "event": event, "role": self._role, **facts}
-        # One write, including the newline, so that lines from two threads do not interleave.
-        print(
-            " ".join(f"{key}={value!r}" for key, value in line.items()) + "\n",
-            end="",
-            file=sys.stderr,
-            flush=True,
-        )
+
+def _write(entry: dict[str, object]) -> None:
+    if hasattr(sys.stderr, "write_entry"):  # `assent._device.json_log` has replaced it
+        sys.stderr.write_entry(entry)
+        return
+    # One write, including the newline, so that lines from two threads do not interleave.
+    line = " ".join(f"{key}={value!r}" for key, value in entry.items())
+    print(f"{line}\n", end="", file=sys.stderr, flush=True)

@@ -14,6 +14,7 @@ from typing import ClassVar
 
 from msgspec import Struct
 
+from assent._device.json_log import as_text
 from assent._device.program import started
 from assent._device.service_settings import settings_fault
 from assent.events import Event, Level, Progress
@@ -317,6 +318,6 @@ def in_background(progress: Progress, datadir: DataDir, passphrase: bytes) -> li
 
 def _first_error(log: Path, offset: int) -> str:
     """Return the first error message logged after `offset`, or else the first line."""
-    lines = log.read_bytes()[offset:].decode(errors="replace").splitlines()
+    lines = [as_text(line) for line in log.read_bytes()[offset:].decode(errors="replace").splitlines()]
     errors = [line.removeprefix("assent: ") for line in lines if line.startswith("assent: ")]
     return (errors or lines or ["no output"])[0]

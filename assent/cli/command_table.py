@@ -89,7 +89,7 @@ GROUPS = {
         "init": Entry("setup:init", "Create a data directory with a new seed phrase and keys."),
         "roster": Entry("setup:roster", "Build, show or accept the list of cluster members."),
         "node": Entry("run:node", "Run a signing node."),
-        "coordinator": Entry("run:coordinator", "Run a coordinator."),
+        "coordinator": Entry("run_coordinator:coordinator", "Run a coordinator."),
         "service": Entry("device_run:service", "Run the wallet service, which finishes payments."),
         "keygen": Entry("keygen:keygen", "Generate a wallet key with the roster's nodes."),
         "regtest": Entry("regtest:regtest", "Run a private test chain that funds this wallet."),

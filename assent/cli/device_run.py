@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import os
+
 import click
 
 from assent._device.processes import in_background, is_service_running, log_file, run_device, stop_device
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.process_log import with_log_format
 from assent.cli.service_configure import configure
 from assent.cli.service_install import service_install
 from assent.cli.service_openapi import openapi
+from assent.events import Event, Level
+from assent.log import FORMAT_VARIABLE, Log
 from cluster.errors import ConfigError, StateError
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
@@ -26,6 +31,7 @@ _with_background = click.option(
 @common
 @passphrase_options
 @_with_background
+@with_log_format
 def device_run(call: Call, *, background: bool) -> None:
     """Run this device's node, coordinator and wallet service until Ctrl-C or SIGTERM.
 
@@ -56,6 +62,7 @@ service.add_command(openapi)
 @common
 @passphrase_options
 @_with_background
+@with_log_format
 def service_run(call: Call, *, background: bool) -> None:
     """Run only the wallet service, until Ctrl-C or SIGTERM.
 
@@ -89,12 +96,18 @@ def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
             call.output.talk(f"leave it running so that {purpose}; Ctrl-C or `assent stop` stops it")
         call.output.give({"ready": True, "parties": roles, "network": datadir.network}, "")
 
+    def report(event: Event) -> None:
+        if event.level is Level.WARNING and os.environ.get(FORMAT_VARIABLE) == "json":
+            Log("device").warning(event.describe())
+        else:
+            call.output.report(event)
+
     if background:
         passphrase, seed = call.open_seed(datadir)
         seed.wipe()
-        report_ready(in_background(call.output.report, datadir, passphrase))
+        report_ready(in_background(report, datadir, passphrase))
         return
-    ended = run_device(call.output.report, datadir, lambda: _passphrase(call, datadir), report_ready)
+    ended = run_device(report, datadir, lambda: _passphrase(call, datadir), report_ready)
     if ended.interrupted:
         raise KeyboardInterrupt
     if ended.exit_code:

@@ -6,26 +6,21 @@ import json
 import os
 import signal
 import sys
-import time
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from threading import Lock
 
 from assent._client.service_config import read_service_config
 from assent._device.locating import find_datadir
 from assent._device.program import handed_seed
 from assent.errors import ClusterError, ConfigError, StateError
-from assent.events import Event, Level
-from assent.log import Log
+from assent.service.event_logging import EventLog
 from assent.service.serving import serve
 from cluster.process.hardening import conceal_process
 from cluster.process.ownership import ownership_fault
 
-__all__ = ["EventLog", "run"]
-
-_REPEAT_AFTER_S = 3600.0
+__all__ = ["run"]
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -53,24 +48,6 @@ def run(arguments: Sequence[str]) -> int:
         print(f"assent: bug: {type(error).__name__} in {arguments[0]}; please report it", file=sys.stderr)
         return 1
     return 0
-
-
-class EventLog:
-    """Logs events from any thread. An event that recurs, such as a backend's warning, is logged once an hour."""
-
-    def __init__(self) -> None:
-        self._log, self._lock = Log("service"), Lock()
-        self._logged_at: dict[str, float] = {}
-
-    def __call__(self, event: Event) -> None:
-        """Log an event, unless it is a detail or a repeat."""
-        text, now_s = event.describe().strip(), time.monotonic()
-        with self._lock:
-            self._logged_at = {t: at for t, at in self._logged_at.items() if now_s - at < _REPEAT_AFTER_S}
-            if event.level is Level.DETAIL or text in self._logged_at:
-                return
-            self._logged_at[text] = now_s
-        (self._log.warning if event.level in (Level.WARNING, Level.REFUSAL) else self._log.info)(text)
 
 
 def _parser() -> ArgumentParser:

@@ -52,14 +52,13 @@ class NoMirror:
 class CommitPipeline:
     """Commits records, then updates the anchor file (rollback detection), the remote copy and the process log.
 
-    The anchor file is written before any message is sent. The process log gets only the kinds of the records,
-    never their contents.
+    The anchor file is written before any message is sent. `tell` gets the new records, for the process log.
     """
 
     def __init__(
         self,
         store: Store,
-        tell: Callable[[Sequence[str]], None],
+        tell: Callable[[Sequence[Record]], None],
         mirror: Mirror | NoMirror | None = None,
         anchored: Callable[[Head], None] = _no_anchor,
     ) -> None:
@@ -67,18 +66,18 @@ class CommitPipeline:
         self._mirror = mirror or NoMirror()
         self._anchored = anchored
         self._log = tell
-        self._unlogged: list[str] = []
+        self._unlogged: list[Record] = []
 
     def append(self, records: Sequence[Record]) -> None:
         """Commit records, update the rollback-detection (anchor) file, and queue the records for remote backup."""
         height = self._store.height
         self._anchored(self._store.append(records))
         self._mirror.offer(records, height)
-        self._unlogged += [record.kind for record in records]
+        self._unlogged += records
 
     def tell(self) -> None:
-        """Log the kinds of newly committed records, and check the remote backup. Call this after messages are sent."""
+        """Log the newly committed records, and check the remote backup. Call this after messages are sent."""
         self._mirror.attend(self._store)
         if self._unlogged:
-            kinds, self._unlogged = self._unlogged, []
-            self._log(kinds)
+            records, self._unlogged = self._unlogged, []
+            self._log(records)

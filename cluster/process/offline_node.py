@@ -58,7 +58,7 @@ def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterat
     with closing(Archive(party.store)) as archive:
         judge = OfflineJudge(party.need_roster(), party.part.identity, profile_of_texts, archive)
         node = node_of(party, keys, judge, rescuers, anchor, archive, vault)
-        memory = CommitPipeline(party.store, lambda kinds: None, anchored=anchor_updater(anchor, node))
+        memory = CommitPipeline(party.store, lambda records: None, anchored=anchor_updater(anchor, node))
         yield RunContext(
             node, vault, judge, archive, _Files(party.datadir.path), memory.append, partial(os.urandom, 32)
         )

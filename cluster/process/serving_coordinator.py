@@ -31,6 +31,7 @@ from cluster.process.serving import (
     set_quota,
     transcript_at,
 )
+from cluster.records.log import Record
 from cluster.storage.archive import Archive
 from cluster.transport import (
     BothLinks,
@@ -76,7 +77,8 @@ def serve_coordinator(
     keys: Keys,
     ready: Serving,
     *,
-    on_record: Callable[[Sequence[str]], None] = lambda kinds: None,
+    on_record: Callable[[Sequence[Record]], None] = lambda records: None,
+    on_reach: Callable[[str, str], None] = lambda node, reach: None,
     transcript: Path | None = None,
     beside: Callable[[], AbstractContextManager[PhoneServices]] | None = None,
 ) -> int:
@@ -115,6 +117,7 @@ def serve_coordinator(
         memory = CommitPipeline(party.store, on_record)
         calls = stack.enter_context(closing(ServiceCalls(coordinator, partial(call_service, party.datadir))))
         notify: Callable[[], None] = (lambda: None) if services is None else _notifying(coordinator, services)
+        look_at_nodes = _reach_watch(coordinator, on_reach)
 
         def on_carried() -> None:
             memory.tell()
@@ -123,6 +126,7 @@ def serve_coordinator(
         def on_turn() -> None:
             calls.deliver(driver.do)
             notify()
+            look_at_nodes()
 
         driver = Driver(
             coordinator,
@@ -166,6 +170,24 @@ def _notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], 
             beside.ring(awaited(coordinator, now))
             if beside.phones is not None:
                 beside.phones.show(lambda phone: peer_verdicts(coordinator, phone))
+
+    return look
+
+
+def _reach_watch(coordinator: Coordinator, report: Callable[[str, str], None]) -> Callable[[], None]:
+    """Return a periodic callback that reports the name and the new state of each node that has come or gone."""
+    reported, due_ms = dict.fromkeys(coordinator.roster.nodes, "unreachable"), 0
+
+    def look() -> None:
+        nonlocal due_ms
+        now = system_clock()
+        if now.monotonic_ms < due_ms:
+            return
+        due_ms = now.monotonic_ms + LOOK_MS
+        for node, before in reported.items():
+            if (reach := coordinator.reach(node.identity, now)) != before:
+                reported[node] = reach
+                report(node.name, reach)
 
     return look
 

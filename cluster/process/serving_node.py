@@ -29,7 +29,7 @@ from cluster.process.serving import (
     set_quota,
     transcript_at,
 )
-from cluster.records.log import Anchored
+from cluster.records.log import Anchored, Record
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
 from cluster.storage.anchor import Anchor
@@ -75,8 +75,9 @@ def serve_node(
     rescuers: Mapping[bytes, str] = NOBODY,
     on_question: Callable[[ApprovalPrompt], None] = lambda question: None,
     on_notice: Callable[[Notice], None] = lambda notice: None,
-    on_record: Callable[[Sequence[str]], None] = lambda kinds: None,
+    on_record: Callable[[Sequence[Record]], None] = lambda records: None,
     on_store: Callable[[str], None] = lambda text: None,
+    on_link: Callable[[str, str], None] = lambda coordinator, state: None,
     transcript: Path | None = None,
 ) -> int:
     """Run a node until it is stopped, and return the signal number, or 0.
@@ -120,7 +121,7 @@ def serve_node(
             node,
             memory,
             links,
-            on_turn=_polling_watches(watch, chain, node, do),
+            on_turn=_polling_watches(watch, chain, node, do, _link_watch(roster, endpoints, on_link)),
             on_question=on_question,
             on_notice=on_notice,
             on_carried=memory.tell,
@@ -150,15 +151,33 @@ def _polling_watches(
     chain: ChainWatch | None,
     node: Node,
     do: Callable[[Callable[[Now, bytes], Step]], object],
+    look_at_links: Callable[[], None],
 ) -> Callable[[], None]:
     """Return a callback that checks for a VM clone and for new blocks, and reports either to the node."""
 
     def look() -> None:
+        look_at_links()
         if watch.copied():
             do(node.copied)
         news = None if chain is None else chain.news()
         if news is not None:
             do(partial(node.receive_chain, news))
+
+    return look
+
+
+def _link_watch(
+    roster: Roster, endpoints: Mapping[bytes, NodeEndpoint], report: Callable[[str, str], None]
+) -> Callable[[], None]:
+    """Return a callback that reports each connection's new state, but not each retry of one that is refused."""
+    reported = dict.fromkeys(endpoints, "connecting")
+
+    def look() -> None:
+        for identity, before in reported.items():
+            state = endpoints[identity].state.value
+            if state != before and (before, state) != ("refused", "connecting"):
+                reported[identity] = state
+                report(roster.name_of(identity), state)
 
     return look
 

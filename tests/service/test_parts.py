@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from assent.__main__ import run
-from assent.service.commands import EventLog
+from assent.service.event_logging import EventLog
 from assent.service.events import ServiceTrouble, StatusChanged
 from assent.service.retrying import Retry
 from cluster.errors import ChainError
@@ -57,3 +57,14 @@ def test_one_thread_does_not_release_the_database_locks_of_another(tmp_path: Pat
     subprocess.run([sys.executable, "-c", other, file], check=True)
     assert file.with_name("headers.sqlite3-wal").exists(), "the other process took itself for the last user"
     database.close()
+
+
+def test_the_log_remembers_a_bounded_number_of_events_and_keeps_the_recurring_ones(capsys) -> None:
+    log, recurring = EventLog(), ServiceTrouble("chain", "backend-unreachable", "down")
+    for number in range(3_000):
+        log(StatusChanged(str(number), "signed"))
+        log(recurring)
+    lines = capsys.readouterr().err.splitlines()
+    assert (len(lines), len(log._logged_at)) == (3_001, 1_024)
+    assert "payment='0' status='signed'" in lines[0]
+    assert "code='backend-unreachable'" in lines[1]

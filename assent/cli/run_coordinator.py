@@ -1,0 +1,92 @@
+"""`assent coordinator run`: run a coordinator in the foreground."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+
+import click
+
+from assent._device.hardened_keys import load_keys
+from assent.cli.call import NETWORKS, Call, common, passphrase_options
+from assent.cli.process_log import log_records, log_stop, log_swap_risk, report_ready, with_log_format
+from assent.cli.run import with_transcript
+from assent.log import Log
+from cluster.process.defaults import DEFAULT_GATEWAY
+from cluster.process.party import opened
+
+__all__ = ["coordinator"]
+
+_REACH = {
+    "online": "is online",
+    "unreachable": "has stopped answering",
+    "version-mismatch": "runs a version that cannot sign with this coordinator",
+}
+
+
+@click.group()
+def coordinator() -> None:
+    """Run a coordinator, which relays messages between clients and nodes."""
+
+
+@coordinator.command("run")
+@common
+@passphrase_options
+@with_transcript
+@with_log_format
+@click.option(
+    "--seed-fd", type=click.IntRange(0), hidden=True, help="Read the seed from this file descriptor."
+)
+@click.option(
+    "--door",
+    is_flag=False,
+    flag_value=DEFAULT_GATEWAY,
+    metavar="[HOST:PORT]",
+    help=(
+        f"Accept connections from phones at this address (default: {DEFAULT_GATEWAY}). Further settings "
+        "are under `door:` in config.yaml."
+    ),
+)
+@click.option(
+    "--door-page",
+    is_flag=True,
+    help="Also serve the phone web app, at the address where phones connect (regtest and signet only).",
+)
+def coordinator_run(
+    call: Call, transcript: Path | None, *, seed_fd: int | None, door: str | None, door_page: bool
+) -> None:
+    """Relay messages between clients and nodes until Ctrl-C or SIGTERM."""
+    from assent._device.coordinator import hide_device_secrets, phone_services
+    from assent._device.program import handed_seed
+    from cluster.process.serving import check_backend
+    from cluster.process.serving_coordinator import serve_coordinator
+
+    check_backend()
+    log, datadir = Log("coordinator"), call.locate("coordinator")
+    if seed_fd is not None and (fault := hide_device_secrets(datadir, NETWORKS)):
+        log.warning("sandbox unavailable: this process can read the device's sealed seed", why=fault)
+    with opened(datadir, "coordinator") as party:
+        beside = phone_services(
+            party,
+            door,
+            serves_page=door_page,
+            on_failed_notification=lambda reason: log.warning("notification failed", why=reason),
+        )
+        # `assent run` has decrypted the seed already, and passes it through a pipe.
+        open_seed = partial(call.unlock, datadir) if seed_fd is None else partial(handed_seed, seed_fd)
+        keys = load_keys(party, open_seed, partial(log_swap_risk, log))
+        signal_number = serve_coordinator(
+            party,
+            keys,
+            lambda facts: report_ready(call, facts, log),
+            on_record=partial(log_records, log),
+            on_reach=partial(_log_reach, log),
+            transcript=transcript,
+            beside=beside,
+        )
+    log_stop(log, signal_number)
+
+
+def _log_reach(log: Log, node: str, reach: str) -> None:
+    write = log.info if reach == "online" else log.warning
+    write("node connection", node=node, state=reach, message=f"node {node} {_REACH[reach]}")
