@@ -8,7 +8,7 @@ __all__ = ["shipped"]
 
 
 def shipped(folder: str) -> Path:
-    """Return the `docs` or `configs` directory, which is inside the package when installed from a wheel."""
+    """Return the `docs`, `configs` or `deploy` directory, which is inside the package when installed from a wheel."""
     home = Path(__file__).resolve().parents[2]
     inside = home / "assent" / "shipped" / folder
     return inside if inside.is_dir() else home / folder

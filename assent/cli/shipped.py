@@ -16,6 +16,13 @@ __all__ = ["completion", "pages"]
 
 SHELLS = ("bash", "zsh", "fish")
 
+_FILES = (
+    ("docs", "*.md"),
+    ("configs", "*.yaml"),
+    ("deploy", "prometheus/*.yml"),
+    ("deploy", "grafana/*.json"),
+)
+
 MOVED_PAGES = {
     "the-long-way": "manual-setup",
     "design/old-disks": "design/rollback",
@@ -34,16 +41,17 @@ MOVED_PAGES = {
 @common
 @click.argument("name", default="")
 def pages(call: Call, *, name: str) -> None:
-    """Print the manual page or built-in policy called NAME. Without NAME, list them all.
+    """Print the manual page, built-in policy or monitoring file called NAME. Without NAME, list them all.
 
     \b
     Examples:
       assent pages tutorial
       assent pages home.yaml
+      assent pages alerts.yml
     """
     files = {
         str(path.relative_to(shipped(folder)).with_suffix("")): path
-        for folder, kind in (("docs", "*.md"), ("configs", "*.yaml"))
+        for folder, kind in _FILES
         for path in sorted(shipped(folder).rglob(kind))
     }
     if not name:

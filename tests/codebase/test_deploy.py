@@ -119,6 +119,10 @@ def test_what_the_container_file_copies_builds_the_whole_wheel(tmp_path: Path) -
                 (shutil.copytree if source.is_dir() else shutil.copy)(source, workdir / target)
     files = wheel_files(workdir, tmp_path / "from-copies")
     assert {"assent/shipped/docs/tutorial.md", "assent/shipped/configs/home.yaml"} <= files
+    assert {
+        "assent/shipped/deploy/prometheus/alerts.yml",
+        "assent/shipped/deploy/grafana/assent.json",
+    } <= files
     assert files == wheel_files(DEPLOY.parent, tmp_path / "from-clone")
 
 

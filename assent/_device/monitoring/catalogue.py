@@ -70,4 +70,5 @@ METRICS: Mapping[str, Metric] = {
     "oldest_open_payment_seconds": Metric(
         "Age of the oldest open payment, or 0 if none is open.", ("wallet",)
     ),
+    "webhook_backlog": Metric("Events that are not yet delivered, added up over all webhooks.", ("wallet",)),
 }

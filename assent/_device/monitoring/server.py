@@ -174,8 +174,8 @@ class _Page:
 class _Server:
     def __init__(self, endpoint: Endpoint, pages: dict[str, _Page]) -> None:
         self._endpoint, self._pages = endpoint, pages
-        self._is_silent: dict[asyncio.WriteTransport, bool] = {}
-        """The open connections, oldest first, each with True until its request is complete."""
+        self._is_silent: dict[asyncio.Task[None], bool] = {}
+        """The task of each open connection, oldest first, with True while it waits for the client."""
 
     async def run(self, listener: socket.socket, on_ready: Callable[[], None]) -> None:
         stop = asyncio.Event()
@@ -186,36 +186,34 @@ class _Server:
         server.close()
 
     async def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        transport = writer.transport  # TLS replaces the writer's
+        task, transport = asyncio.current_task(), writer.transport  # TLS replaces the writer's
+        assert task is not None
         try:
             if self._make_room():
-                self._is_silent[transport] = True
-                # Python 3.11 logs a traceback for each connection that a shutdown cancels.
-                with suppress(OSError, EOFError, asyncio.CancelledError):
-                    await self._exchange(reader, writer, transport)
+                self._is_silent[task] = True
+                with suppress(OSError, EOFError, asyncio.CancelledError):  # asyncio would log a traceback
+                    await self._exchange(reader, writer, task)
         finally:
-            self._is_silent.pop(transport, None)
+            self._is_silent.pop(task, None)
             transport.abort()
 
     def _make_room(self) -> bool:
         if len(self._is_silent) < MAX_CONNECTIONS:
             return True
-        oldest = next((transport for transport, is_silent in self._is_silent.items() if is_silent), None)
+        oldest = next((task for task, is_silent in self._is_silent.items() if is_silent), None)
         if oldest is not None:
             del self._is_silent[oldest]
-            oldest.abort()
+            oldest.cancel()
         return oldest is not None
 
     async def _exchange(
-        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, transport: asyncio.WriteTransport
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, task: asyncio.Task[None]
     ) -> None:
         async with asyncio.timeout(_REQUEST_S):
             head = await self._read_head(reader, writer)
-        if transport not in self._is_silent:
-            return
-        self._is_silent[transport] = False
+        self._is_silent[task] = False
         response = await self._respond(head)
-        self._is_silent[transport] = True
+        self._is_silent[task] = True
         async with asyncio.timeout(_REQUEST_S):
             writer.write(response.head() + (b"" if head.startswith("HEAD ") else response.body))
             writer.close()

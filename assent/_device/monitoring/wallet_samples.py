@@ -8,9 +8,11 @@ from collections.abc import Iterator
 from functools import lru_cache
 from pathlib import Path
 
+from assent._client.deliveries.store import webhook_backlog
 from assent._client.holdings import balance
 from assent._client.payments.counting import count_payments
 from assent._client.records import wallets_of_client
+from assent._client.service_config import read_service_config
 from assent._client.state import KnownWallet, SyncedWallet, stored_wallet
 from assent._device.monitoring.catalogue import Sample
 from assent._device.monitoring.readings import Reading
@@ -26,7 +28,7 @@ _READ_ERRORS = (ClusterError, sqlite3.Error, OSError, ValueError)
 
 
 def wallet_samples(client: Reading) -> Iterator[Sample]:
-    """Yield the samples of each wallet that has a database. A wallet that cannot be read is left out."""
+    """Yield the samples of each wallet that has a database. What cannot be read is left out."""
     is_readable = True
     try:
         wallets = _wallets(client.datadir)
@@ -61,10 +63,12 @@ def _wallets_with(root: Path, network: str, databases: frozenset[Path]) -> dict[
     }
 
 
-def _figures(datadir: DataDir, name: str, known: KnownWallet) -> list[Sample]:
+def _figures(datadir: DataDir, name: str, known: KnownWallet) -> Iterator[Sample]:
     with stored_wallet(datadir, known) as wallet:
-        samples = [*_payments(wallet), *_coins(wallet)]
-    return [sample._replace(labels=(name, *sample.labels)) for sample in samples]
+        for sample in (*_payments(wallet), *_coins(wallet)):
+            yield sample._replace(labels=(name, *sample.labels))
+        # This comes last, so that an invalid service.yaml hides nothing else.
+        yield Sample("webhook_backlog", webhook_backlog(wallet.book, read_service_config(datadir)), (name,))
 
 
 def _payments(wallet: SyncedWallet) -> Iterator[Sample]:

@@ -15,6 +15,9 @@ from assent.cli.commands import run
         ("design/policy", "docs", "design/policy.md"),
         ("inheritance", "docs", "howto/inheritance.md"),
         ("inheritance.yaml", "configs", "inheritance.yaml"),
+        ("alerts.yml", "deploy", "prometheus/alerts.yml"),
+        ("prometheus.yml", "deploy", "prometheus/prometheus.yml"),
+        ("assent.json", "deploy", "grafana/assent.json"),
     ],
 )
 def test_each_of_two_files_of_one_name_is_printed(name, folder, file, capsys):

@@ -1,0 +1,127 @@
+# Alert rules for Prometheus. `assent pages monitor` says what to do about each alert.
+# After a change, run `promtool test rules alerts_test.yml`.
+groups:
+  - name: assent
+    rules:
+      - alert: AssentScrapeFailing
+        expr: up{job=~"assent.*"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped."
+      - alert: AssentProcessDown
+        expr: assent_up == 0 and assent_required == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} is stopped or hangs."
+      - alert: AssentNoCoordinator
+        expr: assent_coordinator_up == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} cannot reach a coordinator."
+      - alert: AssentTooFewNodes
+        expr: assent_wallet_threshold{role="coordinator"} > ignoring (wallet) group_left assent_peers_connected
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Wallet {{ $labels.wallet }} has too few nodes online to sign."
+      - alert: AssentQuarantined
+        expr: assent_quarantined == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} seems to run on an old copy of its data, and signs nothing."
+      - alert: AssentRollbackUnproven
+        expr: assent_rollback_unproven == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} waits for its peers before it signs."
+      - alert: AssentClockInDoubt
+        expr: assent_clock_in_doubt == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} does not trust its clock, so budgets do not refill."
+      - alert: AssentNoPolicy
+        expr: assent_policies == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} has no policy, and refuses everything."
+      - alert: AssentAlarm
+        expr: assent_alarm{code!~"peer-hidden|rollback-unproven|chain-stands-still"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} has the alarm {{ $labels.code }} about {{ $labels.about }}."
+      - alert: AssentFrozen
+        expr: assent_frozen == 1
+        labels: {severity: info}
+        annotations:
+          summary: "Wallet {{ $labels.wallet }} is frozen at the {{ $labels.role }} {{ $labels.name }}."
+      - alert: AssentManyRefusals
+        expr: increase(assent_verdicts_total{decision="refuse"}[1h]) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} refused more than 10 requests in an hour."
+      - alert: AssentInvalidMessages
+        expr: increase(assent_invalid_messages_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} received invalid messages."
+      - alert: AssentDrillDue
+        expr: assent_drill_due == 1
+        for: 60m
+        labels: {severity: info}
+        annotations:
+          summary: "Wallet {{ $labels.wallet }} is due for a test signature."
+      - alert: AssentStateStoreFailing
+        expr: assent_state_store_up == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The records of the {{ $labels.role }} {{ $labels.name }} do not reach its state store."
+      - alert: AssentChainBackendDown
+        expr: assent_chain_backend_up == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} cannot reach its chain backend."
+      - alert: AssentChainStale
+        expr: assent_unhealthy_reason{code="chain-stale"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} has seen no new block for four hours."
+      - alert: AssentWalletFailing
+        expr: assent_unhealthy_reason{code="wallet-failing"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} cannot work on a wallet."
+      - alert: AssentWalletUnreadable
+        expr: assent_wallets_readable == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A wallet's figures at the {{ $labels.role }} {{ $labels.name }} cannot be read."
+      - alert: AssentPaymentStuck
+        expr: assent_oldest_open_payment_seconds > 6 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Wallet {{ $labels.wallet }} has a payment that has been open for six hours."
+      - alert: AssentPaymentsWithoutService
+        expr: assent_oldest_open_payment_seconds > 0 and ignoring (wallet) assent_up == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Wallet {{ $labels.wallet }} has open payments, and no wallet service finishes them."
+      - alert: AssentWebhookBacklog
+        expr: assent_webhook_backlog > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Wallet {{ $labels.wallet }} has had undelivered events for half an hour."
