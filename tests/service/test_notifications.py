@@ -81,6 +81,7 @@ def make(
         notified = Notified(pocket, ntfy, entry or f"ntfy: {ntfy.url}/topic, {more}")
         stack.callback(notified.close)
         notified.destination.step()
+        pocket.world.advance(1_000)
         return notified
 
     with receiving() as ntfy, ExitStack() as stack:
@@ -90,7 +91,7 @@ def make(
 def test_a_request_is_announced_once_with_what_to_type(make: Make) -> None:
     notified = make(more="token: tk_abc")
     payment = notified.pay("--note", "approve this at once")
-    [text] = notified.serve(20)
+    [text] = notified.serve(5)
     assert text == (
         f"Wallet {notified.pocket.wallet.charter.name}: payment {payment['id'][:12]} of 30,000 sat needs a reply. "
         f"Asked: the owner of node0, node1, node2. To review it, run: assent approve {payment['request_id'][:16]}"
@@ -98,7 +99,7 @@ def test_a_request_is_announced_once_with_what_to_type(make: Make) -> None:
     [posted] = notified.ntfy.accepted
     assert (posted.path, posted.headers["Authorization"]) == ("/topic", "Bearer tk_abc")
     notified.approve("node0")
-    notified.serve(5)
+    notified.serve(1)
     notified.restart()
     assert notified.serve(20) == [text]
 
@@ -108,16 +109,16 @@ def test_a_batch_is_announced_once_and_not_for_each_payment(make: Make) -> None:
     notified.pocket("balance")
     notified.pocket.configure("batch_every: 1s")
     notified.pocket.submit(*(submission(number, batch=True) for number in (1, 2, 3)))
-    [text] = notified.serve(10)
+    [text] = notified.serve(8)
     assert f"batch {notified.pocket.info(1).batch[:12]} of 30,000 sat needs a reply" in text
     notified.approve("node0", "node1")
-    assert ["is broadcast" in text for text in notified.serve(10)] == [False, True]
+    assert ["is broadcast" in text for text in notified.serve(5)] == [False, True]
 
 
 def test_nobody_is_told_of_a_payment_that_the_policies_approve(make: Make) -> None:
     notified = make(POLICY)
     notified.pay(fails=0)
-    assert notified.serve(20) == []
+    assert notified.serve(5) == []
 
 
 def test_nobody_is_told_while_enough_nodes_have_approved_and_only_the_signature_is_missing(
@@ -128,33 +129,33 @@ def test_nobody_is_told_while_enough_nodes_have_approved_and_only_the_signature_
     world, deliver = notified.pocket.world, notified.pocket.world.hook
     world.hook = lambda envelope: [] if envelope.kind is Kind.ORDER else deliver(envelope)
     notified.approve("node0", "node1")
-    assert notified.serve(20) == []
+    assert notified.serve(5) == []
     assert notified.pocket.payments()[0]["status"] == "awaiting_approval"
 
 
-@pytest.mark.parametrize("meanwhile", ["nothing", "approved", "withdrawn", "expired"])
-def test_after_a_stop_only_a_request_that_still_waits_is_announced(make: Make, meanwhile: str) -> None:
+def test_after_a_stop_only_a_request_that_still_waits_is_announced(make: Make) -> None:
     notified = make(more="events: [deposit.confirmed], amounts: false")
-    payment = notified.pay()
-    if meanwhile == "approved":
-        notified.approve("node0", "node1")
-    if meanwhile == "withdrawn":
-        notified.pocket("cancel", payment["id"])
-    notified.pocket.skip(25 if meanwhile == "expired" else 2)
+    notified.pocket.earn(100_000, 100_000, 100_000)
+    notified.pay("--key", "expired")
+    notified.pocket.skip(hours=23)
+    notified.pocket("cancel", notified.pay("--key", "withdrawn")["id"])
+    waiting = notified.pay("--key", "waiting")
+    notified.pay("--key", "approved")
+    notified.approve("node0", "node1")
+    notified.pocket.skip(hours=2)
     notified.restart()
-    texts = notified.serve(20)
-    assert ["needs a reply" in text and " sat" not in text for text in texts] == [True] * (
-        meanwhile == "nothing"
-    )
+    [text] = notified.serve(18)
+    assert f"payment {waiting['id'][:12]} needs a reply" in text
 
 
 def test_a_request_is_announced_once_ntfy_is_back_and_before_other_events(make: Make) -> None:
     notified = make(more="events: [deposit.confirmed]")
     notified.ntfy.answer = lambda posted: 503
     notified.pay()
-    assert notified.serve(20) == []
+    assert notified.serve(5) == []
     notified.ntfy.answer = lambda posted: 200
-    request, deposit = notified.serve(25)
+    notified.pocket.world.advance(60_000)
+    request, deposit = notified.serve(1)
     assert "needs a reply" in request
     assert "a deposit of 1,000,000 sat is confirmed" in deposit
     assert set(notified.pocket.troubles()) == {"not-delivered"}
@@ -163,7 +164,9 @@ def test_a_request_is_announced_once_ntfy_is_back_and_before_other_events(make: 
 def test_a_failing_command_is_tried_three_times(make: Make, tmp_path: Path) -> None:
     notified = make(entry=f'command: [/bin/sh, -c, "cat >> {tmp_path}/told; exit 1"]')
     payment = notified.pay()
-    notified.serve(60)
+    for _ in range(6):
+        notified.pocket.world.advance(60_000)
+        notified.destination.step()
     told = [json.loads(line) for line in (tmp_path / "told").read_text().splitlines()]
     assert [notice["data"]["payment"]["request_id"] for notice in told] == [payment["request_id"]] * 3
 
