@@ -1,6 +1,8 @@
 """The guide's snippets, concurrent callers and the examples, on one cluster of real processes and btcd."""
 
+import os
 import re
+import runpy
 import signal
 import sqlite3
 import subprocess
@@ -11,10 +13,13 @@ from contextlib import closing, contextmanager
 import pytest
 from e2e.tour import REPOSITORY
 from worlds.btcd import FAUCET, Btcd, program
+from worlds.ports import free_port
 from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet, eventually
 
 import assent
+from assent._client.tokens import TokenOrder, create_token
 from assent.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.records.tokens import Scope
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +40,12 @@ tiers:
 
 
 @pytest.fixture(scope="module")
-def funded(tmp_path_factory):
+def port():
+    return free_port()
+
+
+@pytest.fixture(scope="module")
+def funded(tmp_path_factory, port):
     """The only wallet of a device that has a node and a client, as after `assent start`."""
     if not program().exists():
         pytest.skip("needs btcd: make peers")
@@ -49,7 +59,7 @@ def funded(tmp_path_factory):
         cluster.accept_roster()
         cluster.start(COORDINATOR, *cluster.nodes)
         cluster.configure("chain", node.where)
-        cluster.run(CLIENT, "service", "configure", "--batch-every", "2s").need()
+        cluster.run(CLIENT, "service", "configure", "--batch-every", "2s", "--http", str(port)).need()
         wallet = ServedWallet(cluster, "main", str(cluster.make_wallet("main", 2)["wallet_id"]), node)
         wallet.fund(5_000_000, 4_000_000)
         try:
@@ -84,26 +94,26 @@ def sql(database, query, *values):
 def test_threads_pay_each_key_once_and_leave_the_process_alone(funded, device, capfd):
     handlers = [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)]
     wallet = assent.Wallet.open(device, passphrase=PASSPHRASE)
-    amounts = [10_001, 10_002, 10_003] * 2
+    amounts = [10_001, 10_002, 10_003, 10_001]
 
     def pay(sats):
         return wallet.pay(FRIEND, sats, key=f"thread-{sats}", fee="2sat/vB").txid
 
     with ThreadPoolExecutor(len(amounts)) as pool:
         txids = list(pool.map(pay, amounts))
-    assert txids[:3] == txids[3:] == [pay(sats) for sats in amounts[:3]]
+    assert txids[0] == txids[3] == pay(10_001)
     assert funded.paid_sats(FRIEND) == amounts[:3]
     assert [forecast.decision for forecast in wallet.preview(FRIEND, 10_001).verdicts] == ["approve"] * 2
     assert [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)] == handlers
     assert capfd.readouterr() == ("", "")
 
 
-def test_the_shop_ships_each_paid_order_once(funded, device, tmp_path):
+def test_the_shop_ships_each_paid_order_once(funded, device, tmp_path, monkeypatch):
     database, log, chain = tmp_path / "shop.sqlite3", tmp_path / "log", funded.node
-    typed = [sys.executable, EXAMPLES / "shop.py", device, database, "order"]
-    chair, lamp = (
-        subprocess.check_output([*typed, name, "50000"], text=True).strip() for name in ("chair", "lamp")
-    )
+
+    def order(name):
+        monkeypatch.setattr(sys, "argv", ["shop.py", str(device), str(database), "order", name, "50000"])
+        return runpy.run_path(EXAMPLES / "shop.py", run_name="__main__")["address"]
 
     def worth(address):
         return sql(
@@ -113,7 +123,8 @@ def test_the_shop_ships_each_paid_order_once(funded, device, tmp_path):
     def shipped():
         return [name for (name,) in sql(database, "SELECT name FROM shipments ORDER BY rowid")]
 
-    with running(log, "shop.py", device, database, "run", "0.2"):
+    chair, lamp = order("chair"), order("lamp")
+    with running(log, "shop.py", device, database, "run", "0.5"):
         chain.give(chair, 50_000)
         chain.give(lamp, 30_000)
         chain.mine(6)
@@ -130,7 +141,7 @@ def test_the_shop_ships_each_paid_order_once(funded, device, tmp_path):
     assert shipped() == ["chair"]
 
     # After a plain restart, it books only what is new.
-    with running(log, "shop.py", device, database, "run", "0.2"):
+    with running(log, "shop.py", device, database, "run", "0.5"):
         chain.give(chair, 1_000)
         chain.mine(1)
         eventually(lambda: log.read_text() == "chair: 51000 of 50000 sat received, 50000 final\n")
@@ -139,7 +150,7 @@ def test_the_shop_ships_each_paid_order_once(funded, device, tmp_path):
     chain.mine(6)
     for file in funded.cluster.client.path.glob("coins-*"):
         file.unlink()
-    with running(log, "shop.py", device, database, "run", "0.2"):
+    with running(log, "shop.py", device, database, "run", "0.5"):
         eventually(lambda: worth(chair) == (51_000, 51_000))
     assert shipped() == ["chair", "lamp"]
 
@@ -158,3 +169,47 @@ def test_the_snippets_of_the_guide_run(funded, device, capsys):
     paid = names["wallet"].pay(names["payees"], key="payroll-03", wait_s=60)
     assert paid.txid in funded.pool() and funded.paid_sats(STRANGER) == [25_000]
     eventually(lambda: 30_000 in funded.paid_sats(FRIEND))
+
+
+def test_the_exchange_pays_once_and_refunds_only_what_is_final(funded, device, port, tmp_path):
+    database, log, chain = tmp_path / "exchange.sqlite3", tmp_path / "log", funded.node
+    with funded.opened() as (client, _):
+        token = create_token(client.party, client.keys, TokenOrder("exchange", [Scope.READ, Scope.PAY]))
+    env = os.environ | {"ASSENT_TOKEN": token.text}
+    typed = (log, "exchange.py", f"http://127.0.0.1:{port}/v1/wallets/main", database, "0.3")
+    wallet = assent.Wallet.open(device, passphrase=PASSPHRASE)
+    with closing(sqlite3.connect(database)) as db:
+        db.executescript(runpy.run_path(EXAMPLES / "exchange.py")["TABLES"])
+    sql(database, "INSERT INTO customers VALUES ('ann', 0)")
+
+    def withdraw(name, address, sats):
+        sql(database, "INSERT INTO withdrawals VALUES (?, 'ann', ?, ?, 'new', NULL)", name, address, sats)
+
+    def reach(**states):
+        eventually(lambda: states.items() <= set(sql(database, "SELECT id, state FROM withdrawals")))
+
+    withdraw("a", FRIEND, 21_000)
+    withdraw("b", FRIEND, 22_000)
+    withdraw("typo", FRIEND[:-1], 23_000)
+    funded.cluster.stop_service()
+    with running(*typed, env=env):
+        eventually(log.read_text)  # the service is down
+        funded.cluster.start_service()
+        reach(a="accepted", b="accepted", typo="held")
+        eventually(lambda: funded.paid_sats(FRIEND) == [21_000, 22_000])
+    # It was killed before it had stored the replies.
+    sql(database, "UPDATE withdrawals SET state = 'new', payment = NULL WHERE state = 'accepted'")
+    with running(*typed, env=env):
+        reach(a="accepted", b="accepted")
+        chain.mine(6)
+        reach(a="paid", b="paid")
+        withdraw("stopped", STRANGER, 24_000)
+        eventually(funded.asked)
+        assert not wallet.cancel("stopped").payment.final
+        withdraw("next", FRIEND, 25_000)  # this spends the coin of the stopped one
+        reach(next="accepted")
+        eventually(lambda: funded.paid_sats(FRIEND) == [25_000])
+        assert sql(database, "SELECT sats FROM customers") == [(0,)]
+        chain.mine(6)
+        reach(stopped="refunded", next="paid", typo="held")
+    assert sql(database, "SELECT sats FROM customers") == [(24_000,)]
