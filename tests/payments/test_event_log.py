@@ -136,7 +136,7 @@ def test_each_new_answer_is_reported_once_even_if_a_restart_forgets_it(history, 
     ) == [EventApproval((first.node,), ("cfo",), tuple(other.node for other in others), ())]
 
 
-def test_a_refresh_that_finds_no_change_writes_nothing(history, reader):
+def test_a_refresh_that_finds_no_change_writes_nothing(history, reader, monkeypatch):
     history.pay()
     history.pay("fuel", ASK)
     history.receive()
@@ -145,6 +145,8 @@ def test_a_refresh_that_finds_no_change_writes_nothing(history, reader):
     version = wallet.book.version()
     refresh(wallet.ledger)
     assert wallet.book.version() == version
+    monkeypatch.delattr("assent._client.payment_state.reporting.payment_updates")
+    refresh(wallet.ledger)  # nor does it compare the same state twice
 
 
 @pytest.mark.parametrize("lag", [2, FINAL + 2])

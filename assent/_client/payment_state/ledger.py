@@ -54,6 +54,7 @@ class Ledger:
 
     `party` is the client's data directory, or None on a node, which only watches the wallet and has no payments.
     `tip` is the height that the chain backend last reported, or None while it cannot be reached.
+    `last_reported` holds the payments of the state that `record_events` saw last.
     """
 
     def __init__(self, book: WalletDb, wallet_id: bytes, party: Party | None, progress: Progress) -> None:
@@ -61,6 +62,7 @@ class Ledger:
         self.index, self.swaps, self.labels = PaymentIndex(book), Swaps(book), Labels(book)
         self.tip: int | None = None
         self.extent = Extent.ALL
+        self.last_reported: object = None
         self._progress, self._depth = progress, 0
         self._states: dict[frozenset[bytes], PaymentState] = {}
         self._loaded_at: object = None

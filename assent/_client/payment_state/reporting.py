@@ -27,7 +27,12 @@ _PAGE = 500
 def record_events(ledger: Ledger, state: PaymentState) -> None:
     """Log what changed since the last call of any process. Hold the client's lock, and load `state` under it."""
     reporter = Reporter(ledger)
-    reporter.report(state, (p for p in state.payments.values() if p.settled is None or not state.is_final(p)))
+    if (
+        state.payments is not ledger.last_reported
+    ):  # the ledger loads them anew after any change of the database
+        unsettled = (p for p in state.payments.values() if p.settled is None or not state.is_final(p))
+        reporter.report(state, unsettled)
+        ledger.last_reported = state.payments
     reporter.report_closed(state)
     reporter.report_chain(state.graph)
 
