@@ -1,6 +1,6 @@
 """Serve `/metrics` and `/healthz` over HTTP, one request for each connection.
 
-The number of connections is capped. At the cap, the connection that has been silent for longest makes room, so that
+The number of connections is capped. At the cap, the connection that has been silent for longest is closed, so that
 idle ones cannot keep a scraper out.
 """
 
