@@ -285,7 +285,7 @@ def test_wallet_figures_need_no_lock_and_are_never_guessed(tmp_path: Path, monke
         db.execute("PRAGMA user_version = 1")  # an earlier release may still be using it
         values = values_in(metrics_text([client]))
         assert db.execute("PRAGMA user_version").fetchone() == (1,)
-    assert values["wallets_readable"] == 0
+    assert (values["wallets_readable"], list(client.path.glob("*.schema-1"))) == (0, [])
     assert [key for key in values if key.startswith(("balance", "payments"))] == []
 
 
