@@ -102,6 +102,7 @@ def pay_three_times(wallet: ServedWallet) -> list[str]:
     for name in ("phone", "home"):
         [request] = eventually(lambda name=name: wallet.asked(name))
         wallet.cluster.node(name).refuse(request)
+    eventually(lambda: f"payment {payments[2][:12]} has failed" in wallet.cluster.service_log())
     return payments
 
 
@@ -163,7 +164,6 @@ def test_each_query_of_the_dashboard_runs(watched: Watched) -> None:
 
 
 def test_a_scrape_leaves_no_line_in_a_log(watched: Watched) -> None:
-    eventually(lambda: f"payment {watched.payments[2][:12]} has failed" in watched.messages(CLIENT))
     before = watched.log("home")
     for _ in range(3):
         assert health(device_parties(watched.cluster.client)).ok
@@ -197,7 +197,6 @@ def test_the_logs_tell_the_story_in_json(watched: Watched) -> None:
     ]
     assert "node home is online" in watched.messages(COORDINATOR)
     refused = watched.payments[2][:12]
-    eventually(lambda: f"payment {refused} has failed" in watched.messages(CLIENT))
     entries = [entry for entry in watched.log(CLIENT) if entry.get("payment") == refused]
     assert [entry.get("status") or entry["code"] for entry in entries[-2:]] == ["refused-by-nodes", "failed"]
     for name in ("home", COORDINATOR, CLIENT):
