@@ -1,0 +1,186 @@
+"""`assent token`: create, list and revoke the tokens of the HTTP API."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+import click
+from msgspec import structs
+
+from assent._client.payment_state.model import Status
+from assent._client.payments.wording import date_of
+from assent._client.token_revocation import Revocation, TokenPayment, revoke_and_withdraw
+from assent._client.token_use import TokenInfo, list_tokens, token_info
+from assent._client.tokens import (
+    MAX_QUEUED,
+    MAX_UNSIGNED,
+    StoredToken,
+    TokenOrder,
+    check_token_order,
+    create_token,
+)
+from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client, client_datadir
+from assent.cli.money.table import table
+from assent.cli.output import foreign
+from cluster.errors import UsageError
+from cluster.process.party import Party
+from cluster.records.tokens import Scope
+from policy.profile.wording import sats
+
+__all__ = ["token"]
+
+_MOST_WITHDRAWN_SHOWN = 20
+
+_THIEF_CAN = {
+    Scope.READ: "read the balance, the coins and every payment",
+    Scope.RECEIVE: "take receiving addresses and label them",
+    Scope.PAY: (
+        "take whatever the nodes' policies sign without an approval, and burn fees; "
+        "`assent policy who-can`, given each node's policy file, shows how much"
+    ),
+    Scope.METRICS: "read the metrics, which include the balance",
+}
+
+
+@click.group()
+def token() -> None:
+    """Manage the tokens with which programs use the wallet service's HTTP API."""
+
+
+@token.command("create")
+@common
+@passphrase_options
+@click.argument("name")
+@click.option(
+    "--scope",
+    "scopes",
+    multiple=True,
+    required=True,
+    metavar="SCOPE",
+    help=f"What the token may do: {', '.join(Scope)}. Repeat the option, or separate scopes with commas.",
+)
+@click.option("--wallet", metavar="NAME", help="Limit the token to this wallet (default: all wallets).")
+@click.option(
+    "--max-unsigned",
+    type=int,
+    default=MAX_UNSIGNED,
+    show_default=True,
+    metavar="N",
+    help="How many of its payments may wait for a signature at once.",
+)
+@click.option(
+    "--max-queued",
+    type=int,
+    default=MAX_QUEUED,
+    show_default=True,
+    metavar="N",
+    help="How many of its payments may wait to be drafted.",
+)
+def token_create(
+    call: Call, *, name: str, scopes: tuple[str, ...], wallet: str | None, max_unsigned: int, max_queued: int
+) -> None:
+    """Create a token and print it, only this once.
+
+    This needs the passphrase, even in an unlocked terminal. No scope includes another.
+
+    \b
+    Examples:
+      TOKEN=$(assent token create shop --scope read,receive)
+      assent token create payouts --scope read --scope pay --max-unsigned 20
+    """
+    order = TokenOrder(name, _scopes(scopes), wallet, max_unsigned, max_queued)
+
+    def check(party: Party) -> None:
+        check_token_order(party, order)
+
+    with as_client(call, before_unlock=check) as client:
+        new = create_token(client.party, client.keys, order)
+    info = token_info(StoredToken(new.record), client.book)
+    call.output.talk("\n".join(_advice(info)))
+    call.output.give({**structs.asdict(info), "token": new.text}, new.text)
+
+
+@token.command("list")
+@common
+def token_list(call: Call) -> None:
+    """List this client's tokens, including revoked ones. Their secrets are not stored."""
+    tokens = list_tokens(client_datadir(call))
+    call.output.give({"tokens": tokens}, _table(tokens) if tokens else "no tokens; see `assent token create`")
+
+
+@token.command("revoke")
+@common
+@click.argument("name", metavar="NAME|ID")
+def token_revoke(call: Call, *, name: str) -> None:
+    """Revoke a token at once, and withdraw its unsigned payments.
+
+    This needs neither the passphrase nor the network, and can be repeated. The first 8 digits of an id are enough.
+    """
+    revocation = revoke_and_withdraw(call.output.report, client_datadir(call), name)
+    facts = structs.asdict(revocation)
+    facts = {**structs.asdict(facts.pop("token")), **facts}
+    call.output.give(facts, call.output.amounts("\n".join(_revocation_lines(revocation))))
+
+
+def _revocation_lines(revocation: Revocation) -> Iterator[str]:
+    info, withdrawn, signed = revocation.token, revocation.withdrawn, revocation.signed
+    yield f"The token {info.name} ({info.id[:8]}) {'is' if revocation.is_new else 'was already'} revoked."
+    if withdrawn:
+        yield f"Withdrawn: {len(withdrawn):,}"
+        yield from map(_payment_line, withdrawn[:_MOST_WITHDRAWN_SHOWN])
+    if len(withdrawn) > _MOST_WITHDRAWN_SHOWN:
+        yield f"  and {len(withdrawn) - _MOST_WITHDRAWN_SHOWN:,} more, which --json lists"
+    if exposed := sum(payment.can_be_mined for payment in withdrawn):
+        yield (
+            f"{exposed:,} of these can still be mined if the nodes had signed; "
+            "`assent cancel ID --on-chain` prevents that."
+        )
+    if signed:
+        yield f"Signed, and not confirmed at the last sync: {len(signed):,}"
+        yield from map(_payment_line, signed)
+        yield "These still stand. To stop one before it is mined, run `assent cancel ID --wallet WALLET`."
+    if Scope.PAY in info.scopes and not withdrawn and not signed:
+        yield "It has no unconfirmed payments."
+
+
+def _payment_line(payment: TokenPayment) -> str:
+    what = f"a batch of {payment.members:,}" if payment.members else f"key {foreign(payment.key or '')}"
+    status = (
+        "can still be mined"
+        if payment.status is Status.WITHDRAWN and payment.can_be_mined
+        else payment.status
+    )
+    return f"  {payment.id[:12]}  {sats(payment.sats)} from {payment.wallet}, {what}: {status}"
+
+
+def _scopes(options: Iterable[str]) -> set[Scope]:
+    try:
+        return {Scope(word.strip()) for option in options for word in option.split(",")}
+    except ValueError:
+        raise UsageError(f"--scope takes only {', '.join(Scope)}", code="invalid-scope") from None
+
+
+def _advice(info: TokenInfo) -> Iterator[str]:
+    wallets = f"the wallet {info.wallet}" if info.wallet else "all wallets"
+    yield f"Created the token {info.name} ({info.id[:8]}) for {wallets}. It cannot be shown again."
+    yield "Whoever has it and can reach the wallet service can"
+    yield from (f"  - {_THIEF_CAN[scope]}" for scope in info.scopes)
+    yield f"If it leaks, run `assent token revoke {info.name}`."
+
+
+def _table(tokens: Sequence[TokenInfo]) -> str:
+    heading = ("NAME", "ID", "SCOPES", "WALLET", "CREATED", "STATUS")
+    return table(*zip(heading, *map(_row, tokens), strict=True))
+
+
+def _row(info: TokenInfo) -> tuple[str, ...]:
+    status = "valid" if info.revoked_ms is None else f"revoked {date_of(info.revoked_ms)}"
+    return (
+        info.name,
+        info.id[:8],
+        ",".join(info.scopes),
+        info.wallet or "(all)",
+        date_of(info.created_ms),
+        status,
+    )
