@@ -93,7 +93,7 @@ def _by_client(
     return [
         list(
             dict.fromkeys(
-                replace(now, client=r.name, roles=r.roles, device="", by_token=True) for now in nows
+                replace(now, client=r.name, roles=r.roles, device=r.name, by_token=True) for now in nows
             )
         )
         for r in requesters

@@ -141,6 +141,10 @@ def test_a_token_gets_nothing_where_intents_are_required(names):
     assert {(loss.to_anyone_sats, loss.fees_sats) for loss in survey(profiles).losses} == {(0, 0)}
 
 
+def test_a_token_cannot_sign_an_intent_as_its_client():
+    assert in_a_day(written(more="intents: required\n")).to_anyone_sats == 0
+
+
 def test_a_token_pays_no_invoices():
     assert in_a_day(ready(*["invoices"] * 3)).to_anyone_sats == 0
 
