@@ -249,7 +249,7 @@ def run_in_one_shell(tour: Tour, script: str) -> str:
             start_new_session=True,
         )
     try:
-        assert shell.wait(280) == 0, (tour.home / "printed").read_text()
+        assert shell.wait(180) == 0, (tour.home / "printed").read_text()
     finally:
         with suppress(ProcessLookupError):
             os.killpg(shell.pid, signal.SIGKILL)
