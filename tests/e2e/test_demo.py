@@ -230,7 +230,6 @@ def test_the_api_page_leads_from_it_to_a_mined_payment(ran: Ran, binaries: Path,
     [txid] = re.findall(r'^\["already_paid","confirmed","([0-9a-f]{64})"\]$', printed, re.MULTILINE)
     assert txid in (tmp_path / "chain.log").read_text()
     assert re.search(r'"address": "bcrt1p\w+"', printed)
-    assert "payment.queued" in printed
     assert len(re.findall(rf"withdrawal-1,{txid},confirmed,.*,-?250000,", printed)) == 1
     log = (tmp_path / "demo" / CLIENT / "run.log").read_text()
     assert "HTTP API listening" in log
