@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from taproot.build import DUST_SATS, REPLACEABLE, Coin, Payment, build_psbt
@@ -52,6 +53,8 @@ class Terms:
     """The nLockTime of a normal spend. A recovery leaf sets its own."""
     extra_sats: int = 0
     """An addition to the fee, which pays for unconfirmed ancestors that have a lower fee rate."""
+    first_candidates: int = _CANDIDATE_LIMIT
+    """How many coins the selection considers first. Few are much faster, and less often avoid a change output."""
 
     @property
     def witness_bytes(self) -> int:
@@ -84,8 +87,12 @@ def pay(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Dra
     Raises:
         NotEnough: all the coins together do not cover the payments and the fee.
     """
-    chosen = _select(terms, _candidates(coins, sum(payment.amount_sats for payment in payments)), payments)
-    return spend(terms, chosen, payments)
+    wanted_sats = sum(payment.amount_sats for payment in payments)
+    if terms.first_candidates < min(len(coins), _CANDIDATE_LIMIT):
+        with suppress(NotEnough):
+            few = _candidates(coins, wanted_sats, terms.first_candidates)
+            return spend(terms, _select(terms, few, payments), payments)
+    return spend(terms, _select(terms, _candidates(coins, wanted_sats, _CANDIDATE_LIMIT), payments), payments)
 
 
 def spend(terms: Terms, coins: Sequence[Coin], payments: Sequence[Payment]) -> Draft:
@@ -153,12 +160,12 @@ def _draft(
     )
 
 
-def _candidates(coins: Sequence[Coin], wanted_sats: int) -> Sequence[Coin]:
-    """Return at most `_CANDIDATE_LIMIT` coins, preferring the largest and those closest to `wanted_sats`."""
-    if len(coins) <= _CANDIDATE_LIMIT:
+def _candidates(coins: Sequence[Coin], wanted_sats: int, limit: int) -> Sequence[Coin]:
+    """Return at most `limit` coins, preferring the largest and those closest to `wanted_sats`."""
+    if len(coins) <= limit:
         return coins
-    near = sorted(coins, key=lambda coin: abs(coin.amount_sats - wanted_sats))[: _CANDIDATE_LIMIT // 2]
-    largest = sorted(coins, key=lambda coin: -coin.amount_sats)[: _CANDIDATE_LIMIT // 2]
+    near = sorted(coins, key=lambda coin: abs(coin.amount_sats - wanted_sats))[: limit // 2]
+    largest = sorted(coins, key=lambda coin: -coin.amount_sats)[: limit // 2]
     return list(dict.fromkeys([*near, *largest]))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 from itertools import islice, zip_longest
 
 from assent._client.fees import Fee, choose_rate, terms_of
@@ -24,6 +25,9 @@ from taproot import MAX_INPUTS
 __all__ = ["draft_next", "draft_one", "next_to_draft"]
 
 _MOST_AT_ONCE = 100
+
+_FIRST_CANDIDATES = 8
+"""A search among 1,000 coins takes a quarter of a second, ten times as long as all the rest of a payment."""
 
 _MOST_S = 1.0
 """How long one call goes on drafting. It holds the client's lock, for which commands and new payments wait."""
@@ -57,7 +61,8 @@ class _Drafter:
             self._rates[fee] = choose_rate(wallet, fee)
         terms = AttemptTerms(Role.PAY, self._rates[fee], record.deadline_ms)
         change_index = wallet.next_change(state, [attempt.change_index for attempt in self.drafted])
-        selector = Selector(self._coins, terms_of(wallet, terms.rate_kvb, change_index), self._candidates)
+        building = replace(terms_of(wallet, terms.rate_kvb, change_index), first_candidates=_FIRST_CANDIDATES)
+        selector = Selector(self._coins, building, self._candidates)
         draft = draft_payment(selector, record, terms, state.guards(payment), MAX_INPUTS)
         self.drafted.append(self._authority.sign(record, record_of(wallet, payment.id, draft.psbt, terms)))
         for coin in draft.coins:
