@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+import socket
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -89,6 +90,8 @@ class PeerConnection:
         self._buffer, self._needed = bytearray(), _HEADER_BYTES
         try:
             self._socket = connector.connect(host, port, connector.timeout_s(host, _CONNECT_S))
+            # Several short messages in a row would otherwise each wait 40 ms for an acknowledgement.
+            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         except OSError as error:
             raise ChainFault(f"no connection to {self.where}: {error.strerror or error}") from None
         try:

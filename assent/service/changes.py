@@ -5,6 +5,7 @@ from __future__ import annotations
 from assent._client.records import wallets_of_client
 from assent._client.stamps import log_stamp
 from cluster.process.party import Party, opened
+from cluster.records.log import NO_WALLET
 from cluster.storage.datadir import DataDir
 
 __all__ = ["LogWatch", "log_stamp"]
@@ -19,25 +20,29 @@ class LogWatch:
         self._datadir = datadir
         self._party: Party | None = None
         self._stamp = b""
+        self.wallet_ids: set[bytes] = set()
 
     def changed_wallets(self, *, all_of_them: bool = False) -> set[bytes]:
-        """Return the ids of the wallets whose payments have changed. The first call, or one after an error, has all."""
+        """Return the wallets that are new or whose payments have changed; at first, or after an error, all."""
         party, self._party, stamp = self._party, None, log_stamp(self._datadir)
-        if party is None or all_of_them:
+        records = set() if party is None or all_of_them or stamp == self._stamp else _read_new_records(party)
+        changed = {wallet_id for wallet_id, kind in records if kind in _PAYMENT_KINDS}
+        has_new_wallet = bool({wallet_id for wallet_id, _ in records} - self.wallet_ids - {NO_WALLET})
+        if party is None or all_of_them or has_new_wallet:
             with opened(self._datadir, "client") as party:
-                changed = set(wallets_of_client(party).by_id)
-        else:
-            changed = set() if stamp == self._stamp else _read_new_records(party)
+                before, self.wallet_ids = self.wallet_ids, set(wallets_of_client(party).by_id)
+            changed |= self.wallet_ids - before if has_new_wallet else self.wallet_ids
         self._party, self._stamp = party, stamp
         return changed
 
 
-def _read_new_records(party: Party) -> set[bytes]:
+def _read_new_records(party: Party) -> set[tuple[bytes, str]]:
+    """Return the wallet ids and kinds of the records that were added since `party` left the log."""
     assert party.left is not None
     first = party.left.height
     party.enter()
     try:
-        changed = {record.wallet_id for record in party.store.read(first) if record.kind in _PAYMENT_KINDS}
+        changed = {(record.wallet_id, record.kind) for record in party.store.read(first)}
         party.leave()
     finally:
         party.close()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from assent._client.records import wallets_of_client
-from assent._client.service_config import ServiceConfig, read_service_config, service_file
+from assent._client.service_config import ServiceConfig, service_file
 from assent._client.session import ClientSession
 from assent._client.stamps import file_id, file_stamp
 from assent._client.state import KnownWallet, open_wallet
@@ -13,6 +13,7 @@ from assent.events import Event, Progress
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
 from cluster.keys.seed import ConnectionKeys
+from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
 
@@ -29,13 +30,17 @@ class _Outdated(BaseException):
 
 
 def drive_wallet(
-    progress: Progress, datadir: DataDir, keys: ConnectionKeys, requests: OpenRequests, wallet_id: bytes
+    progress: Progress,
+    datadir: DataDir,
+    keys: ConnectionKeys,
+    requests: OpenRequests,
+    settings: ServiceConfig,
+    wallet_id: bytes,
 ) -> None:
     """Drive a wallet's payments, and return once none needs it. Start over if config.yaml or the database changes.
 
     With a service.yaml this never returns, because programs wait for deposits.
     """
-    settings = read_service_config(datadir)
     while True:
         try:
             return _drive_until_outdated(progress, datadir, keys, requests, settings, wallet_id)
@@ -63,6 +68,9 @@ def _drive_until_outdated(
         check_files()  # a long sync reports its progress, and must not go on with a backend that was replaced
 
     with opened(datadir, "client") as party:
+        if service_file(datadir).exists() and not party.store.snapshot.height:
+            # Until its first snapshot, the whole log is verified each time that the lock is taken.
+            write_snapshot(party.store, NEEDED["client"])
         client = ClientSession(progress, party, keys, wallets_of_client(party))
         with open_wallet(report, datadir, KnownWallet.of(client.book.of_wallet(wallet_id)), party) as wallet:
             database = file_id(datadir.coins_file(wallet_id))

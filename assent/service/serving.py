@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from threading import Thread
 
-from assent._client.service_config import read_service_config
+from assent._client.service_config import ServiceConfig, read_service_config
 from assent._device.monitoring.service_status import ServiceStatus
 from assent.events import Progress
 from assent.service.changes import LogWatch
@@ -39,6 +39,7 @@ _IDLE_MS, _CONNECTED_MS, _ANSWERING_MS = 500, 100, 20
 _LOOK_AT_ALL_S = 600.0
 """How often every wallet is looked at, for changes that leave no record, such as a recovered swap."""
 
+_READ_EVERY_S = 1.0
 _LONGEST_RETRY_S = 60.0
 
 
@@ -57,9 +58,10 @@ def serve(
     with _only_service(datadir):
         with opened(datadir, "client") as party:
             keys = party.keys(seed)
-        start_deliveries(progress, datadir, read_service_config(datadir))
+        settings = read_service_config(datadir)
+        start_deliveries(progress, datadir, settings)
         requests, devices = OpenRequests(progress, datadir, keys), DeviceRequests(progress, datadir, keys)
-        wallets = _Wallets(progress, datadir, keys, requests)
+        wallets = _Wallets(progress, datadir, keys, requests, settings)
 
         def answer(request: Request) -> Reply | Deferred:
             return wallets.status() if request.get("do") == "status" else devices.accept(request)
@@ -101,19 +103,30 @@ def _wait(server: ControlServer, timeout_ms: int) -> None:
 class _Wallets:
     """Keeps one thread running for each wallet that may have work."""
 
-    def __init__(self, progress: Progress, datadir: DataDir, keys: Keys, requests: OpenRequests) -> None:
+    def __init__(
+        self,
+        progress: Progress,
+        datadir: DataDir,
+        keys: Keys,
+        requests: OpenRequests,
+        settings: ServiceConfig,
+    ) -> None:
+        self._settings = settings
         self._progress, self._datadir, self._keys, self._requests = progress, datadir, keys, requests
         self._log, self._retry = LogWatch(datadir), Retry(_LONGEST_RETRY_S)
         self._threads: dict[bytes, Thread] = {}
         self._changed: set[bytes] = set()
-        self._look_at_all_at = 0.0
+        self._look_at_all_at = self._read_at = 0.0
         self._board = StatusBoard(progress)
 
     def status(self) -> ServiceStatus:
         return self._board.status(self._threads, has_coordinator=self._requests.has_coordinator)
 
     def start_workers(self) -> None:
-        if self._retry.is_due:
+        # While every wallet has a thread, the log can only tell of a new wallet.
+        is_urgent = not self._log.wallet_ids <= self._threads.keys()
+        if self._retry.is_due and (is_urgent or time.monotonic() >= self._read_at):
+            self._read_at = time.monotonic() + _READ_EVERY_S
             self._read_log()
         # A thread that is alive may be about to end without having seen the change, so the wallet stays listed.
         self._threads = {wallet: thread for wallet, thread in self._threads.items() if thread.is_alive()}
@@ -138,7 +151,9 @@ class _Wallets:
         retry = Retry(_LONGEST_RETRY_S)
         while True:
             try:
-                drive_wallet(self._board.report, self._datadir, self._keys, self._requests, wallet_id)
+                drive_wallet(
+                    self._board.report, self._datadir, self._keys, self._requests, self._settings, wallet_id
+                )
                 return self._board.forget(wallet_id)
             except Exception as error:
                 self._board.note_failure(wallet_id)

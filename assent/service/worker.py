@@ -16,7 +16,7 @@ from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
 from assent._client.payment_state.swaps import has_unfinished_swaps
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
-from assent._client.payments.broadcasting import Broadcaster
+from assent._client.payments.broadcasting import Broadcaster, state_version
 from assent._client.payments.driver import Driver
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.service_config import ServiceConfig
@@ -96,15 +96,19 @@ class WalletWorker:
         """Sync with the chain if that is due, and take a round of steps. Return False if there was none."""
         if self._reconnect.is_due and time.monotonic() >= self._sync_at:
             self._sync()
+        elif not self._stamp:
+            self._load()
         if has_drafted := self._queue.step(self._state):
             self._load()
         with ExitStack() as locks:
-            locked = self._lock(locks, self._due_steps())
+            steps = self._due_steps()
+            locked = self._lock(locks, steps)
             if locked and log_stamp(self._datadir) != self._stamp:
                 self._load()  # a command may have driven one of them until just now
-            has_stepped = self._take_all([step for step in self._due_steps() if step.payment.id in locked])
+                steps = self._due_steps()
+            has_stepped = self._take_all([step for step in steps if step.payment.id in locked])
         if has_stepped:
-            self._load()
+            self._stamp = b""  # load again before the next round, together with what arrives until then
         return has_drafted or has_stepped
 
     def _load(self) -> None:
@@ -114,9 +118,10 @@ class WalletWorker:
             if (unusual := self._unusual_records()) != self._unusual or time.monotonic() >= self._load_all_at:
                 self._load_all()
                 self._unusual = unusual
+            version = state_version(ledger)
             with ledger.limited_to(Extent.ACTIVE):
                 state = self._state = refresh(ledger, *self._due_ids)
-            self._stamp = log_stamp(self._datadir)
+            self._stamp, self._version = log_stamp(self._datadir), version
         if state.to_close():
             self._driver.close_requests()
         self._note(state)
@@ -159,7 +164,7 @@ class WalletWorker:
 
     def _sync(self) -> None:
         wallet, before = self._wallet, self._wallet.backend_and_tip
-        with wallet.ledger.limited_to(Extent.ACTIVE):  # after a new block, `_load` reads all payments
+        with wallet.ledger.limited_to(Extent.NONE):  # `_load` reads the payments
             wallet.sync()
         wallet.progress(ChainChecked(wallet.ledger.wallet_id, freshness(wallet).tip_time))
         if wallet.source is None:
@@ -220,7 +225,7 @@ class WalletWorker:
         return locked
 
     def _take_all(self, steps: Sequence[_Step]) -> bool:
-        broadcaster = Broadcaster(self._wallet, patient=False, planned=[step.payment.id for step in steps])
+        broadcaster = Broadcaster(self._wallet, patient=False, loaded=(self._version, self._state))
         end = time.monotonic() + _MOST_ROUND_S
         for step in steps:
             self._take(step, broadcaster)

@@ -29,7 +29,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import Plan, commit
 from assent._client.payments.starting import PaymentPlanner
-from assent._client.service_config import service_file
+from assent._client.service_config import ServiceConfig, service_file
 from assent._client.state import SyncedWallet
 from assent._device.program import started
 from assent.demo.local_cluster import CLIENT, COORDINATOR
@@ -149,7 +149,9 @@ def test_a_wallet_without_open_payments_contacts_nobody(wallet: ServedWallet) ->
     with wallet.opened() as (client, _), socket.create_server(("127.0.0.1", 0)) as backend:
         cluster.configure("chain", f"127.0.0.1:{backend.getsockname()[1]}")
         requests = OpenRequests(ignore, cluster.client, client.keys)
-        drive_wallet(ignore, cluster.client, client.keys, requests, bytes.fromhex(wallet.wallet_id))
+        drive_wallet(
+            ignore, cluster.client, client.keys, requests, ServiceConfig(), bytes.fromhex(wallet.wallet_id)
+        )
         assert not requests.is_connected
         assert select.select([backend], [], [], 0)[0] == []
 

@@ -298,8 +298,16 @@ class PaymentState:
 
     def due_stop(self, payment: Payment) -> StopRecord | None:
         """Return the failure that must be recorded for a payment, or for one of its attempts, or None."""
-        if payment.batch_id:
-            return None  # its batch passes on any stop
+        if payment not in self._due_stops:
+            # A batch passes its stop on to its members.
+            self._due_stops[payment] = None if payment.batch_id else self._due_stop(payment)
+        return self._due_stops[payment]
+
+    @cached_property
+    def _due_stops(self) -> dict[Payment, StopRecord | None]:
+        return {}  # unlike a field, this is not shared with a copy for a later time
+
+    def _due_stop(self, payment: Payment) -> StopRecord | None:
         status = self.status(payment)
         if status in OPEN and (failure := self._failure(payment)) is not None:
             return StopRecord(self.now_ms, payment.id, b"", *failure)

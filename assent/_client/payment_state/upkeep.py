@@ -6,6 +6,7 @@ from assent._client.payment_state.importing import forget_other_chains, import_s
 from assent._client.payment_state.invoices import preimage_of
 from assent._client.payment_state.labels import move_output_labels
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment
 from assent._client.payment_state.reporting import record_events
@@ -25,7 +26,7 @@ def refresh(ledger: Ledger, *also: bytes) -> PaymentState:
         return ledger.state()
     with ledger.locked():
         if ledger.tip is not None and ledger.book.height >= ledger.tip:
-            if ledger.book.wallet.network is Network.REGTEST:
+            if ledger.book.wallet.network is Network.REGTEST and ledger.extent is Extent.ALL:
                 forget_other_chains(ledger)
             import_spends(ledger)
         also += tuple(ledger.index.queue.overdue(ledger.now_ms()))

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from assent._client.events import Broadcast
+from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
@@ -19,7 +20,7 @@ from cluster.errors import ChainError
 from cluster.messages.types import MAX_NOTE_CHARS
 from cluster.records.payments import PaymentKind, StopReason, StopRecord
 
-__all__ = ["Broadcaster"]
+__all__ = ["Broadcaster", "state_version"]
 
 _QUICK_S = 10.0
 """How long a command that only shows the wallet spends on rebroadcasts."""
@@ -32,8 +33,8 @@ class Broadcaster:
     """One round of broadcasts, in which no transaction is sent twice.
 
     With `force`, send even what the same backend has accepted since the last block. Without `patient`, wait only
-    briefly for evidence. `reported` has the txids for which this round has reported a `Broadcast`. The payments
-    with the ids `planned` are loaded together.
+    briefly for evidence. `reported` has the txids for which this round has reported a `Broadcast`. `loaded` is a
+    refreshed state with the `state_version` from before it was loaded, and saves loading another.
     """
 
     def __init__(
@@ -42,13 +43,12 @@ class Broadcaster:
         *,
         force: bool = False,
         patient: bool = True,
-        planned: Collection[bytes] = (),
+        loaded: tuple[object, PaymentState] | None = None,
     ) -> None:
-        self._planned = planned
         self._wallet, self._ledger, self._force, self._patient = wallet, wallet.ledger, force, patient
         self.reported: set[bytes] = set()
         self._results: dict[bytes, ChainError | None] = {}
-        self._refreshed: tuple[object, PaymentState] | None = None
+        self._refreshed = loaded
 
     def resend_all(self, skip: Collection[bytes] = ()) -> None:
         """Broadcast every open payment, except those with the ids `skip` and those that another process is driving."""
@@ -138,8 +138,7 @@ class Broadcaster:
 
         Each broadcast stores evidence, so loading them every time would make a round quadratic.
         """
-        ledger, book = self._ledger, self._wallet.book
-        version = ledger.stops_and_attempts, ledger.tip, book.height, book.hash_at(book.height)
+        ledger, version = self._ledger, state_version(self._ledger)
         if self._refreshed is not None and self._refreshed[0] == version:
             state, stored = self._refreshed[1], ledger.index.load(payment_id)
             if stored is not None and payment_id in state.payments:
@@ -149,7 +148,7 @@ class Broadcaster:
                 )
                 if state.due_stop(payment) is None:
                     return state
-        self._refreshed = version, refresh(ledger, payment_id, *self._planned)
+        self._refreshed = version, refresh(ledger, payment_id)
         return self._refreshed[1]
 
     def _submit(self, payment_id: bytes, attempt: Attempt, *, is_own: bool) -> ChainError | None:
@@ -202,6 +201,12 @@ class Broadcaster:
         if attempt.was_offered:
             return _uncertain(attempt, "is signed, but may not have reached the network", fault)
         return ChainError(f"the payment is signed, but sending it failed: {fault}", code="not-broadcast")
+
+
+def state_version(ledger: Ledger) -> object:
+    """Return a value that changes with whatever can keep a signed attempt from being broadcast."""
+    height = ledger.book.height
+    return ledger.stops_and_attempts, ledger.tip, height, ledger.book.hash_at(height)
 
 
 def _uncertain(attempt: Attempt, status: str, fault: Exception) -> ChainError:

@@ -11,7 +11,7 @@ from itertools import islice, zip_longest
 from assent._client.fees import Fee, choose_rate, terms_of
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.model import Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.coins import classify
@@ -24,7 +24,7 @@ from taproot import MAX_INPUTS
 
 __all__ = ["draft_next", "draft_one", "next_to_draft"]
 
-_MOST_AT_ONCE = 100
+_MOST_AT_ONCE = 40
 
 _FIRST_CANDIDATES = 8
 """A search among 1,000 coins takes a quarter of a second, ten times as long as all the rest of a payment."""
@@ -80,8 +80,12 @@ def draft_one(wallet: SyncedWallet, authority: Authority, state: PaymentState, p
 def next_to_draft(wallet: SyncedWallet, state: PaymentState, skip: Collection[bytes]) -> list[bytes]:
     """Return the ids of the queued payments to draft next, except `skip`.
 
-    The tokens take turns, and none gets more unsigned requests than its limit.
+    The tokens take turns, and none gets more unsigned requests than its limit. If broadcasts fall behind, the payments
+    stay queued, where they cost nothing and can still be withdrawn.
     """
+    signed = (p for p in state.holders() if p.queued and state.status(p) is Status.SIGNED)
+    if sum(not any(attempt.was_offered for attempt in p.attempts) for p in signed) >= _MOST_AT_ONCE // 2:
+        return []
     queue = wallet.ledger.index.queue
     unsigned = Counter(p.token for p in state.holders() if p.queued and state.to_request(p) is not None)
 
