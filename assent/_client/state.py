@@ -92,6 +92,7 @@ class SyncedWallet:
     trouble: str = ""
     tip: Tip | None = None
     others: tuple[ListedRequest, ...] = ()
+    _rate: tuple[str, float] | None = None
 
     def sync(self) -> None:
         """Read new blocks, connecting first if needed, and update the swaps and the payments.
@@ -142,10 +143,13 @@ class SyncedWallet:
 
     def rate(self) -> float:
         """Return the fee rate of recent blocks in sat/vB. Raise ChainError if the backend is unreachable."""
-        try:
-            return self.online().rate()
-        except ChainFault as fault:
-            raise backend_unreachable(str(fault)) from None
+        source, tip = self.online(), self.backend_and_tip
+        if self._rate is None or self._rate[0] != tip:  # an estimate from peers downloads several blocks
+            try:
+                self._rate = tip, source.rate()
+            except ChainFault as fault:
+                raise backend_unreachable(str(fault)) from None
+        return self._rate[1]
 
     def least_rate_kvb(self) -> int:
         """Return the fee rate (sat/kvB) below which the backend drops transactions, or 0 if it is unknown."""
@@ -155,7 +159,7 @@ class SyncedWallet:
         """Close the connection to the chain backend, if there is one."""
         if self.source is not None:
             self.source.close()
-            self.source = self.ledger.tip = None
+            self.source = self.ledger.tip = self._rate = None
 
     def sync_swap(self, offer: StoredSwap) -> StoredSwap:
         """Return the swap updated from the chain, or unchanged if there is no connection.

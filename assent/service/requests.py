@@ -82,9 +82,9 @@ class OpenRequests:
         """Stop following requests whose closing is stored, and ask the coordinators to close them."""
         self._call(lambda: self._link_for(wallet_id).close(wallet_id, request_ids))
 
-    def news(self, wallet_id: bytes) -> dict[bytes, RequestNews]:
-        """Return the news of each request of a wallet that is being followed, by request id."""
-        return self._call(lambda: {} if self._link is None else self._link.news(wallet_id))
+    def news(self, wallet_id: bytes, only: bytes = b"") -> dict[bytes, RequestNews]:
+        """Return the news of each request of a wallet that is being followed, or of `only` this one, by request id."""
+        return self._call(lambda: {} if self._link is None else self._link.news(wallet_id, only))
 
     def forget(self, request_ids: Collection[bytes]) -> None:
         """Stop following requests. Those that have ended unsigned are recorded, so that nobody resumes them."""
@@ -171,9 +171,12 @@ class _Link:
         self._connection.send(step)
         self._closings[closing] = time.monotonic() + CLOSING_LIFE_MS / 1000
 
-    def news(self, wallet_id: bytes) -> dict[bytes, RequestNews]:
-        views = (view for view in self._client.signing.values() if view.subject.wallet.wallet_id == wallet_id)
-        return {view.subject.request_id: self._news_of(view) for view in views}
+    def news(self, wallet_id: bytes, only: bytes) -> dict[bytes, RequestNews]:
+        return {
+            request_id: self._news_of(view)
+            for request_id, view in self._client.signing.items()
+            if view.subject.wallet.wallet_id == wallet_id and only in (b"", request_id)
+        }
 
     def forget(self, request_ids: Collection[bytes]) -> None:
         for request_id in self._client.signing.keys() & request_ids:

@@ -33,7 +33,7 @@ class ServiceSigner:
         """Send or resume an attempt's request, or else store its verdicts. Raise if the request has failed."""
         ledger = self.wallet.ledger
         request_id = self._request_id(attempt)
-        news = self.requests.news(ledger.wallet_id).get(request_id)
+        news = self.requests.news(ledger.wallet_id, request_id).get(request_id) if request_id else None
         if news is None or attempt.needs_longer_request:
             with as_usage_error():
                 subject.tasks(frozenset())  # the second parser must agree before anybody is asked

@@ -19,6 +19,7 @@ class WatchedScripts:
 
     def __init__(self, database: SqliteFile, wallet: PublicWallet) -> None:
         self._database, self._wallet = database, wallet
+        self._is_cache = False
 
     def count(self, branch: int) -> int:
         """Return the number of stored scripts on a branch."""
@@ -67,26 +68,27 @@ class WatchedScripts:
 
     def use_as_cache(self, next_change: int) -> None:
         """Let the wallet read scripts from here. If the one at change index `next_change` is wrong, repair all."""
-        stored = _ScriptCache(self._database)
-        change = self._wallet.script(WalletPath(CHANGE, next_change))
-        if stored.get((CHANGE, next_change), change) == change:
-            self._wallet.use_cached_scripts(stored)
-        else:
+        stored = self.between((0, next_change), (0, next_change + 1))
+        if stored not in ([], [self._wallet.script(WalletPath(CHANGE, next_change))]):
             self.repair()
+            self._is_cache = False
+        elif not self._is_cache:  # each call makes the wallet start its search again
+            self._wallet.use_cached_scripts(_ScriptCache(self._database))
+            self._is_cache = True
 
 
 class _ScriptCache(Mapping[tuple[int, int], bytes]):
-    """Stored scripts by (branch, index), read a page at a time. Iterating covers only the pages read so far."""
+    """Stored scripts by (branch, index), read a page at a time. Iterating covers only the last page read."""
 
     def __init__(self, database: SqliteFile) -> None:
         self._database = database
-        self._pages: set[tuple[int, int]] = set()
+        self._page: tuple[int, int] | None = None
         self._scripts: dict[tuple[int, int], bytes] = {}
 
     def __getitem__(self, path: tuple[int, int]) -> bytes:
         branch, start = path[0], path[1] - path[1] % _PAGE
-        if (branch, start) not in self._pages:
-            self._pages.add((branch, start))
+        if (branch, start) != self._page:
+            self._page, self._scripts = (branch, start), {}
             query = "SELECT place, script FROM script WHERE branch = ? AND place >= ? AND place < ?"
             with suppress(
                 sqlite3.ProgrammingError
