@@ -57,7 +57,7 @@ class Requests:
         for request_id in request_ids:
             self._views.pop(request_id, None)
 
-    def news(self, wallet_id: bytes) -> dict[bytes, RequestNews]:
+    def news(self, wallet_id: bytes, only: bytes = b"") -> dict[bytes, RequestNews]:
         link = SimpleNamespace(_client=self._connection)
         return {request_id: _Link._news_of(link, view) for request_id, view in self._views.items()}
 
