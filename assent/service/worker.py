@@ -78,6 +78,7 @@ class WalletWorker:
         self._statuses: dict[bytes, Status] = {}
         self._due_ids: set[bytes] = set()
         self._unusual: object = None
+        self._stamp = b""
         self._load()
 
     def has_work(self) -> bool:
