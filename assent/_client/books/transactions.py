@@ -127,7 +127,8 @@ class RowMaker:
         status = _status(payment, attempt, is_confirmed=bool(base.confirmations))
         sent = replace(base, status=status, approvers=self._approvers(attempt))
         members, fee_sats = self._members(payment), attempt.record.fee_sats
-        first = self._named(sent, members[0])
+        # A member that has moved on to a smaller batch is not cancelled with this one.
+        first = self._named(sent, next((m for m in members if m.batch_id == payment.id), members[0]))
         if payment.record.kind is PaymentKind.REFUND:  # the fee comes out of the swap's coins
             return [replace(first, sats=sum(coin.sats for coin in coins) + fee_sats, fee_sats=fee_sats)]
         paid = dict(self._paid(sent, members, attempt)) if attempt.pays else {}
