@@ -42,3 +42,22 @@ def test_any_of_a_batch_its_bump_and_its_cancellation_may_be_mined(programs, pic
     programs.work()
     assert programs.retry() == ["already-paid" if pick else "new"]
     programs.quiet_week()
+
+
+def test_the_books_show_a_cancellation_under_a_member_that_it_cancelled(programs):
+    programs.fund(2)
+    programs.leave_a_batch(pick=1)
+    programs.change("cancel", pick=1, whole=True, on_chain=True)
+    programs.quiet_week()
+
+
+def test_a_broadcast_payment_keeps_its_coin_after_an_interrupted_scan(programs):
+    programs.fund()
+    programs.queue_and_work()
+    programs.blocks(6)
+    programs.queue_and_work()
+    programs.lose("database")
+    programs.queue_and_work(env=Env(crash=2))
+    programs.work()
+    programs.queue_and_work()
+    assert len(programs.bitcoin.mempool) == 2

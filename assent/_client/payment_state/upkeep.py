@@ -8,7 +8,7 @@ from assent._client.payment_state.labels import move_output_labels
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import InvoiceStage, Payment
+from assent._client.payment_state.model import Attempt, InvoiceStage, Payment
 from assent._client.payment_state.reporting import record_events
 from chain.source import ChainTx
 from cluster.records.payments import PaymentKind, SettledRecord
@@ -56,10 +56,18 @@ def _update_unconfirmed(ledger: Ledger, state: PaymentState) -> None:
             if txid not in standing and state.owner(txid) and not state.graph.confirmations(txid):
                 ledger.book.drop(txid)
     for attempt in sorted(standing.values(), key=lambda attempt: attempt.number):
-        if ledger.book.raw(attempt.txid) is None:
+        if ledger.book.raw(attempt.txid) is None or _has_unmarked_input(ledger, attempt):
             record = attempt.record
             inputs = tuple(OutPoint(*outpoint) for outpoint in record.inputs)
             ledger.book.take([ChainTx(record.txid, attempt.raw, inputs, record.outputs, record.vsize)])
+
+
+def _has_unmarked_input(ledger: Ledger, attempt: Attempt) -> bool:
+    """Return True if an attempt was stored during a scan, before one of its coins, which then looks unspent."""
+    if not ledger.book.rows("SELECT 1 FROM tx WHERE txid = ? AND fee IS NULL", attempt.txid):
+        return False
+    known = sum(ledger.book.coin(outpoint) is not None for outpoint in attempt.inputs)
+    return known > ledger.book.scalar("SELECT count(*) FROM spend WHERE by = ?", attempt.txid)
 
 
 def _close_final(ledger: Ledger, state: PaymentState) -> None:
