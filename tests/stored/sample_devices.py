@@ -11,6 +11,7 @@ from unittest.mock import patch
 from e2e.joined import FRIEND, Devices
 from e2e.offline_device import Safe, joins
 from e2e.terminals import Person
+from stored.sample_programs import use_programs
 from stored.stored_devices import ONLINE, DeviceCluster, devices_in
 from worlds.lnd import until
 from worlds.ports import free_port
@@ -67,7 +68,7 @@ def _use(devices: DeviceCluster, provider_port: int) -> dict[str, Any]:
         chain = devices._opened(devices.words("home", "regtest", "--port", str(chain_port)), log)
     try:
         assert chain.stdout.readline(), "assent regtest did not start"
-        received = devices.told("home", "receive", "--label", "Miete für März")
+        received = devices.told("home", "receive", "--label", "Miete für März", "--key", "order-1")
         for sats in (20_000, 21_000, 22_000):
             txid = devices.told("home", "pay", FRIEND, f"{sats}sat", "--fee", "2sat/vB", passphrase=True)[
                 "txid"
@@ -85,6 +86,7 @@ def _use(devices: DeviceCluster, provider_port: int) -> dict[str, Any]:
         for name in ONLINE:
             until(f"{name} asks its owner", lambda name=name: devices.pending(name))
         return {
+            "programs": use_programs(devices),
             "chain_port": chain_port,
             "received": received,
             "waiting": words,

@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+import json
 import time
 
+import msgspec
 import pytest
 from stored.archives import releases
 from stored.differences import differences
+from stored.sample_programs import as_service
 from stored.stored_devices import ONLINE, opened
 from worlds.lnd import until
+from worlds.paper_queue import submission
 
+from assent._client.payment_state.event_log import EventLog
+from assent._client.payments.accepting import accept
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
+from cluster.errors import AuthenticationError
 from cluster.messages.codec import decode
 from cluster.offline.pool import Pools
 from cluster.process import party as parties
@@ -52,6 +59,26 @@ def changed_answers(devices, facts, ignored=()):
 def test_the_wallet_answers_the_same_without_a_chain_backend(stored):
     """Nothing can have been fetched again."""
     assert changed_answers(*stored, ignored=("online", "trouble", "tip_time")) == []
+
+
+def test_tokens_keys_queued_payments_and_events_are_kept(stored):
+    devices, facts = stored
+    if (programs := facts.get("programs")) is None:
+        assert devices.told("home", "token", "list")["tokens"] == []
+        return
+    with as_service(devices) as (wallet, authority, tokens):
+        till = tokens.authenticate(programs["tokens"]["till"])
+        with pytest.raises(AuthenticationError):
+            tokens.authenticate(programs["tokens"]["old"])
+        repeats = accept(wallet, authority, [submission(number, till, batch=True) for number in (1, 3)])
+        assert [(r.is_new, r.payment.status) for r in repeats] == [(False, "withdrawn"), (False, "queued")]
+        waiting = wallet.ledger.index.load(bytes.fromhex(repeats[1].payment.id))
+        assert authority.has_signed(waiting.record, waiting.queued.record)
+        events = json.loads(msgspec.json.encode(EventLog(wallet.book).after(None, len(programs["events"]))))
+    assert len(events) > 10
+    assert differences(programs["events"], events) == []
+    again = devices.told("home", "receive", "--key", "order-1", "--no-sync")
+    assert again["address"] == facts["received"]["address"]
 
 
 def test_the_budgets_are_the_same(stored):
