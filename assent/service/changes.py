@@ -8,7 +8,7 @@ from cluster.process.party import Party, opened
 from cluster.records.log import NO_WALLET
 from cluster.storage.datadir import DataDir
 
-__all__ = ["LogWatch", "log_stamp"]
+__all__ = ["LogWatch"]
 
 _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final"})
 

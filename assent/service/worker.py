@@ -21,8 +21,8 @@ from assent._client.payments.driver import Driver
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
+from assent._client.stamps import log_stamp
 from assent._client.state import SyncedWallet, backend_unreachable
-from assent.service.changes import log_stamp
 from assent.service.events import ChainChecked, ServiceTrouble, StatusChanged
 from assent.service.queueing import QueueWorker
 from assent.service.requests import OpenRequests
