@@ -136,7 +136,7 @@ class Wallet:
             return holdings.history(wallet).entries
 
     def payments(self, most: int = 20, *, sync: bool = True) -> tuple[PaymentInfo, ...]:
-        """Return the newest `most` payments and all open ones, oldest first."""
+        """Return the newest `most` payments and all open ones that have a transaction, oldest first."""
         check_type(int, most=most)
         if most < 0:
             raise ValueError("most must not be negative")

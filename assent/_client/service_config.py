@@ -90,10 +90,6 @@ class EventFilter:
     events: tuple[str, ...] = ()
     wallets: tuple[str, ...] = ()
 
-    def has_wallet(self, name: str) -> bool:
-        """Return True if the entry covers the wallet of this name."""
-        return not self.wallets or name in self.wallets
-
 
 @dataclass(frozen=True, slots=True)
 class WebhookConfig:

@@ -77,7 +77,7 @@ def test_the_example_says_what_its_comments_claim() -> None:
     shop, books = config.webhooks
     assert (shop.url, shop.only) == (Url(True, "shop.example", 443, "/hooks"), EventFilter())
     assert {name.partition(".")[0] for name in books.only.events} == {"deposit"}
-    assert [books.only.has_wallet(name) for name in ("main", "savings")] == [True, False]
+    assert books.only.wallets == ("main",)
     ntfy, command = config.notify
     assert (ntfy.token, ntfy.amounts) == ("tk_example", False)
     assert command.command == ("/usr/local/bin/page", "treasury")

@@ -19,7 +19,7 @@ def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
 
 
 def list_payments(wallet: SyncedWallet, most: int) -> tuple[PaymentInfo, ...]:
-    """Return the newest `most` payments and all open ones, oldest first."""
+    """Return the newest `most` payments and all open ones that have a transaction, oldest first."""
     newest = set(islice(wallet.ledger.index.newest(), most))
     state = wallet.ledger.state(*newest)
     shown = newest | {payment.id for payment in state.holders()}

@@ -47,7 +47,7 @@ _ORIGINS = {Origin.TERMINAL: "the client's own terminal", Origin.CHAIN: "elsewhe
     default=20,
     show_default=True,
     metavar="N",
-    help="How many of the newest payments to list. Open payments are always listed.",
+    help="How many of the newest payments to list. An open payment that has a transaction is always listed.",
 )
 def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
     """List the wallet's payments with their status, newest last, or show one in full.
