@@ -216,11 +216,11 @@ def test_each_key_is_paid_exactly_once(wallet: ServedWallet) -> None:
         exchange.wait_for_callers()
         node.mine(5)
         exchange.wait("the final results", lambda: len(exchange.reached["final"]) == COUNT)
-        check_webhooks(exchange, receiver)
         chain = Chain.read(node, deposit)
-        assert not wallet.pool()
         check_chain(chain, exchange)
+        assert not wallet.pool()
         check_events(chain, exchange, client)
+        check_webhooks(exchange, receiver)
         check_export(chain, client)
     assert exchange.setbacks and "(bug)" not in cluster.service_log()
     print(
