@@ -105,6 +105,8 @@ class _Endpoint:
                 has_left=lambda: connection.is_closed,
                 check_token=lambda: self._handlers.authenticate(_bearer(request)),
             )
+            if route.method == "POST":
+                await call.check_token()  # the body may have taken long
             await self._send(request, route, await handler(call), send)
 
     def _route(self, request: Request) -> Route:

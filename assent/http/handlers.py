@@ -44,7 +44,7 @@ from assent.http.wallets import WalletThread
 from cluster.errors import ChainError
 from cluster.keys.seed import ConnectionKeys
 from cluster.process.party import Party
-from cluster.records.payments import Role
+from cluster.records.payments import Origin, Role
 from cluster.records.tokens import TokenRecord
 from cluster.storage.datadir import DataDir
 
@@ -158,7 +158,7 @@ class Handlers:
     async def create_payment(self, call: Call[bodies.PaymentRequest]) -> Reply:
         """Queue a payment, or return the one that has its key."""
         accepted = await self._intake.submit(call.wallet, call.token, call.given)
-        return Reply(_with_outcome(accepted.payment), 201 if accepted.is_new else 200)
+        return Reply(_with_outcome(accepted.payment, call.token), 201 if accepted.is_new else 200)
 
     async def list_payments(self, call: Call[bodies.PaymentQuery]) -> Reply:
         """Return a page of payments."""
@@ -169,12 +169,13 @@ class Handlers:
             call.token,
             lambda w: page_of_payments(w, query.limit, before=before, status=query.status, key=query.key),
         )
-        return Reply(bodies.PaymentList(page.payments, None if page.next is None else page.next.hex()))
+        payments = tuple(_shown_to(call.token, info) for info in page.payments)
+        return Reply(bodies.PaymentList(payments, None if page.next is None else page.next.hex()))
 
     async def get_payment(self, call: Call[bodies.Nothing]) -> Reply:
         """Return one payment."""
         info = await self._reads.run(call.wallet, call.token, lambda w: payment_with_id(w, call.payment_id))
-        return Reply(bodies.StoredPayment(info))
+        return Reply(bodies.StoredPayment(_shown_to(call.token, info)))
 
     async def bump_payment(self, call: Call[bodies.BumpRequest]) -> Reply:
         """Store a replacement at a higher fee rate."""
@@ -199,7 +200,7 @@ class Handlers:
             if error.code != "backend-unreachable":
                 raise
             info = await self._chain.run(call.wallet, call.token, lambda wallet: change(self._synced(wallet)))
-        return Reply(_with_outcome(info))
+        return Reply(_with_outcome(info, call.token))
 
     async def preview_payment(self, call: Call[bodies.PreviewRequest]) -> Reply:
         """Draft a payment and ask the nodes for their verdicts, without storing anything."""
@@ -300,8 +301,15 @@ def _party(wallet: SyncedWallet) -> Party:
     return wallet.ledger.party
 
 
-def _with_outcome(info: PaymentInfo) -> bodies.PaymentReply:
-    return bodies.PaymentReply(info, outcome_of(info, was_broadcast=True))  # no request waits for a broadcast
+def _shown_to(token: TokenRecord, info: PaymentInfo) -> PaymentInfo:
+    """Return a payment as a token sees it. The number shows that an approver saw the requester, so only that has it."""
+    is_own = (info.origin, info.device) == (Origin.TOKEN, token.name)
+    return info if is_own else msgspec.structs.replace(info, number=None)
+
+
+def _with_outcome(info: PaymentInfo, token: TokenRecord) -> bodies.PaymentReply:
+    outcome = outcome_of(info, was_broadcast=True)  # no request waits for a broadcast
+    return bodies.PaymentReply(_shown_to(token, info), outcome)
 
 
 def _last_sync(wallet: SyncedWallet) -> tuple[int, int | None]:
