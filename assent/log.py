@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import suppress
 from datetime import UTC, datetime
 
 __all__ = ["FORMAT_VARIABLE", "Log", "entry_of"]
@@ -32,9 +33,10 @@ class Log:
 
 
 def _write(entry: dict[str, object]) -> None:
-    if hasattr(sys.stderr, "write_entry"):  # `assent._device.json_log` has replaced it
-        sys.stderr.write_entry(entry)
-        return
-    # One write, including the newline, so that lines from two threads do not interleave.
-    line = " ".join(f"{key}={value!r}" for key, value in entry.items())
-    print(f"{line}\n", end="", file=sys.stderr, flush=True)
+    with suppress(OSError):  # a full disk must not end the thread that reports it
+        if hasattr(sys.stderr, "write_entry"):  # `assent._device.json_log` has replaced it
+            sys.stderr.write_entry(entry)
+        else:
+            # One write, including the newline, so that lines from two threads do not interleave.
+            line = " ".join(f"{key}={value!r}" for key, value in entry.items())
+            print(f"{line}\n", end="", file=sys.stderr, flush=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 
 import click
 
@@ -100,7 +101,8 @@ def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
         if event.level is Level.WARNING and os.environ.get(FORMAT_VARIABLE) == "json":
             Log("device").warning(event.describe())
         else:
-            call.output.report(event)
+            with suppress(OSError):  # the node must go on although the log's disk is full
+                call.output.report(event)
 
     if background:
         passphrase, seed = call.open_seed(datadir)

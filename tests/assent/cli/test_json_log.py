@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import json
 import sys
+from contextlib import redirect_stderr
+from errno import ENOSPC
+from io import StringIO
 from pathlib import Path
 
 import pytest
 
 from assent.__main__ import run
 from assent._device.json_log import json_stderr
-from assent._device.processes import _first_error
+from assent._device.processes import DeviceExit, ServiceEnded, _first_error
+from assent.cli import device_run
 from assent.log import FORMAT_VARIABLE, Log
 
 
@@ -64,3 +68,21 @@ def test_a_failed_start_in_the_background_is_quoted_as_text(tmp_path: Path, caps
         print("starting\nassent: the port is in use", file=sys.stderr)
     (tmp_path / "run.log").write_text(capsys.readouterr().err)
     assert _first_error(tmp_path / "run.log", 0) == "the port is in use"
+
+
+class FullDisk(StringIO):
+    def write(self, text: str) -> int:
+        raise OSError(ENOSPC, "No space left on device")
+
+
+@pytest.mark.parametrize("log_format", ["text", "json"])
+def test_a_log_on_a_full_disk_ends_no_process_or_thread(log_format: str, monkeypatch) -> None:
+    def supervise(progress, *_) -> DeviceExit:
+        Log("node").warning("coordinator connection")
+        progress(ServiceEnded("it exited with code 3"))
+        return DeviceExit(interrupted=False, exit_code=0)
+
+    monkeypatch.setattr(device_run, "run_device", supervise)
+    monkeypatch.setattr("assent.cli.call.Call.locate", lambda *_: None)
+    with redirect_stderr(FullDisk()):
+        assert run(["run", "--log-format", log_format]) == 0
