@@ -313,11 +313,22 @@ def in_background(progress: Progress, datadir: DataDir, passphrase: bytes) -> li
     roles = list(json.loads(report)["parties"])
     if "client" not in roles and (fault := settings_fault(datadir.beside("client"))):
         progress(ServiceEnded(f"{fault}; {_ONCE_CORRECTED}"))
+    elif "client" not in roles and (logged := _errors(_lines_after(log, offset))):
+        progress(ServiceEnded(logged[0]))
     return roles
 
 
 def _first_error(log: Path, offset: int) -> str:
     """Return the first error message logged after `offset`, or else the first line."""
-    lines = [as_text(line) for line in log.read_bytes()[offset:].decode(errors="replace").splitlines()]
-    errors = [line.removeprefix("assent: ") for line in lines if line.startswith("assent: ")]
-    return (errors or lines or ["no output"])[0]
+    lines = _lines_after(log, offset)
+    return (_errors(lines) or lines or ["no output"])[0]
+
+
+def _lines_after(log: Path, offset: int) -> list[str]:
+    with log.open("rb") as file:
+        file.seek(offset)
+        return [as_text(line) for line in file.read().decode(errors="replace").splitlines()]
+
+
+def _errors(lines: Sequence[str]) -> list[str]:
+    return [line.removeprefix("assent: ") for line in lines if line.startswith("assent: ")]

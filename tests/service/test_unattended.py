@@ -123,6 +123,18 @@ def test_an_invalid_file_stops_only_the_service_and_only_until_it_is_corrected(
         eventually(cluster.service_pid)
 
 
+def test_a_busy_port_stops_only_the_service_and_is_reported(cluster: ServedCluster, settings: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        write_private(settings, f"http: {taken.getsockname()[1]}\n".encode())
+        cluster.stop("home")
+        try:
+            ran = cluster.run("home", "run", "--background", passphrase=True)
+        finally:
+            cluster.run("home", "stop")
+            cluster.start("home")
+    assert (ran.need()["parties"], "cannot listen" in ran.talk) == (["node"], True)
+
+
 def test_a_payment_approved_after_the_service_was_killed_is_mined(wallet: ServedWallet) -> None:
     cluster = wallet.cluster
     wallet.fund(1_000_000)
