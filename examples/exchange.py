@@ -4,6 +4,7 @@
 
 The token needs the scopes read and pay. The web site debits the customer and adds a row to `withdrawals` in one
 transaction. Its state goes from `new` to `accepted`, and then to `paid` or `refunded`; `held` needs a person.
+Never pay an `accepted` withdrawal by hand, even a failed one: it is refunded all the same once it is final.
 """
 
 import json
