@@ -91,7 +91,25 @@ class PaymentState:
         return bool(self.confirmations(payment)) and not is_back
 
     def is_final(self, payment: Payment) -> bool:
-        """Return True if a payment's result, paid or unpaid, can no longer change."""
+        """Return True if a payment's result, paid or unpaid, can no longer change.
+
+        An unpaid retry is not final before the payment that it names, which may still pay the same bill.
+        """
+        return self._has_result(payment) and payment.id not in self._undecided_retries
+
+    @cached_property
+    def _undecided_retries(self) -> set[bytes]:
+        undecided = set[bytes]()
+        for payment in self.payments.values():  # oldest first
+            earlier = self.payments.get(payment.record.replaces)
+            if earlier is None or not (payment.record.is_named_retry or payment.members):
+                continue
+            is_decided = self.confirmations(payment) or self._is_settled(payment)
+            if not is_decided and (earlier.id in undecided or not self._has_result(earlier)):
+                undecided.add(payment.id)
+        return undecided
+
+    def _has_result(self, payment: Payment) -> bool:
         if confirmations := self.confirmations(payment):
             is_invoice = payment.record.kind is PaymentKind.INVOICE
             is_deep = confirmations >= FINAL_DEPTH or self._is_settled(payment)
@@ -113,10 +131,10 @@ class PaymentState:
 
     def line(self, payment: Payment) -> list[Payment]:
         """Return a payment, followed by the payments that it replaces, directly or not."""
-        line = [payment]
-        while (earlier := self.payments.get(line[-1].record.replaces)) is not None and earlier not in line:
-            line.append(earlier)
-        return line
+        line = {payment.id: payment}
+        while (earlier := self.payments.get(payment.record.replaces)) is not None and earlier.id not in line:
+            line[earlier.id] = payment = earlier
+        return list(line.values())
 
     def owner(self, txid: bytes) -> Payment | None:
         """Return the payment that has an attempt with this txid, or None."""
