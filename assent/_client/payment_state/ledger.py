@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -12,6 +12,7 @@ from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.loading import Extent, load_state
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_record
+from assent._client.payment_state.turns import LockTurns
 from assent._client.records import reading_records
 from assent.events import Event, Progress
 from cluster.process.party import Party
@@ -63,7 +64,7 @@ class Ledger:
         self.tip: int | None = None
         self.extent = Extent.ALL
         self.last_reported: object = None
-        self._progress, self._depth = progress, 0
+        self._progress, self._depth, self._turns = progress, 0, LockTurns()
         self._states: dict[frozenset[bytes], PaymentState] = {}
         self._loaded_at: object = None
 
@@ -136,11 +137,14 @@ class Ledger:
         if self.party is None:
             yield
             return
+        if self.party.left is not None:
+            self._turns.give_way(self.party.datadir)
         self.party.enter()
         self._depth += 1
         try:
-            self._catch_up(self.party)
-            yield
+            with self._turns.holding() if self._depth == 1 else nullcontext():
+                self._catch_up(self.party)
+                yield
         finally:
             self._depth -= 1
             if not self._depth:
