@@ -196,7 +196,9 @@ class PaymentCommand:
         if plan.attempt is not None and self._look_at_others():
             plan = replace(plan, revision=-1)
         authority = Authority.of(self.unlock(), self.wallet.ledger.wallet_id)
-        plan = commit(self.wallet, plan, planner, authority, was_shown=self.confirm is not None)
+        plan = commit(
+            self.wallet, plan, planner, authority, was_shown=self.confirm is not None, only_summary=True
+        )
         self.payment_id, self._was_broadcast = plan.payment.id, plan.was_broadcast
         if self.confirm is None:
             report_plan(self.wallet, plan, with_approvers=False)

@@ -20,7 +20,7 @@ from assent._client.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import StateError
 from cluster.records.log import Body
-from cluster.records.payments import AttemptRecord, PaymentRecord, Role, StopReason, StopRecord
+from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role, StopReason, StopRecord
 from taproot import Network, OutPoint
 
 __all__ = [
@@ -73,6 +73,17 @@ class Plan:
         """Return True if both plans would request the same PSBT and stop the same payments."""
         return self._effect() == other._effect()
 
+    def has_summary_of(self, shown: Plan) -> bool:
+        """Return True if this plan differs from `shown` only in its coins and change, at no higher fee."""
+        new, old = self.attempt, shown.attempt
+        if new is None or old is None or self.payment.kind is not PaymentKind.PAY:
+            return self.has_effect_of(shown)
+        is_same = replace(self, attempt=old).has_effect_of(shown) and self._warnings() == shown._warnings()
+        return is_same and new.role is old.role and new.fee_sats <= old.fee_sats
+
+    def _warnings(self) -> list[Event]:
+        return [notice for notice in self.notices if not isinstance(notice, AncestorsUsed)]
+
     def _effect(self) -> tuple[object, ...]:
         psbt = None if self.transaction is None else self.transaction.psbt
         return self.payment.id, psbt, {(stop.payment, stop.txid, stop.reason) for stop in self.stops}
@@ -89,7 +100,13 @@ class StalePlan(StateError):
 
 
 def commit(
-    wallet: SyncedWallet, plan: Plan, planner: Planner, authority: Authority, *, was_shown: bool
+    wallet: SyncedWallet,
+    plan: Plan,
+    planner: Planner,
+    authority: Authority,
+    *,
+    was_shown: bool,
+    only_summary: bool = False,
 ) -> Plan:
     """Sign and store a plan under the client's lock, and return the plan that was stored.
 
@@ -97,14 +114,15 @@ def commit(
     payment's lock, unless another one does.
 
     Raises:
-        StalePlan: the new plan differs from the one that the user `was_shown`. Nothing was stored.
+        StalePlan: the new plan differs from the one that the user `was_shown`. Nothing was stored. With
+            `only_summary`, the user saw no coins, so a payment may have others.
     """
     ledger = wallet.ledger
     with ledger.locked():
         refresh(ledger)
         if plan.revision != ledger.revision:
             shown, plan = plan, planner(plan)
-            if was_shown and not plan.has_effect_of(shown):
+            if was_shown and not (plan.has_summary_of if only_summary else plan.has_effect_of)(shown):
                 raise StalePlan("the wallet has changed since this draft was made; review it and try again")
         records: list[Body] = [plan.payment] if plan.is_new else []
         if plan.leaves_batch:  # before the old batch's stop, which then reaches only this member
