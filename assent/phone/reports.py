@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from itertools import islice
+from collections.abc import Sequence
+from itertools import accumulate, islice
 
 from msgspec import convert
 from msgspec.structs import replace
@@ -17,6 +18,9 @@ from assent._client.payments.results import PaymentInfo, payment_info, payment_r
 from assent._client.payments.standing import check_not_failed, is_sent, still_open
 from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError, one_line
+from cluster.messages.codec import encode
+from cluster.messages.types import MAX_NOTE_CHARS
+from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.records.payments import Origin, PaymentRecord, Role
 from cluster.requests import wallet_payloads as payloads
 from cluster.requests.phone_requests import MAX_HISTORY, Holdings, Movement
@@ -33,6 +37,8 @@ __all__ = [
     "shown_payment",
     "standing",
 ]
+
+_MOST_LISTED_BYTES = MAX_RELAYED_BYTES * 3 // 4
 
 _STOPPED_MS = 86_400_000
 """How long a payment that was stopped stays in the overview."""
@@ -67,7 +73,7 @@ def shown_payment(wallet: SyncedWallet, device: str, payment_id: bytes) -> Payme
 def payments(wallet: SyncedWallet, device: str, wish: payloads.GetPayments) -> payloads.PaymentList:
     """Return the payment that `wish` names, or else the newest and the open ones."""
     listed = [find_payment(wallet, wish.name)] if wish.name else list_payments(wallet, wish.limit)
-    shown = tuple(_shown(info, device) for info in listed[-MAX_LISTED:])
+    shown = (_shown(listed[0], device),) if wish.name else _fitting(listed[-MAX_LISTED:], device)
     return payloads.PaymentList(shown, short(wallet.trouble))
 
 
@@ -104,7 +110,7 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
         height=fresh.height or 0,
         tip_s=fresh.tip_time or 0,
         trouble=short(fresh.trouble),
-        payments=tuple(_shown(info, device) for info in _outside_history(wallet, limit)),
+        payments=_fitting(_outside_history(wallet, limit), device),
         history=entries,
         left_out=len(history.entries) - len(entries),
         synced_s=fresh.synced_time or 0,
@@ -143,7 +149,19 @@ def holdings_for_older_app(wallet: SyncedWallet, device: str) -> Holdings:
 def _shown(info: PaymentInfo, device: str) -> PaymentShown:
     """Convert a payment. Its number proves that an approver saw the requesting device, so only that one gets it."""
     visible = info if is_own(info, device) else replace(info, number=None)
+    visible = replace(
+        visible, explanation=info.explanation[:MAX_NOTE_CHARS], attempts=info.attempts[-MAX_LISTED:]
+    )
     return convert(visible, PaymentShown, from_attributes=True)
+
+
+def _fitting(listed: Sequence[PaymentInfo], device: str) -> tuple[PaymentShown, ...]:
+    """Convert payments, and leave out the largest if an answer cannot hold all. A batch may have 2,000 outputs."""
+    shown = [_shown(info, device) for info in listed]
+    by_size = sorted((len(encode(payment)), payment.id) for payment in shown)
+    totals = accumulate(size for size, _ in by_size)
+    kept = {id_ for (_, id_), total in zip(by_size, totals, strict=True) if total <= _MOST_LISTED_BYTES}
+    return tuple(payment for payment in shown if payment.id in kept)
 
 
 def _transaction(entry: HistoryEntry, history: History, label: str) -> payloads.TransactionShown:
