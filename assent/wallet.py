@@ -20,7 +20,6 @@ from assent._client.labels import set_label
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.paying import (
-    exact_id,
     preview_order,
     queue_payment,
     start_bump,
@@ -31,6 +30,7 @@ from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.order import Order
+from assent._client.payments.repeats import exact_id
 from assent._client.payments.results import PaymentInfo, PaymentResult
 from assent._client.psbt_text import psbt_of
 from assent._client.records import wallet_of, wallets_of_client
@@ -147,7 +147,7 @@ class Wallet:
         """Return the payment with this key, whole id or whole txid, or raise UsageError (`unknown-payment`)."""
         check_type(str, payment=payment)
         with self._reading(sync) as wallet:
-            return find_payment(wallet, exact_id(wallet, payment))
+            return find_payment(wallet, exact_id(wallet.ledger, payment))
 
     def export(self, file: TextIO, *, with_unpaid: bool = False, sync: bool = True) -> None:
         """Write the CSV of `assent export` to a file opened with `encoding="utf-8", newline=""`."""
@@ -273,7 +273,7 @@ class Wallet:
         check_type(str, payment=payment)
         wanted_fee = fee_of(fee, within)
         with self._paying(wait_s) as command:
-            plan = start_bump(command, exact_id(command.wallet, payment), wanted_fee)
+            plan = start_bump(command, exact_id(command.wallet.ledger, payment), wanted_fee)
             return command.settle(plan, until_confirmed=False)
 
     def cancel(
@@ -288,7 +288,9 @@ class Wallet:
         check_type(bool, on_chain=on_chain)
         wanted_fee = fee_of(fee, within)
         with self._paying(wait_s) as command:
-            plan = start_cancel(command, exact_id(command.wallet, payment), wanted_fee, on_chain=on_chain)
+            plan = start_cancel(
+                command, exact_id(command.wallet.ledger, payment), wanted_fee, on_chain=on_chain
+            )
             return command.settle(plan, until_confirmed=False)
 
     def sign_psbt(

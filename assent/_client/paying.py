@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
 from typing import ClassVar
 
@@ -13,28 +12,22 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.plan import Plan
-from assent._client.payments.repeats import find_named
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
 from assent._client.payments.results import PaymentInfo
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.waiting import has_service
-from assent._client.state import SyncedWallet
 from assent.events import Event, Level
-from cluster.errors import AlreadyPaid, ClusterError, StateError, UsageError
+from cluster.errors import AlreadyPaid, ClusterError, StateError
 from cluster.records.payments import Role
-from policy.profile.wording import shown
 
 __all__ = [
     "PreviewRepeats",
-    "exact_id",
     "preview_order",
     "queue_payment",
     "start_bump",
     "start_cancel",
     "start_payment",
 ]
-
-_WHOLE_ID = re.compile(r"[0-9a-fA-F]{32}|[0-9a-fA-F]{64}")
 
 
 class PreviewRepeats(Event, frozen=True):
@@ -46,20 +39,6 @@ class PreviewRepeats(Event, frozen=True):
     def describe(self) -> str:
         """Return the error that the real payment would get."""
         return self.reason
-
-
-def exact_id(wallet: SyncedWallet, name: str) -> str:
-    """Return the id of the payment with this key, whole id or whole txid. Raise UsageError if there is none.
-
-    A person may type the first digits of an id. A program's unknown key, such as 1042, must not match that way.
-    """
-    is_key = name.isprintable() and bool(name) and wallet.ledger.index.with_key(name) is not None
-    if not is_key and not _WHOLE_ID.fullmatch(name):
-        raise UsageError(
-            f"this wallet has no payment with the key, id or txid '{shown(name, 128)}'",
-            code="unknown-payment",
-        )
-    return find_named(wallet.ledger, name).hex()
 
 
 def start_payment(command: PaymentCommand, order: Order) -> Plan:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
@@ -10,12 +11,15 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Payment
 from assent._client.payments.order import Order
 from cluster.errors import UsageError
-from cluster.records.payments import PaymentKind
+from cluster.records.payments import Origin, PaymentKind
 from policy.profile.wording import shown
 
-__all__ = ["Repeat", "find_named", "find_repeat", "was_broadcast"]
+__all__ = ["Repeat", "exact_id", "find_named", "find_repeat", "was_broadcast"]
 
 _Load = Callable[..., PaymentState]
+
+_WHOLE_ID = re.compile(r"[0-9a-fA-F]{32}|[0-9a-fA-F]{64}")
+_SHOWN_ID = re.compile(r"[0-9a-f]{12,32}")
 
 _MOVING = (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE)
 """The kinds of payment that move whatever coins there are, so that a repeat may have new ones to move."""
@@ -45,6 +49,8 @@ def find_repeat(
     load: _Load = ledger.state if for_draft else ledger.state_of
     if order.key is not None and (keyed := ledger.index.with_key(order.key)) is not None:
         return _by_key(load(keyed), keyed, order)
+    if order.key is not None and order.origin is not Origin.TERMINAL:
+        _check_hides_no_id(ledger, order.key)
     # A new key asks for a new payment, and so does `replaces`, but nothing can pay an invoice twice.
     is_new = (order.key is not None or order.replaces is not None) and order.kind is not PaymentKind.INVOICE
     for state, payment in _loaded(load, () if is_new else ledger.index.equal(order.fingerprint)):
@@ -59,6 +65,14 @@ def find_repeat(
         if not any(map(state.has_paid, state.line(payment))):
             return Repeat(state, replaces=payment)
     return Repeat(load())
+
+
+def _check_hides_no_id(ledger: Ledger, key: str) -> None:
+    """Raise UsageError if a new key would make `assent cancel ID` mean another payment than the one with that id."""
+    if _SHOWN_ID.fullmatch(key) and any(found.hex().startswith(key) for found in ledger.index.named(key)):
+        raise UsageError(
+            "a key must not be the id of another payment; add a prefix to it", code="invalid-key"
+        )
 
 
 def _by_key(state: PaymentState, payment_id: bytes, order: Order) -> Repeat:
@@ -139,6 +153,20 @@ def find_named(ledger: Ledger, name: str) -> bytes:
         f"this wallet has no payment with the id, txid or key '{shown(name, 128)}'; see `assent payments`",
         code="unknown-payment",
     )
+
+
+def exact_id(ledger: Ledger, name: str) -> str:
+    """Return the id of the payment with this key, whole id or whole txid. Raise UsageError if there is none.
+
+    A person may type the first digits of an id. A program's unknown key, such as 1042, must not match that way.
+    """
+    is_key = name.isprintable() and bool(name) and ledger.index.with_key(name) is not None
+    if not is_key and not _WHOLE_ID.fullmatch(name):
+        raise UsageError(
+            f"this wallet has no payment with the key, id or txid '{shown(name, 128)}'",
+            code="unknown-payment",
+        )
+    return find_named(ledger, name).hex()
 
 
 def _loaded(load: _Load, payment_ids: Iterable[bytes]) -> Iterator[tuple[PaymentState, Payment]]:
