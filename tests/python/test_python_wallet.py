@@ -104,7 +104,9 @@ def test_a_payment_is_bumped_cancelled_and_retried(wallet, pocket):
     bumped = wallet.bump_fee("slow", fee="9sat/vB")
     assert bumped.fee_sats > paid.fee_sats
     assert wallet.bump_fee("slow", fee="9sat/vB").txid == bumped.txid
-    assert wallet.cancel("slow").payment.status is assent.Status.CANCELLING
+    cancelling = wallet.cancel("slow").payment
+    assert cancelling.status is assent.Status.CANCELLING
+    assert "can still be mined" in cancelling.explanation
     assert times_paid(pocket) == 0
     error = raised(assent.Refused, wallet.pay, MINER, 30_000, key="slow")
     assert (error.outcome, error.payment.status, error.payment.final) == ("not_paid", "cancelled", False)

@@ -16,7 +16,7 @@ from assent._client.payments.events import AttemptSuperseded
 from assent._client.payments.plan import Plan, ancestor_notices, superseding, uninstructed
 from assent._client.payments.repeats import find_named, was_broadcast
 from assent._client.payments.selection import Selector
-from assent._client.payments.wording import explain_stop, shown_txid
+from assent._client.payments.wording import explain_stop
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import ChainError, UsageError
@@ -245,7 +245,7 @@ def _evicted(state: PaymentState, original: Attempt) -> list[Attempt]:
         if child.pays and owner is not None and owner.record.outputs:
             raise UsageError(
                 "replacing this payment would undo a later payment that spends its change; "
-                f"bump or cancel {shown_txid(child.txid)} instead",
+                f"bump or cancel payment {owner.id.hex()} instead",
                 code="dependent-payment",
             )
     return [original, *children]

@@ -149,13 +149,16 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
     carrier = state.carrier(payment)
     newest, unsigned = next(reversed(carrier.attempts), None), state.to_request(carrier)
     request = None if unsigned is None else unsigned.request
+    explanation = explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier)
+    if status is Status.CANCELLING:
+        explanation = "it can still be mined instead of its cancellation"
     return PaymentInfo(
         id=record.id.hex(),
         key=record.key or None,
         kind=record.kind,
         status=status,
         reason=StopReason.REFUNDED if stage is InvoiceStage.REFUNDED else reason,
-        explanation=explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier),
+        explanation=explanation,
         final=state.is_final(payment),
         confirmations=state.confirmations(payment),
         txid=shown_txid(txid) or None,
