@@ -44,7 +44,7 @@ MAX_BODY_BYTES = 1_000_000
 PaymentId = Annotated[str, Meta(pattern="^[0-9a-f]{32}$", max_length=32)]
 _Key = Annotated[str, Meta(min_length=1, max_length=MAX_KEY_CHARS)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
-_FeeRate = Annotated[float, Meta(ge=0.1, le=1_000_000)]
+_FeeRate = Annotated[float, Meta(ge=0.1, le=10_000)]  # the most that Bitcoin Core sends by default
 _Blocks = Annotated[int, Meta(ge=1, le=1008)]
 
 

@@ -223,6 +223,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "label": "The owner's label, which approvers do not see.",
         "invoice": "Set if it pays a Lightning invoice.",
         "members": "If it is a batch, the number of payments in it; otherwise 0.",
+        "retried_by": "The id of the later payment that retries this one, and may have paid its payees.",
     },
     "PaymentKind": {"": "What a payment is for. Those of this API are `pay`."},
     "PaymentList": {

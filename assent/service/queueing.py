@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payments.authority import Authority
-from assent._client.payments.batches import form_batches, is_batch_due
+from assent._client.payments.batches import BatchLimit, form_batches, is_batch_due
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.payments.queued import draft_next, next_to_draft
 from assent._client.service_config import ServiceConfig
@@ -21,7 +21,10 @@ _LONGEST_RETRY_S = 60.0
 class QueueWorker:
     """Takes one wallet's queued payments up to their first draft. One that must wait does not hold up the others."""
 
-    def __init__(self, client: ClientSession, wallet: SyncedWallet, settings: ServiceConfig) -> None:
+    def __init__(
+        self, client: ClientSession, wallet: SyncedWallet, settings: ServiceConfig, limit: BatchLimit
+    ) -> None:
+        self._limit = limit
         self._client, self._wallet, self._settings = client, wallet, settings
         self._authority = Authority.of(client, wallet.ledger.wallet_id)
         self._batching, self._retry = Retry(_LONGEST_RETRY_S), Retry(_LONGEST_RETRY_S)
@@ -36,7 +39,8 @@ class QueueWorker:
         return self._draft(state) or has_batched
 
     def _form_batches(self) -> bool:
-        ledger, terms = self._wallet.ledger, (self._settings.batch_every_s, self._settings.batch_size)
+        ledger, settings = self._wallet.ledger, self._settings
+        terms = settings.batch_every_s, min(settings.batch_size, self._limit.outputs)
         groups = ledger.index.queue.batch_groups() if self._batching.is_due else ()
         if not any(is_batch_due(group, ledger.now_ms(), *terms) for group in groups):
             return False

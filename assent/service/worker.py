@@ -70,7 +70,7 @@ class WalletWorker:
         self._client, self._datadir, self._wallet = client, client.party.datadir, wallet
         self._signer = ServiceSigner(wallet, requests)
         self._driver = Driver(wallet, Authority.of(client, wallet.ledger.wallet_id), self._signer)
-        self._queue = QueueWorker(client, wallet, settings)
+        self._queue = QueueWorker(client, wallet, settings, self._driver.batch_limit)
         self._retries: dict[tuple[_Action, int], Retry] = {}
         self._reconnect = Retry(_LONGEST_RECONNECT_S)
         self._refunds = Retry(_LONGEST_RETRY_S)

@@ -28,7 +28,7 @@ MALFORMED = [
     *("", "{", "[]", "null", b"\xff", "[" * 100_000, order() + "x"),
     *(order(sats=sats) for sats in (10_000.0, True, "10000", None, 0, -1, 21 * 10**14 + 1, 10**30)),
     *(order(**{field: ""}) for field in ("coins", "leaf", "approve", "again", "key", "replaces", "batch")),
-    *(order(fee_rate=rate) for rate in (0, "2", True, float("nan"), 1e7)),
+    *(order(fee_rate=rate) for rate in (0, "2", True, float("nan"), 10_001)),
     *(order(key="k" * 129), order(key=7), order(note="n" * 501), order(note="\ud800"), order(within=0)),
     order(outputs=[]),
     order(outputs=[{"address": FRIEND, "sats": 1_000}] * 2_001),

@@ -336,3 +336,46 @@ def test_a_broadcast_payment_is_sent_again_after_a_block_and_a_reorg(make):
         del pocket.node.made[-1]
         pocket.mine(2)
         assert (pocket.payees(), pocket.info(1).status) == ([1], Status.BROADCAST)
+
+
+def with_max_outputs(most, policy=POLICY):
+    return policy.replace("limits:", f"baseline: {{max_outputs: {most}}}\nlimits:")
+
+
+def test_a_batch_with_too_many_outputs_is_split_and_every_part_conflicts_with_it(make):
+    pocket = make(*[200_000] * 8, policy=with_max_outputs(3))
+    pocket.submit(*batched(*range(1, 8)))
+    with pocket.serving():
+        assert pocket.serve(90, lambda: len(pocket.payees()) == 7)
+        assert counts(pocket) == {"broadcast": 7}
+        requests = pocket.count_requests()
+        pocket.submit(*batched(8, 9, 10, 11))
+        assert pocket.serve(30, lambda: len(pocket.payees()) == 11)
+        assert pocket.count_requests() == requests + 2, "later batches fit at once"
+    with pocket.program() as (wallet, _):
+        state = wallet.ledger.state()
+    parts = [batch for batch in state.holders() if batch.record.replaces]
+    assert len(parts) == 4
+    for part in parts:
+        [refused, *_] = state.line(part)[-1].attempts
+        assert state.graph.conflicting(refused.txid, part.attempts[0].inputs)
+    assert pocket.payees() == list(range(1, 12))
+    assert not any("failed" in pocket.story(f"w{number}") for number in range(1, 12))
+
+
+def test_a_batch_that_also_pays_too_much_is_not_split(make):
+    policy = with_max_outputs(3).replace("sent: unlimited", "sent: 25_000sat")
+    pocket = make(1_000_000, policy=policy)
+    pocket.submit(*batched(1, 2, 3, 4))
+    with pocket.serving():
+        pocket.serve(20)
+    assert (pocket.statuses(1, 2, 3, 4), pocket.count_requests()) == (["failed"] * 4, 1)
+
+
+def test_a_stopped_payment_names_its_retry_but_not_another_bill(make):
+    pocket = make(1_000_000)
+    pocket.submit(submission(1), submission(2))
+    pocket("cancel", "w1")
+    pocket("cancel", "w2")
+    retry, _ = pocket.submit(submission(1, key="retry", replaces="w1"), submission(2, key="next month"))
+    assert (pocket.info(1).retried_by, pocket.info(2).retried_by) == (retry.payment.id, None)

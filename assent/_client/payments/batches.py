@@ -1,14 +1,15 @@
 """Gathers queued payments into batches.
 
 A batch is a payment of its own with its members' outputs, so the state machine and the driver treat it like any other.
-Members never join a batch later. If one leaves, a smaller batch replaces the old one under the conflict rule, so
-whichever of them is mined pays each remaining member once.
+Members never join a batch later. If one leaves, or if the batch is too large for the nodes, smaller batches replace it
+under the conflict rule, so each remaining member is paid once whichever of them are mined.
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from msgspec.structs import replace
 
@@ -17,11 +18,19 @@ from assent._client.payment_state.model import Payment
 from assent._client.payment_state.queue import BatchGroup
 from assent._client.payments.authority import Authority
 from cluster.records.log import Body
+from taproot.framing import MAX_OUTPUTS
 
-__all__ = ["batch_without", "form_batches", "is_batch_due"]
+__all__ = ["BatchLimit", "batch_without", "form_batches", "is_batch_due", "split_if_too_large"]
 
 _MOST_AT_ONCE = 2_000
 """How many payments of one group a call takes, so that it holds the client's lock only briefly."""
+
+
+@dataclass(slots=True)
+class BatchLimit:
+    """The most outputs of a batch that the nodes are thought to accept. Each refusal for its size halves it."""
+
+    outputs: int = MAX_OUTPUTS
 
 
 def is_batch_due(group: BatchGroup, now_ms: int, every_s: float, size: int) -> bool:
@@ -59,6 +68,27 @@ def batch_without(ledger: Ledger, authority: Authority, member_id: bytes) -> Seq
     authority.check(batch, batch.queued.record)
     others = _instructed(ledger, authority, [other for other in batch.members if other != member_id])
     return _batch_of(authority, others, state.now_ms, replaces=batch.id) if others else ()
+
+
+def split_if_too_large(
+    ledger: Ledger, authority: Authority, batch_id: bytes, limit: BatchLimit
+) -> list[Body]:
+    """Return the records of smaller batches that replace a refused one, or none. Hold the client's lock.
+
+    A batch is split only if it was never signed and its number of outputs is the only objection. After any other,
+    smaller parts could slip under the amount at which somebody refused it.
+    """
+    batch = ledger.index.load(batch_id)
+    if batch is None or batch.queued is None or len(batch.members) < 2 or batch.stop is not None:
+        return []
+    refusals = [verdict for verdict in batch.attempts[-1].verdicts if verdict.decision == "refuse"]
+    is_too_large = bool(refusals) and all(verdict.codes == ("policy-outputs",) for verdict in refusals)
+    if not is_too_large or any(attempt.raw for attempt in batch.attempts):
+        return []
+    authority.check(batch, batch.queued.record)
+    limit.outputs = min(limit.outputs, -(-len(batch.record.outputs) // 2))
+    parts = _parts(_instructed(ledger, authority, batch.members), limit.outputs)
+    return [record for part in parts for record in _batch_of(authority, part, ledger.now_ms(), batch.id)]
 
 
 def _instructed(ledger: Ledger, authority: Authority, payment_ids: Sequence[bytes]) -> list[Payment]:

@@ -10,6 +10,11 @@ from cluster.records.payments import StopReason
 
 __all__ = ["PaymentCounts", "count_payments"]
 
+_KEPT_MEMBERS = """
+SELECT count(*) FROM batch_member m CROSS JOIN payment_queue q ON q.payment = m.member
+WHERE m.batch = ?1 AND q.batch = ?1
+"""
+
 
 class PaymentCounts(Struct, frozen=True):
     """The number of payments in each status whose result is not final, and when the oldest open one was started."""
@@ -31,10 +36,11 @@ def count_payments(wallet: SyncedWallet) -> PaymentCounts:
         if payment.is_waiting or is_duplicate or state.is_final(payment):
             continue
         status = state.status(payment)
-        has_lost_members = (
-            payment.members and status is not Status.CONFIRMED and index.replacement(payment.id)
+        has_lost_members = payment.members and payment.stop is not None and status is not Status.CONFIRMED
+        kept = (
+            wallet.book.scalar(_KEPT_MEMBERS, payment.id) if has_lost_members else len(payment.members) or 1
         )
-        counts[status] += 1 if has_lost_members else len(payment.members) or 1
+        counts[status] += kept
         if status in OPEN:
             first = index.load(payment.members[0]) if payment.members else None
             started_ms.append((first or payment).record.at_ms)

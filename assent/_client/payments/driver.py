@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
+from assent._client.payment_state.loading import Extent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority, conforms
+from assent._client.payments.batches import BatchLimit, split_if_too_large
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.drafting import (
     AttemptTerms,
@@ -18,7 +20,7 @@ from assent._client.payments.drafting import (
     record_of,
     selector_for,
 )
-from assent._client.payments.events import PaymentRedrafted
+from assent._client.payments.events import BatchSplit, PaymentRedrafted
 from assent._client.payments.plan import superseding
 from assent._client.payments.queued import draft_one
 from assent._client.payments.replacing import draft_cancel
@@ -56,6 +58,7 @@ class Driver:
     wallet: SyncedWallet
     authority: Authority
     signer: Signer
+    batch_limit: BatchLimit = field(default_factory=BatchLimit)
 
     def advance(self, payment_id: bytes, broadcaster: Broadcaster) -> None:
         """Draft, request and broadcast a payment, as far as each is due. Every step can be repeated after a crash.
@@ -120,7 +123,7 @@ class Driver:
 
     def request(self, state: PaymentState, payment: Payment) -> None:
         """Request the signature that a payment needs, if any. `state` must have been loaded under its lock."""
-        ledger, attempt = self.wallet.ledger, state.to_request(payment)
+        attempt = state.to_request(payment)
         if attempt is None:
             return
         self.authority.check(payment, attempt.record)
@@ -135,9 +138,20 @@ class Driver:
                 )
             self.signer.request(payment, attempt, subject)
         except Refused as refusal:
-            detail = str(refusal)[:MAX_NOTE_CHARS]
-            ledger.append([StopRecord(ledger.now_ms(), payment.id, attempt.txid, StopReason.REFUSED, detail)])
-            raise
+            if not self._record_refusal(payment, attempt, refusal):
+                raise
+
+    def _record_refusal(self, payment: Payment, attempt: Attempt, refusal: Refused) -> bool:
+        """Stop a refused attempt. Return True if it was a batch's, and smaller batches take its place."""
+        ledger, detail = self.wallet.ledger, str(refusal)[:MAX_NOTE_CHARS]
+        with ledger.locked(), ledger.limited_to(Extent.NONE):
+            smaller = split_if_too_large(ledger, self.authority, payment.id, self.batch_limit)
+            stop = StopRecord(ledger.now_ms(), payment.id, attempt.txid, StopReason.REFUSED, detail)
+            ledger.append([*smaller, stop])
+            refresh(ledger, payment.id)  # otherwise it would show as queued for a moment
+        if smaller:
+            self.wallet.progress(BatchSplit(len(payment.record.outputs), self.batch_limit.outputs))
+        return bool(smaller)
 
 
 def _sweeps_more(payment: Payment, displaced: Attempt, draft: Draft) -> bool:

@@ -124,6 +124,21 @@ class CoinsAwaited(Event, frozen=True):
         return "waiting for the change of another payment that is being signed"
 
 
+class BatchSplit(Event, frozen=True):
+    """The nodes refused a batch for its number of `outputs`, and batches of at most `limit` replace it."""
+
+    level: ClassVar[Level] = Level.WARNING
+    outputs: int
+    limit: int
+
+    def describe(self) -> str:
+        """Return what happened, and how to avoid it."""
+        return (
+            f"the policies refuse {self.outputs:,} outputs, so batches now have at most {self.limit:,}; "
+            "set `batch_size` in service.yaml below their `max_outputs`"
+        )
+
+
 class PaymentRedrafted(Event, frozen=True):
     """One of the wallet's own transactions displaced a payment's inputs, so the payment was drafted again."""
 

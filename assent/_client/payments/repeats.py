@@ -14,7 +14,7 @@ from cluster.errors import UsageError
 from cluster.records.payments import Origin, PaymentKind
 from policy.profile.wording import shown
 
-__all__ = ["Repeat", "exact_id", "find_named", "find_repeat", "was_broadcast"]
+__all__ = ["Repeat", "exact_id", "find_named", "find_repeat", "retry_of", "was_broadcast"]
 
 _Load = Callable[..., PaymentState]
 
@@ -101,7 +101,7 @@ def _without_key(state: PaymentState, payment: Payment, order: Order) -> Repeat 
 def _retry(ledger: Ledger, load: _Load, order: Order, named_id: bytes) -> Repeat:
     """Handle an order that names the payment that it retries. Earlier retries of that payment count too."""
     ids = [named_id]
-    while (later := _retry_of(ledger, ids[-1])) is not None and later not in ids:
+    while (later := retry_of(ledger, ids[-1])) is not None and later not in ids:
         ids.append(later)
     state = load(ids[-1])
     last = state.payments[ids[-1]]
@@ -119,7 +119,7 @@ def _retry(ledger: Ledger, load: _Load, order: Order, named_id: bytes) -> Repeat
     return Repeat(state, replaces=last)
 
 
-def _retry_of(ledger: Ledger, payment_id: bytes) -> bytes | None:
+def retry_of(ledger: Ledger, payment_id: bytes) -> bytes | None:
     """Return the id of the payment that retries this one, or None.
 
     An equal payment with a key of its own also replaces it, but is for another bill unless it names it.

@@ -10,6 +10,7 @@ from assent._client.payment_state.invoices import preimage_of
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Attempt, InvoiceStage, Payment, Status
+from assent._client.payments.repeats import retry_of
 from assent._client.payments.wording import describe, explain_queued, explain_stage, explain_stop, shown_txid
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import NodeVerdict
@@ -86,6 +87,7 @@ class PaymentInfo(Struct, frozen=True):
         invoice: set for a Lightning invoice, whose `status` describes only the lockup until it is refunded.
         batch: the id of the batch that pays this payment together with others, if any.
         members: how many payments this one pays as a batch, or 0.
+        retried_by: the id of the later payment that retries this one, and may have paid its payees.
     """
 
     id: str
@@ -113,6 +115,7 @@ class PaymentInfo(Struct, frozen=True):
     invoice: InvoiceProgress | None = None
     batch: str | None = None
     members: int = 0
+    retried_by: str | None = None
 
 
 class PaymentResult(Struct, frozen=True):
@@ -152,6 +155,7 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
     explanation = explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier)
     if status is Status.CANCELLING:
         explanation = "it can still be mined instead of its cancellation"
+    retry = None if payment.stop is None or payment.members else retry_of(wallet.ledger, payment.id)
     return PaymentInfo(
         id=record.id.hex(),
         key=record.key or None,
@@ -178,6 +182,7 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
         invoice=None if stage is None else _invoice_progress(payment, stage),
         batch=payment.batch_id.hex() or None,
         members=len(payment.members),
+        retried_by=None if retry is None else retry.hex(),
     )
 
 

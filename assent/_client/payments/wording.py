@@ -78,7 +78,9 @@ def explain_queued(payment: Payment) -> str:
     if payment.queued is None or not payment.queued.is_waiting:
         return ""
     return payment.queued.obstacle or (
-        "it waits for its batch" if payment.queued.record.batch else "the wallet service will draft it"
+        "it waits for its batch"
+        if payment.queued.record.batch
+        else "the wallet service drafts it once it reaches the chain backend and its token may request more"
     )
 
 
