@@ -22,7 +22,7 @@ ERRORS = {
     410: "The cursor is from before the wallet database was rebuilt. Catch up from the payments, and start again.",
     413: "The body exceeds 1,000,000 bytes.",
     422: "The request is well formed, but cannot be carried out. It changed nothing.",
-    429: "Too many requests, or too many queued payments. Repeat the request later.",
+    429: "Too many requests, or too many queued or unsigned payments. Repeat the request later.",
     431: "The headers are too large.",
     500: "An internal error. The request may have taken effect, so repeat it unchanged.",
     503: "The service is busy or lacks its chain backend. The request may have taken effect, so repeat it unchanged.",

@@ -32,7 +32,7 @@ _CODES_BY_STATUS = {
     ),
     410: ("cursor-expired",),
     413: ("body-too-large",),
-    429: ("rate-limited", "too-many-queued"),
+    429: ("rate-limited", "too-many-queued", "too-many-unsigned"),
     503: (
         "backend-unreachable",
         "never-synced",

@@ -72,18 +72,16 @@ class ProgramOracle(Oracle):
         """Expect that whatever the token has started, and that the client holds no signature for, is withdrawn."""
         self.revoked.add(token)
         for payment in self.payments.values():
-            if payment.token != token or payment.batches:
+            if payment.token != token or payment.batches or payment.stop:  # a cancellation goes on
                 continue
             self._given_up |= payment.attempts.keys() - self._signed
-            if payment.stop:
-                payment.needs_owner |= not self._signed.issuperset([*payment.attempts][-1:])
-            elif self._signed.isdisjoint(payment.attempts):
+            if self._signed.isdisjoint(payment.attempts):
                 self._stopped(payment, "withdraw")
                 self._reached.add("withdrawn by a revocation")
 
     def requested(self, subject: Subject) -> None:
         payment = self._owners.get(subject.spend.txid)
-        if payment is not None and payment.token in self.revoked:
+        if payment is not None and payment.token in self.revoked and payment.stop != "cancel":
             assert payment.record.id in self._by_owner, "I9 a request was made for a revoked token"
         super().requested(subject)
 

@@ -12,18 +12,21 @@ from sqlite3 import Connection
 from typing import NamedTuple
 
 from cluster.messages.codec import decode
-from cluster.records.payments import PaymentRecord, QueuedRecord, StopReason, StopRecord
+from cluster.records.payments import AttemptRecord, PaymentRecord, QueuedRecord, StopReason, StopRecord
 from cluster.records.tokens import TokenRecord, TokenRevokedRecord
+from cluster.requests.request_store import FAILED_WINDOW_MS
 from cluster.walletdb.database import WalletDb
 
 __all__ = [
     "QUEUE_TABLES",
+    "UNSIGNED_REQUESTS",
     "BatchGroup",
     "PaymentQueue",
     "Stage",
     "index_queued",
     "index_token",
     "note_drafted",
+    "note_requested",
     "note_settled",
     "note_signed",
     "note_stopped",
@@ -42,11 +45,22 @@ CREATE TABLE IF NOT EXISTS batch_member (batch BLOB, place INTEGER, member BLOB,
 CREATE INDEX IF NOT EXISTS batch_by_member ON batch_member (member);
 CREATE TABLE IF NOT EXISTS payment_token (id BLOB PRIMARY KEY, max_unsigned INTEGER, is_revoked INTEGER)
     STRICT, WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS unsigned_attempt
+    (number INTEGER PRIMARY KEY, token BLOB, size INTEGER, requests INTEGER, at_ms INTEGER) STRICT;
 """
 """`batch` is a member's latest batch. `obstacle` says why the last draft failed, and is not rebuilt from the log.
 
 SQLite uses a partial index only if a query repeats its condition.
 """
+
+_RECENT_OR_OPEN = """(at_ms > ?1 OR EXISTS (SELECT 1 FROM payment_attempt a CROSS JOIN payment_record p
+    ON p.id = a.payment WHERE a.number = unsigned_attempt.number
+    AND a.stop IS NULL AND p.stop IS NULL AND NOT p.is_closed))"""
+
+UNSIGNED_REQUESTS = (
+    f"SELECT token, max(1, requests), size, at_ms > ?1 FROM unsigned_attempt WHERE {_RECENT_OR_OPEN}"  # noqa: S608
+)
+"""A query for the unsigned attempts of queued payments that are still wanted, or were requested after a time."""
 
 _MAX_UNSIGNED = 100
 """The limit for payments that were queued without a token."""
@@ -101,10 +115,28 @@ def index_queued(db: Connection, entry: QueuedRecord, body: bytes) -> None:
     )
 
 
-def note_drafted(db: Connection, payment_id: bytes) -> None:
-    """Store that a payment has an attempt."""
+def note_drafted(db: Connection, entry: AttemptRecord) -> None:
+    """Store that a payment has this attempt, which has just been indexed."""
     db.execute(
-        "UPDATE payment_queue SET stage = 1, obstacle = '' WHERE payment = ? AND stage > 1", (payment_id,)
+        "UPDATE payment_queue SET stage = 1, obstacle = '' WHERE payment = ? AND stage > 1",
+        entry.payments[:1],
+    )
+    added = db.execute(
+        "INSERT INTO unsigned_attempt SELECT a.number, q.token, ?, 0, ? FROM payment_attempt a"
+        " CROSS JOIN payment_queue q USING (payment) WHERE a.txid = ?",
+        (len(entry.psbt), entry.at_ms, entry.txid),
+    )
+    if added.rowcount:
+        forget = f"DELETE FROM unsigned_attempt WHERE NOT {_RECENT_OR_OPEN}"  # noqa: S608
+        db.execute(forget, (entry.at_ms - FAILED_WINDOW_MS,))
+
+
+def note_requested(db: Connection, psbt_hash: bytes, at_ms: int) -> None:
+    """Store that the attempt with this PSBT was requested."""
+    db.execute(
+        "UPDATE unsigned_attempt SET requests = requests + 1, at_ms = ?"
+        " WHERE number IN (SELECT number FROM payment_attempt WHERE psbt_hash = ?)",
+        (at_ms, psbt_hash),
     )
 
 
@@ -112,6 +144,12 @@ def note_signed(db: Connection, psbt_hash: bytes) -> None:
     """Store that the attempt with this PSBT is signed."""
     db.execute(
         "UPDATE payment_queue SET stage = 0 WHERE payment IN (SELECT payment FROM payment_attempt WHERE psbt_hash = ?)",
+        (psbt_hash,),
+    )
+    db.execute(  # some nodes may have counted a withdrawn request as failed before the others signed it
+        "DELETE FROM unsigned_attempt WHERE number IN (SELECT a.number FROM payment_attempt a"
+        " CROSS JOIN payment_record p ON p.id = a.payment"
+        " WHERE a.psbt_hash = ? AND a.stop IS NULL AND p.stop IS NULL)",
         (psbt_hash,),
     )
 
@@ -144,7 +182,8 @@ def index_token(db: Connection, entry: TokenRecord) -> None:
 def withdraw_revoked(db: Connection, entry: TokenRevokedRecord) -> list[StopRecord]:
     """Mark a token as revoked, and return the stops that this implies.
 
-    They end its payments that were never signed, and the unsigned bumps and cancellations of its others.
+    They end its payments that were never signed, and the unsigned bumps of its others. A cancellation goes on, because
+    it may be the owner's, and the only way to get the coins back.
     """
     if db.execute("SELECT 1 FROM payment_token WHERE id = ? AND is_revoked", (entry.id,)).fetchone():
         return []
@@ -153,7 +192,7 @@ def withdraw_revoked(db: Connection, entry: TokenRevokedRecord) -> list[StopReco
         "SELECT payment, x'' FROM payment_queue WHERE stage > 0 AND token = ?1 UNION ALL"
         " SELECT a.payment, a.txid FROM payment_record p CROSS JOIN payment_queue q ON q.payment = p.id"
         " CROSS JOIN payment_attempt a ON a.payment = p.id"
-        " WHERE NOT p.is_closed AND q.token = ?1 AND q.stage = 0 AND a.raw = x''"
+        " WHERE NOT p.is_closed AND p.stop IS NULL AND q.token = ?1 AND q.stage = 0 AND a.raw = x''"
         " AND EXISTS (SELECT 1 FROM payment_attempt WHERE payment = p.id AND raw <> x'')",
         (entry.id,),
     ).fetchall()
@@ -233,6 +272,11 @@ class PaymentQueue:
             " WHERE m.member = ? ORDER BY q.number"
         )
         return self._ids(query, member_id)
+
+    def is_token_or_batch(self, payment_id: bytes) -> bool:
+        """Return True if a token started this payment, or if it is a batch."""
+        query = "SELECT 1 FROM payment_queue WHERE payment = ? AND (token <> x'' OR members > 0)"
+        return bool(self._book.rows(query, payment_id))
 
     def max_unsigned(self, token: bytes) -> int:
         """Return how many of a token's payments may wait for a signature at once."""

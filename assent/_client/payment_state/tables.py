@@ -72,7 +72,7 @@ TABLES = _TABLES + _NEW_SPENDS + _SWAP_PSBTS + ADDRESS_KEY_TABLE + queue.QUEUE_T
 
 _REBUILT = (
     *("payment_log", "payment_record", "payment_attempt", "payment_request"),
-    *("payment_queue", "batch_member", "payment_token", "address_key"),
+    *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key"),
 )
 
 _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final", "token-revoked"})
@@ -182,7 +182,7 @@ def _index_attempt(db: Connection, entry: AttemptRecord, body: bytes) -> None:
         ),
     )
     db.execute("UPDATE payment_record SET is_closed = 0 WHERE id = ?", (entry.payments[0],))
-    queue.note_drafted(db, entry.payments[0])
+    queue.note_drafted(db, entry)
     if raw:
         queue.note_signed(db, _hash(entry.psbt))
 
@@ -205,13 +205,13 @@ def _index_stop(db: Connection, entry: StopRecord, body: bytes) -> None:
 def _index_request(db: Connection, entry: RequestRecord, height: int) -> None:
     message = open_inner(entry.request, Kind.REQUEST)
     assert isinstance(message.body, Request)
+    psbt_hash = _hash(message.body.psbt)
     db.execute(
         "INSERT OR IGNORE INTO payment_request VALUES (?, ?, ?, ?, 1)",
-        (message.header.request_id, _hash(message.body.psbt), height, message.header.expires_at_ms),
+        (message.header.request_id, psbt_hash, height, message.header.expires_at_ms),
     )
-    if not db.execute(
-        "SELECT 1 FROM payment_attempt WHERE psbt_hash = ?", (_hash(message.body.psbt),)
-    ).fetchone():
+    queue.note_requested(db, psbt_hash, entry.at_ms)
+    if not db.execute("SELECT 1 FROM payment_attempt WHERE psbt_hash = ?", (psbt_hash,)).fetchone():
         _queue_swaps(db, height, message.body.psbt, is_own=False)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,10 +11,11 @@ from functools import cached_property
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, life_ms
+from assent._client.payment_state.turns import TURN_S
 from assent._client.payments.authority import Authority
 from assent._client.payments.errors import already_paid
 from assent._client.payments.order import Order
-from assent._client.payments.repeats import find_repeat
+from assent._client.payments.repeats import exact_id, find_repeat
 from assent._client.payments.results import PaymentInfo, payment_info
 from assent._client.state import SyncedWallet
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
@@ -58,9 +60,25 @@ def accept(
 
     An error in the result means that this submission stored nothing. If the call raises, any of them may be stored.
     """
-    ledger, results = wallet.ledger, list[tuple[bytes, bool] | ClusterError]()
-    with ledger.locked():
-        intake = _Intake(wallet, authority)
+    results = list[tuple[bytes, bool] | ClusterError]()
+    while len(results) < len(submissions):
+        results += _store_some(wallet, authority, submissions[len(results) :])
+    state = wallet.ledger.state_of(*(result[0] for result in results if isinstance(result, tuple)))
+    return [
+        Accepted(payment_info(wallet, state, state.payments[result[0]]), result[1])
+        if isinstance(result, tuple)
+        else result
+        for result in results
+    ]
+
+
+def _store_some(
+    wallet: SyncedWallet, authority: Authority, submissions: Sequence[Submission]
+) -> list[tuple[bytes, bool] | ClusterError]:
+    """Store as many of the first submissions as one turn at the client's lock allows, and at least one."""
+    results = list[tuple[bytes, bool] | ClusterError]()
+    with wallet.ledger.locked():
+        intake, end = _Intake(wallet, authority), time.monotonic() + TURN_S
         for submission in submissions:
             if submission.order.key in intake.keys or intake.has_retry:
                 intake.store()  # this submission may depend on an earlier one
@@ -69,14 +87,10 @@ def accept(
                 results.append(intake.add(submission))
             except ClusterError as error:
                 results.append(error)
+            if time.monotonic() > end:
+                break
         intake.store()
-        state = ledger.state_of(*(result[0] for result in results if isinstance(result, tuple)))
-    return [
-        Accepted(payment_info(wallet, state, state.payments[result[0]]), result[1])
-        if isinstance(result, tuple)
-        else result
-        for result in results
-    ]
+    return results
 
 
 def check_owner(wallet: SyncedWallet, token: TokenRecord, payment_id: bytes) -> None:
@@ -123,6 +137,7 @@ class _Intake:
             raise UsageError("only a plain payment with a key can be queued", code="invalid-payment")
         if token is not None:
             _check_not_revoked(self._wallet, token)
+        self._check_retried(order)
         repeat = find_repeat(self._wallet.ledger, order, lambda state: False, for_draft=False)
         if repeat.match is not None and repeat.is_too_late:
             raise already_paid(repeat.state, repeat.match, "nothing more was paid")
@@ -138,6 +153,17 @@ class _Intake:
         """Commit the new payments."""
         if self._records:
             self._wallet.ledger.append(self._records)
+
+    def _check_retried(self, order: Order) -> None:
+        """Raise UsageError unless a new payment's `replaces` can only mean the payment that the program intends."""
+        ledger = self._wallet.ledger
+        if order.replaces is None or ledger.index.with_key(order.key or "") is not None:
+            return
+        if ledger.index.members(bytes.fromhex(exact_id(ledger, order.replaces))):
+            raise UsageError(
+                "`replaces` names a whole batch; give the key or the id of the payment to retry",
+                code="invalid-payment",
+            )
 
     def _check_token(self, token: TokenRecord, retried: Payment | None) -> None:
         queue = self._wallet.ledger.index.queue

@@ -16,6 +16,7 @@ from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.coins import classify
 from assent._client.payments.drafting import AttemptTerms, draft_payment, record_of
+from assent._client.payments.request_share import RequestShare
 from assent._client.payments.selection import Selector
 from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError
@@ -44,6 +45,7 @@ class _Drafter:
             wallet.ledger.extent is Extent.ACTIVE
         ):  # this state cannot tell which unconfirmed change is safe to spend
             self._candidates = {point: held for point, held in self._candidates.items() if held.height}
+        self._share = RequestShare(wallet.ledger)
         self._rates: dict[Fee, int] = {}
         self.drafted: list[AttemptRecord] = []
 
@@ -56,6 +58,7 @@ class _Drafter:
         wallet, state, record = self._wallet, self._state, payment.record
         assert payment.queued is not None
         self._authority.check(payment, payment.queued.record)
+        self._share.check(payment.token)
         fee = Fee(record.rate_kvb or None, payment.queued.record.within)
         if fee not in self._rates:
             self._rates[fee] = choose_rate(wallet, fee)
@@ -65,6 +68,7 @@ class _Drafter:
         selector = Selector(self._coins, building, self._candidates)
         draft = draft_payment(selector, record, terms, state.guards(payment), MAX_INPUTS)
         self.drafted.append(self._authority.sign(record, record_of(wallet, payment.id, draft.psbt, terms)))
+        self._share.add(payment.token, self.drafted[-1])
         for coin in draft.coins:
             del self._candidates[coin.outpoint]
 
@@ -86,12 +90,14 @@ def next_to_draft(wallet: SyncedWallet, state: PaymentState, skip: Collection[by
     signed = (p for p in state.holders() if p.queued and state.status(p) is Status.SIGNED)
     if sum(not any(attempt.was_offered for attempt in p.attempts) for p in signed) >= _MOST_AT_ONCE // 2:
         return []
-    queue = wallet.ledger.index.queue
+    queue, share = wallet.ledger.index.queue, RequestShare(wallet.ledger)
     unsigned = Counter(p.token for p in state.holders() if p.queued and state.to_request(p) is not None)
 
     def of_token(token: bytes) -> Iterator[bytes]:
         room = max(0, queue.max_unsigned(token) - unsigned[token])
-        return islice((waiting for waiting in queue.to_draft(token) if waiting not in skip), room)
+        # Without room in the client's quota only the first is tried, so that it shows the reason.
+        ids = queue.to_draft(token)[: None if share.has_room(token) else 1]
+        return islice((waiting for waiting in ids if waiting not in skip), room)
 
     turns = zip_longest(*map(of_token, queue.tokens_to_draft()))
     return list(islice((payment_id for turn in turns for payment_id in turn if payment_id), _MOST_AT_ONCE))

@@ -32,11 +32,12 @@ _RELAY_KVB = 1_000
 
 
 def payment_to_bump(wallet: SyncedWallet, name: str) -> bytes:
-    """Return the id of the payment called `name`, or else of the newest signed one that is unconfirmed."""
+    """Return the id of the payment called `name`, or else of the newest signed, unconfirmed one of no token."""
     if name:
         return find_named(wallet.ledger, name)
     state = wallet.ledger.state()
-    if signed := [payment for payment in state.holders() if state.standing(payment) is not None]:
+    own = (payment for payment in state.holders() if not payment.token and not payment.members)
+    if signed := [payment for payment in own if state.standing(payment) is not None]:
         return signed[-1].id
     raise UsageError(
         "this wallet has no signed payment that is unconfirmed; see `assent payments`",
@@ -47,12 +48,15 @@ def payment_to_bump(wallet: SyncedWallet, name: str) -> bytes:
 def payment_to_cancel(wallet: SyncedWallet, name: str) -> bytes:
     """Return the id of the payment called `name`, or else of the newest one that is unconfirmed, open or not.
 
-    A stopped payment counts, so that a repeated `assent cancel` does not go on to cancel an older one.
+    A stopped payment counts, so that a repeated `assent cancel` does not go on to cancel an older one. A token's
+    payment and a batch do not, because one may have been started at any moment.
     """
     if name:
         return find_named(wallet.ledger, name)
     state = wallet.ledger.state()
     for payment_id in wallet.ledger.index.newest(unpaid=True):
+        if wallet.ledger.index.queue.is_token_or_batch(payment_id):
+            continue
         if payment_id not in state.payments or not state.confirmations(state.payments[payment_id]):
             return payment_id
     raise UsageError(

@@ -8,6 +8,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.paging import payment_with_id
 from assent._client.payments.plan import Plan, commit
 from assent._client.payments.replacing import ReplacementPlanner
+from assent._client.payments.request_share import RequestShare
 from assent._client.payments.results import PaymentInfo
 from cluster.errors import UsageError
 from cluster.records.payments import Role
@@ -29,7 +30,10 @@ def change_payment(planner: ReplacementPlanner, authority: Authority, token: Tok
 
     def plan(earlier: Plan | None) -> Plan:
         check_owner(wallet, token, payment_id)  # again under the lock, in case the token was just revoked
-        return planner(earlier)
+        planned = planner(earlier)
+        if planned.attempt is not None:
+            RequestShare(wallet.ledger).check(token.id)
+        return planned
 
     try:
         commit(wallet, plan(None), plan, authority, was_shown=False)

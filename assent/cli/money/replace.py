@@ -28,7 +28,8 @@ __all__ = ["bump", "cancel", "consolidate"]
 def bump(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str, yes: bool) -> None:
     """Raise the fee of an unconfirmed payment (RBF).
 
-    ID is the payment's id or txid, or their first digits, or its key. The default is the newest signed payment.
+    ID is the payment's id or txid, or their first digits, or its key. The default is the newest signed payment,
+    apart from batches and tokens' payments.
 
     \b
     Examples:
@@ -60,7 +61,8 @@ def cancel(
 ) -> None:
     """Withdraw a payment that waits for approval, or cancel a signed one (RBF).
 
-    ID is the payment's id or txid, or their first digits, or its key. The default is the newest unconfirmed payment.
+    ID is the payment's id or txid, or their first digits, or its key. The default is the newest unconfirmed payment,
+    apart from batches and tokens' payments.
 
     An unsigned payment is withdrawn at once, at no cost. A signed one is replaced by a transaction that sends its coins
     back to this wallet. A miner may still confirm the original first, and the command then exits with code 11.
