@@ -7,7 +7,7 @@ a revocation makes all open requests fail at once, so each one counts as a failu
 from __future__ import annotations
 
 import sqlite3
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import closing, suppress
 
@@ -29,7 +29,7 @@ class RequestShare:
     """The part of the client's quota that each token uses now, in all its wallets."""
 
     def __init__(self, ledger: Ledger) -> None:
-        self._used: dict[bytes, float] = Counter()
+        self._used: dict[bytes, float] = defaultdict(float)
         since_ms = ledger.now_ms() - FAILED_WINDOW_MS
         for token, requests, size, is_recent in _unsigned(ledger, since_ms):
             self._used[token] += requests * _part(size, _QUOTA.failed if is_recent else _QUOTA.open)
