@@ -219,7 +219,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "replaces": "The id of the stopped payment that it retries, if any.",
         "attempts": "Its transactions, oldest first. A queued payment may have none.",
         "approvals": "The latest answers to its newest signing request.",
-        "number": "The number that approvers may have to type for the open request.",
+        "number": "The number that approvers may have to type, if this token started the payment.",
         "label": "The owner's label, which approvers do not see.",
         "invoice": "Set if it pays a Lightning invoice.",
         "members": "If it is a batch, the number of payments in it; otherwise 0.",
