@@ -326,7 +326,7 @@ def test_forged_and_altered_records_are_not_requested(wallet: ServedWallet) -> N
     wallet.node.mine(1)
     eventually(lambda: f"{genuine.payment.id.hex()[:12]}: confirmed" in cluster.service_log())
     assert count_requests(wallet) == 1
-    assert cluster.service_log().count("instruction-missing") == 3
+    assert cluster.service_log().count("(instruction-missing)") == 3
     for plan in (unsigned, changed, edited):
         wallet.run("cancel", plan.payment.id.hex()).need()
 
