@@ -18,6 +18,8 @@ def test_nothing_stays_set_aside_for_a_payment_whose_withheld_signature_was_mine
     programs.fund()
     programs.queue_and_work(3, WITHHOLD, batch=True)
     programs.hostile_block()
+    programs.work(WITHHOLD)
+    assert programs.computers[0].start().ledger.index.queue.owed_sats() == 0
     programs.quiet_week()
 
 

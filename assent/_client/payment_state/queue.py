@@ -259,7 +259,11 @@ class PaymentQueue:
 
     def owed_sats(self) -> int:
         """Return the sum that queued payments will pay, and that has not left the balance yet."""
-        return self._book.scalar("SELECT total(sats) FROM payment_queue WHERE stage > 0")
+        mined = (  # with a signature that the coordinator withheld
+            "SELECT total(sats) FROM payment_queue q WHERE stage > 0 AND stage = 1 AND EXISTS"
+            " (SELECT 1 FROM payment_attempt a CROSS JOIN tx USING (txid) WHERE a.payment = q.payment)"
+        )
+        return self._book.scalar(f"SELECT total(sats) - ({mined}) FROM payment_queue WHERE stage > 0")  # noqa: S608
 
     def members(self, batch_id: bytes) -> list[bytes]:
         """Return the ids of a batch's members in the order of its outputs. Any other payment has none."""

@@ -184,7 +184,7 @@ class _Intake:
         needed_sats = sum(o.sats for o in order.outputs) + terms.fee(1, [o.script for o in order.outputs])
         if needed_sats > (left_sats := max(0, self._free_sats - self._owed_sats)):
             raise ChainError(
-                f"insufficient funds: {sats(left_sats)} is left after the payments that are already queued, "
+                f"insufficient funds: {sats(left_sats)} is left, not counting frozen coins and queued payments; "
                 f"{sats(needed_sats - left_sats)} more needed",
                 code="insufficient-funds",
             )

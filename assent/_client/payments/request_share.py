@@ -59,7 +59,7 @@ def _part(size: int, most: int) -> float:
 def _unsigned(ledger: Ledger, since_ms: int) -> Iterator[tuple[bytes, int, int, int]]:
     yield from ledger.book.rows(UNSIGNED_REQUESTS, since_ms)
     assert ledger.party is not None  # only a client has payments
-    own = ledger.party.datadir.coins_file(ledger.wallet_id)
+    own = ledger.party.datadir.coins_file(ledger.wallet_id).absolute()
     for file in set(own.parent.glob("coins-*.sqlite3")) - {own}:
         # A database that is damaged, or that an older release wrote, has no queue that is being driven.
         with suppress(sqlite3.Error), closing(sqlite3.connect(f"{file.as_uri()}?mode=rw", uri=True)) as db:
