@@ -41,6 +41,7 @@ class _Offer:
     has_answered: bool = False
     _ask_at: float = 0.0
     _is_sent: bool = False
+    _is_repeated: bool = False
     _sent_again: bool = False
 
     def _start(self) -> None:
@@ -55,6 +56,9 @@ class _Offer:
             if time.monotonic() >= self._ask_at:
                 if not self._is_sent and (self._ask_at or not self.asks_first):
                     self._start()
+                elif self._is_sent and not self._is_repeated and self.reject_reason is None:
+                    self._is_repeated = True  # btcd can drop what arrives right after the handshake
+                    self.peer.send(TxPayload(self.tx, True))
                 self._ask_at = time.monotonic() + _ASK_EVERY_S
                 self.peer.send(GetData([Inventory(InventoryType.MSG_WITNESS_TX, self.tx.id)]))
             message = self.peer.poll("tx", "inv", "getdata", "notfound", "reject", wait_s=_POLL_S)

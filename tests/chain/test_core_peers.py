@@ -197,6 +197,20 @@ def test_evidence_from_one_node_is_enough(tmp_path):
         assert (one.mempool, other.mempool) == ([], [TX.id])
 
 
+@pytest.mark.slow
+def test_a_transaction_that_a_node_drops_right_after_the_handshake_is_sent_again(tmp_path):
+    class NotReady(CorePeer):
+        def _manner(self, state, command, payload):
+            if command == "tx" and not state.get("is_ready"):
+                state["is_ready"] = True
+                return []
+            return super()._manner(state, command, payload)
+
+    with NotReady(FEW) as peer, connect(tmp_path, peer) as nodes:
+        nodes.send(RAW)
+        assert peer.mempool == [TX.id]
+
+
 def test_a_rebroadcast_sends_a_transaction_only_to_a_peer_that_lacks_it(tmp_path):
     sent = []
     with PaperPeer(FEW) as peer, connect(tmp_path, peer) as nodes:
