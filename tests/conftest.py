@@ -108,3 +108,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     places |= {file: 0.7 * at / len(waiting) for at, file in enumerate(waiting)}
     places |= {file: -1 for file in files if file.stem in LONGEST}
     items.sort(key=lambda item: places[item.path])
+
+
+def pytest_runtest_teardown() -> None:
+    """Keep a `--log-format` that a test gave in this process from reaching the processes of later tests."""
+    os.environ.pop("ASSENT_LOG_FORMAT", None)

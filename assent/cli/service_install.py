@@ -28,11 +28,6 @@ __all__ = ["service_install"]
     help="Write a sandboxed service of the whole machine, which runs as the data directory's owner. Needs root.",
 )
 @click.option(
-    "--passphrase-file",
-    type=click.Path(path_type=Path),
-    help="Have the service read the passphrase from this file, which must have mode 600, and check it now.",
-)
-@click.option(
     "--metrics-port",
     type=click.IntRange(1, 65_535),
     help="Also write a service that runs `assent metrics` at this port on loopback.",
@@ -41,6 +36,11 @@ __all__ = ["service_install"]
 @click.option("--out", type=click.Path(path_type=Path), help="Write into this directory instead.")
 @click.option("--print", "only_print", is_flag=True, help="Print the files, and write nothing.")
 @click.option("--force", is_flag=True, help="Replace a different file of the same name.")
+@click.option(
+    "--passphrase-file",
+    type=click.Path(path_type=Path),
+    help="Have the service read the passphrase from this file, which must have mode 600, and check it now.",
+)
 def service_install(call: Call, *, out: Path | None, only_print: bool, force: bool, **chosen: Any) -> None:
     """Write a systemd unit (on macOS, a launchd job) that keeps this device running.
 

@@ -67,6 +67,8 @@ def make_cluster(root: Path, port: int) -> dict[str, Any]:
             node: cluster.run(node, "policy", "show", "--budgets").need() for node in PROFILES
         }
         facts["status"] = {node: cluster.run(node, "status").need() for node in PROFILES}
+        for status in facts["status"].values():
+            del status["verdicts"]  # they are counted from the node's start
     return facts
 
 
