@@ -34,7 +34,7 @@ bound, memory use and start-up time could grow by a thousand addresses per spend
 """
 
 _HARDENED = 1 << 31
-_MAX_CACHED_CHILDREN = 20_000
+_MAX_CACHED_CHILDREN = 4_096  # the gap of both branches, and the largest transaction
 _MAX_CACHED_LEAF_KEYS = 8_192
 
 
