@@ -74,12 +74,16 @@ class Plan:
         return self._effect() == other._effect()
 
     def has_summary_of(self, shown: Plan) -> bool:
-        """Return True if this plan differs from `shown` only in its coins and change, at no higher fee."""
+        """Return True if this plan differs from `shown` only in its coins and change, at no higher fee or risk."""
         new, old = self.attempt, shown.attempt
         if new is None or old is None or self.payment.kind is not PaymentKind.PAY:
             return self.has_effect_of(shown)
         is_same = replace(self, attempt=old).has_effect_of(shown) and self._warnings() == shown._warnings()
-        return is_same and new.role is old.role and new.fee_sats <= old.fee_sats
+        is_riskier = self._has_ancestors() and not shown._has_ancestors()
+        return is_same and not is_riskier and new.role is old.role and new.fee_sats <= old.fee_sats
+
+    def _has_ancestors(self) -> bool:
+        return any(isinstance(notice, AncestorsUsed) for notice in self.notices)
 
     def _warnings(self) -> list[Event]:
         return [notice for notice in self.notices if not isinstance(notice, AncestorsUsed)]
