@@ -8,6 +8,7 @@ import re
 import select
 import signal
 import socket
+import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
@@ -244,7 +245,11 @@ def test_a_request_waits_for_a_coordinator_that_has_moved(served: ServedWallet) 
 def test_a_command_waits_for_the_change_of_a_payment_that_the_service_makes(served: ServedWallet) -> None:
     served.fund(1_000_000)
     service = served.cluster.service_pid()
-    os.kill(service, signal.SIGSTOP)
+    with served.cluster.client.lock(20):  # so that the service is not stopped while it has the lock
+        os.kill(service, signal.SIGSTOP)
+        eventually(
+            lambda: "T" in subprocess.check_output(["ps", "-o", "stat=", "-p", str(service)], text=True)
+        )
     try:
         instruct(served, 56_000)
         paying = served.begin_paying(FRIEND, 57_000)
