@@ -14,7 +14,6 @@ from cluster.roster.roster import Roster
 from curve import tagged_hash
 from policy.comparing.diff import Diff, compare
 from policy.profile.profile import ChangeRule, Profile
-from policy.profile.values import People
 from policy.profile.wording import duration
 
 
@@ -71,20 +70,7 @@ class Consent:
 
 def rule_of(profile: Profile) -> ChangeRule:
     """Return the consents and waiting time needed to loosen a profile, including any that its parent profile needs."""
-    rule = profile.change
-    if profile.base is None:
-        return rule
-    base_rule = rule_of(profile.base)
-    counts = dict(base_rule.people.groups)
-    for role, count in rule.people.groups:
-        counts[role] = max(count, counts.get(role, 0))
-    return ChangeRule(
-        tuple(sorted({*rule.nodes, *base_rule.nodes})),
-        People(tuple(sorted(counts.items()))),
-        max(rule.cooldown_ms, base_rule.cooldown_ms),
-        tuple(sorted({*rule.cancel, *base_rule.cancel})),
-        rule.line,
-    )
+    return profile.change if profile.base is None else profile.change.over(rule_of(profile.base))
 
 
 def roles_of(roster: Roster, identity: bytes) -> tuple[str, ...]:

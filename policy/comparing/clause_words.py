@@ -110,7 +110,8 @@ def change_words(rule: ChangeRule) -> str:
     who = [f"node {name}" for name in rule.nodes]
     who += [str(rule.people)] if rule.people.groups else []
     cancel = f", cancelled by {', '.join(rule.cancel)}" if rule.cancel else ""
-    return f"{', '.join(who) or 'the owner'} after {duration(rule.cooldown_ms)}{cancel}"
+    members = "" if rule.or_after_ms is None else f", contested members after {duration(rule.or_after_ms)}"
+    return f"{', '.join(who) or 'the owner'} after {duration(rule.cooldown_ms)}{cancel}{members}"
 
 
 def rescue_words(rule: RescueRule | None) -> str:

@@ -16,7 +16,7 @@ from policy.comparing.implying import Fit, Ground, Held, Known, clash, covers, d
 from policy.comparing.layers import Layer, Layers, rescue_ways
 from policy.profile.profile import ChangeRule, Deny, IntentRule
 from policy.profile.setting import SETTINGS, Stricter
-from policy.profile.values import CoinSet, People
+from policy.profile.values import CoinSet
 from policy.profile.windows import Velocity
 from policy.quorum import MAX_TOLD_SETS
 
@@ -159,21 +159,14 @@ def _change(new: Layers, old: Layers) -> bool:
         set(mine.nodes) >= set(theirs.nodes)
         and mine.people.within(theirs.people)
         and mine.cooldown_ms >= theirs.cooldown_ms
+        and mine.contested_delay_ms >= theirs.contested_delay_ms
         and set(mine.cancel) >= set(theirs.cancel)
     )
 
 
 def _together(layers: Layers) -> ChangeRule:
-    people: dict[str, int] = {}
-    for layer in layers:
-        for role, count in layer.change.people.groups:
-            people[role] = max(count, people.get(role, 0))
-    return ChangeRule(
-        tuple(sorted({name for layer in layers for name in layer.change.nodes})),
-        People(tuple(sorted(people.items()))),
-        max(layer.change.cooldown_ms for layer in layers),
-        tuple(sorted({name for layer in layers for name in layer.change.cancel})),
-    )
+    rule = layers[0].change
+    return rule.over(_together(layers[1:])) if len(layers) > 1 else rule
 
 
 # Deny rules.

@@ -283,4 +283,16 @@ def _change(profile: Profile) -> list[Sentence]:
     return [
         Sentence("Changes", 0, "The owner may tighten it at once."),
         Sentence("Changes", rule.line, text + default),
+        *_contested(profile),
     ]
+
+
+def _contested(profile: Profile) -> list[Sentence]:
+    rule = profile.change
+    if profile.base is not None and rule.or_after_ms is None:
+        return []
+    delay = duration(rule.contested_delay_ms)
+    text = f"A change of members that somebody rejects, or that lacks an approval, waits {delay}."
+    if rule.or_after_ms is None:
+        return [Sentence("Changes", 0, text + " (by default)")]
+    return [Sentence("Changes", rule.line, text)]

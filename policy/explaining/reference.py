@@ -145,6 +145,11 @@ _CHANGE = (
         "`cancel`",
         "roles that may cancel the change, besides those who must agree and this node's owner",
     ),
+    (
+        "`or_after`",
+        "the delay of a change of members that somebody rejects, or that lacks one of these approvals; "
+        "14d by default, and never below `cooldown`; it never lets a policy change through",
+    ),
 )
 
 _CONDITIONS = (

@@ -281,7 +281,7 @@ def _intents(node: Node | None) -> IntentRule | None:
 def _change(node: Node | None) -> ChangeRule:
     if node is None:
         return ChangeRule()
-    fields = Fields(node, ("nodes", "people", "cooldown", "cancel"))
+    fields = Fields(node, ("nodes", "people", "cooldown", "cancel", "or_after"))
     nodes, people, cancel = fields.get("nodes"), fields.get("people"), fields.get("cancel")
     cooldown = fields.need(
         "cooldown", "write the delay before a looser policy applies, such as `cooldown: 48h`"
@@ -292,4 +292,16 @@ def _change(node: Node | None) -> ChangeRule:
         DURATION.read(cooldown),
         () if cancel is None else tuple(sorted(read_whos(cancel).words)),
         node.line,
+        _or_after(fields.get("or_after"), DURATION.read(cooldown)),
     )
+
+
+def _or_after(node: Node | None, cooldown_ms: int) -> int | None:
+    if node is None:
+        return None
+    delay_ms = DURATION.read(node)
+    if delay_ms < cooldown_ms:
+        raise ProfileError(
+            node.line, node.path, f"is shorter than the cooldown; write at least {DURATION.show(cooldown_ms)}"
+        )
+    return delay_ms

@@ -169,6 +169,9 @@ EDITS = {
     "fewer must agree": ("people: {treasurer: 1}, cooldown", "cooldown", LOOSER),
     "no other node must agree": ("change: {nodes: [home], ", "change: {", LOOSER),
     "a shorter cooldown": ("cooldown: 48h", "cooldown: 24h", LOOSER),
+    "members change sooner than by default": ("cooldown: 48h", "cooldown: 48h, or_after: 13d", LOOSER),
+    "members change later than by default": ("cooldown: 48h", "cooldown: 48h, or_after: 15d", TIGHTER),
+    "the default for members is written out": ("cooldown: 48h", "cooldown: 48h, or_after: 14d", SAME),
     "more may cancel": ("48h, cancel: [auditor]}}", "48h, cancel: [auditor, board]}}", TIGHTER),
     "fewer may cancel a change": ("cooldown: 48h, cancel: [auditor]", "cooldown: 48h", LOOSER),
 }  # fmt: skip
