@@ -7,21 +7,13 @@ from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
 from assent.events import Event, Level, Progress
+from cluster.joining.set_ups import SET_UPS, with_rescue
 from policy.profile.wording import shown
 
 __all__ = ["NoSuchList", "fill_in"]
 
-_ASK_WITH_NUMBER = "{ask: {match: true}}"
-_RESCUE_RULES = {
-    "solo": _ASK_WITH_NUMBER,
-    "couple": _ASK_WITH_NUMBER,
-    "drawer": _ASK_WITH_NUMBER,
-    "company": "{ask: {owner: true, people: {treasurer: 2}, within: 24h}}",
-}
-"""The approval that a rescue (emergency sweep) needs, for each built-in policy that has no `rescue` section.
-
-Each is as strict as that policy's rule for its largest payments.
-"""
+_SPENDING = frozenset(name for pair in SET_UPS.values() for name in pair)
+"""The policies of the ready set-ups, which name their rescue address in `rescue` and not in a list."""
 
 
 class NoSuchList(Event, frozen=True):
@@ -51,8 +43,8 @@ def fill_in(
     The result is not validated.
     """
     text = re.sub(r"^network: \w+", f"network: {network}", template, count=1, flags=re.MULTILINE)
-    if name in _RESCUE_RULES:
-        text = _with_rescue(text, rescue, _RESCUE_RULES[name])
+    if name in _SPENDING:
+        text = with_rescue(text, rescue)
         lists = {"suppliers" if name == "company" else "friends": [*friends]}
     else:
         rescue_list = [rescue] if rescue else []
@@ -74,8 +66,3 @@ def _with_addresses(text: str, list_name: str, addresses: Sequence[str]) -> str:
 
 def _list_pattern(name: str) -> re.Pattern[str]:
     return re.compile(rf"^(  {re.escape(name)}:.*\n)(?:    - .*\n)+", re.MULTILINE)
-
-
-def _with_rescue(text: str, address: str, then: str) -> str:
-    rescue = f"rescue:\n  to: {address}\n  fee: 200_000sat\n  then: {then}\n"
-    return text.replace("\nchange:", f"\n{rescue}\nchange:", 1) if address else text

@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from cluster.errors import Misbehaviour
 from cluster.joining.plan import PLAN_VERSION, CheckedPlan, Plan
+from cluster.joining.set_ups import (
+    COMPANY,
+    LEAST_TREASURERS,
+    SET_UPS,
+    TREASURER,
+    built_in_name,
+    node_policies,
+    ready_policy,
+)
 from cluster.messages.codec import encode
 from cluster.roster.public_part import PublicPart, own_entry, roster_of
-from cluster.roster.roster import ROSTER_VERSION, NodeEntry, Roster, RosterError
+from cluster.roster.roster import ROSTER_VERSION, Roster, RosterError
 from cluster.wallets.charter import FROST_SCHEME, Charter, CharterMember
 from cluster.wallets.scheme_table import spec_of
 
@@ -25,25 +33,6 @@ __all__ = [
     "make_plan",
     "ready_policy",
 ]
-
-SET_UPS: Mapping[str, tuple[str, str]] = {
-    "solo": ("solo", "drawer"),
-    "couple": ("couple", "drawer"),
-    "company": ("company", "company"),
-    "shop": ("solo", "shop"),
-}
-"""For each kind of set-up, two built-in policies: the default, and the one for the last of three or more nodes."""
-
-_DRAWER = "drawer"
-
-COMPANY = "company"
-"""The set-up in which approvers with their own devices also decide on payments."""
-
-TREASURER = "treasurer"
-"""The policy role of the approvers in the company set-up."""
-
-LEAST_TREASURERS = 2
-"""The number of treasurers that the company policy requires to approve."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,12 +114,7 @@ def _policies(
     wish: RequestedWallet, latest: str, roster: Roster, profiles: Mapping[str, str]
 ) -> tuple[str, ...]:
     """Return each node's policy text. Air-gapped nodes and the last to join (`latest`) may get a different policy."""
-    each, last = SET_UPS[wish.set_up]
-    has_last = len(roster.nodes) > 2 and not (wish.offline and last == _DRAWER)
-    kinds = ({latest: last} if has_last else {}) | dict.fromkeys(wish.offline, _DRAWER)
-    return tuple(
-        ready_policy(profiles[kinds.get(node.name, each)], node.name, roster) for node in roster.nodes
-    )
+    return node_policies(wish.set_up, roster, profiles, last=latest, offline=wish.offline)
 
 
 def _charter(wish: RequestedWallet, roster: Roster, wallet_id: bytes) -> Charter:
@@ -150,23 +134,3 @@ def _charter(wish: RequestedWallet, roster: Roster, wallet_id: bytes) -> Charter
             for node in roster.nodes
         ),
     )
-
-
-def ready_policy(profile: str, name: str, roster: Roster) -> str:
-    """Adapt a built-in policy to a node: fill in its name, network and peers, and drop the test cases."""
-    text = profile.partition("\ntests:\n")[0].rstrip() + "\n"
-    text = re.sub(r"^name: .*", f"name: {name}", text, count=1, flags=re.MULTILINE)
-    text = re.sub(r"^network: \w+", f"network: {roster.network}", text, count=1, flags=re.MULTILINE)
-    others = ", ".join(node.role for node in roster.nodes if node.name != name)
-    return re.sub(r"^(change: \{nodes: )\[[^]]*\]", rf"\g<1>[{others}]", text, count=1, flags=re.MULTILINE)
-
-
-def built_in_name(
-    set_up: str, node: NodeEntry, text: str, roster: Roster, profiles: Mapping[str, str]
-) -> str:
-    """Return the name of the built-in policy from which `node`'s policy `text` was made, or "" if it is custom."""
-    treasurers = sum(TREASURER in person.roles for person in roster.people)
-    if set_up == COMPANY and treasurers < LEAST_TREASURERS:
-        return ""  # there are too few treasurers to approve a payment
-    names = SET_UPS.get(set_up, ())
-    return next((name for name in names if text == ready_policy(profiles[name], node.name, roster)), "")

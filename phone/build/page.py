@@ -11,7 +11,7 @@ from importlib.metadata import distribution
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.joining.planning import SET_UPS
+from cluster.joining.set_ups import READY_NAMES
 from phone.build.inputs import HERE, ROOT, BuildError, Inputs, cache, run, whole
 
 OURS = ("cluster", "curve", "frost", "musig2", "taproot", "policy")
@@ -99,7 +99,7 @@ def lay_out(inputs: Inputs, tree: Path) -> None:
     )
     ready = tree / "cluster" / "phone" / "ready"
     ready.mkdir()
-    for name in sorted({profile for pair in SET_UPS.values() for profile in pair}):
+    for name in READY_NAMES:
         shutil.copyfile(ROOT / "configs" / f"{name}.yaml", ready / f"{name}.yaml")
 
 

@@ -12,14 +12,15 @@ from assent._device.datadir import make_part
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing_server import ExpectedDevices, PairingServer
 from cluster.joining.participant import OwnIdentity, Participant
-from cluster.joining.planning import SET_UPS, RequestedWallet, make_plan
+from cluster.joining.planning import RequestedWallet, make_plan
+from cluster.joining.set_ups import READY_NAMES
 from cluster.keys.seed import Seed
 from cluster.process.config import Config
 from cluster.roster.public_part import write_public_part
 from cluster.settings.files import profile_of_text
 
 NET, DAY = "regtest", 24 * 3600 * 1000
-READY = {name: texts(name).text for pair in SET_UPS.values() for name in pair}
+READY = {name: texts(name).text for name in READY_NAMES}
 
 
 @contextmanager

@@ -15,11 +15,11 @@ from websockets.asyncio.client import connect
 from websockets.exceptions import WebSocketException
 
 from cluster.errors import PeerError
-from cluster.joining.planning import SET_UPS
+from cluster.joining.set_ups import READY_NAMES
 from cluster.machine.step import Now
 from cluster.phone.phone import Phone
 
-READY = {name: texts(name).text for pair in SET_UPS.values() for name in pair}
+READY = {name: texts(name).text for name in READY_NAMES}
 OPTIONS = {"compression": None, "max_size": None, "close_timeout": 1}
 
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from assent._device.shipped import shipped
-from cluster.joining.planning import SET_UPS
+from cluster.joining.set_ups import READY_NAMES
 
 __all__ = ["built_in_policy_texts"]
 
 
 def built_in_policy_texts() -> Mapping[str, str]:
     """Return the text of each built-in policy that a set-up can assign, by name."""
-    names = {name for pair in SET_UPS.values() for name in pair}
-    return {name: (shipped("configs") / f"{name}.yaml").read_text(encoding="utf-8") for name in sorted(names)}
+    return {name: (shipped("configs") / f"{name}.yaml").read_text(encoding="utf-8") for name in READY_NAMES}

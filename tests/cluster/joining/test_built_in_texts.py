@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hashlib import sha256
 
-from worlds.pairings import READY
+from cluster.joining.earlier_policies import EARLIER_POLICIES
 
 RELEASED = {
     "company": "6c00cf6ca24fdbe8",
@@ -15,7 +15,7 @@ RELEASED = {
 }
 
 
-def test_the_texts_that_pairing_compares_stay_as_released():
+def test_the_texts_of_earlier_releases_stay_as_released():
     """A joining device compares the text before `tests:`, comments included, and warns of any other as custom."""
-    compared = {name: text.partition("\ntests:\n")[0].rstrip() for name, text in READY.items()}
+    compared = {name: text.partition("\ntests:\n")[0].rstrip() for name, text in EARLIER_POLICIES.items()}
     assert {name: sha256(text.encode()).hexdigest()[:16] for name, text in compared.items()} == RELEASED

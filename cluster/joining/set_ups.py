@@ -1,0 +1,142 @@
+"""The ready set-ups: which policy each node gets, and how a device recognises such a policy by its text.
+
+Throughout, `profiles` maps the name of each ready policy to the text of its file in `configs/`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+
+from cluster.joining.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
+from cluster.roster.roster import NodeEntry, Roster
+
+__all__ = [
+    "COMPANY",
+    "LEAST_TREASURERS",
+    "READY_NAMES",
+    "SET_UPS",
+    "SPARE",
+    "TILL",
+    "TREASURER",
+    "built_in_name",
+    "node_policies",
+    "policy_names",
+    "ready_policy",
+    "shared_rescue",
+    "with_rescue",
+]
+
+SET_UPS: Mapping[str, tuple[str, str]] = {
+    "solo": ("solo", "drawer"),
+    "couple": ("couple", "drawer"),
+    "company": ("company", "company"),
+    "shop": ("solo", "drawer"),
+}
+"""For each kind of set-up, two ready policies: the default, and the one for the last of three or more nodes."""
+
+SPARE = "drawer"
+"""The policy of a device that is air-gapped or usually switched off."""
+
+TILL = "shop"
+"""The policy of a node that signs nothing."""
+
+READY_NAMES = tuple(sorted({TILL, *(name for pair in SET_UPS.values() for name in pair)}))
+"""The names of all ready policies."""
+
+COMPANY = "company"
+"""The set-up in which approvers with their own devices also decide on payments."""
+
+TREASURER = "treasurer"
+"""The policy role of the approvers in the company set-up."""
+
+LEAST_TREASURERS = 2
+"""The number of treasurers that the company policy requires to approve."""
+
+_ADDRESS = "[0-9A-Za-z]{26,90}"
+_RESCUE_TO = re.compile(rf"^rescue:\n  to: ({_ADDRESS})$", re.MULTILINE)
+_COMMENTED_RESCUE = re.compile(r"^# rescue:\n#   to: ADDRESS\n((?:#   .*\n)+)", re.MULTILINE)
+_DEFAULT_RESCUE = "# rescue:\n#   to: ADDRESS\n#   fee: 5_000_000sat\n#   then: {ask: {match: true}}\n"
+
+
+def policy_names(set_up: str, roster: Roster, *, last: str, offline: Sequence[str] = ()) -> tuple[str, ...]:
+    """Return the name of each node's ready policy, in the roster's order.
+
+    Args:
+        last: the name of the node that joined last.
+        offline: the names of the air-gapped signers.
+    """
+    default, for_last = SET_UPS[set_up]
+    has_last = len(roster.nodes) > 2 and not offline
+    special = ({last: for_last} if has_last else {}) | dict.fromkeys(offline, SPARE)
+    return tuple(special.get(node.name, default) for node in roster.nodes)
+
+
+def node_policies(
+    set_up: str,
+    roster: Roster,
+    profiles: Mapping[str, str],
+    *,
+    last: str,
+    offline: Sequence[str] = (),
+    rescue: str = "",
+) -> tuple[str, ...]:
+    """Return each node's policy text, in the roster's order. `rescue` is the rescue address, if there is one."""
+    names = policy_names(set_up, roster, last=last, offline=offline)
+    return tuple(
+        ready_policy(profiles[name], node.name, roster, rescue)
+        for name, node in zip(names, roster.nodes, strict=True)
+    )
+
+
+def ready_policy(profile: str, name: str, roster: Roster, rescue: str = "") -> str:
+    """Adapt a ready policy to a node: fill in its name, network, peers and rescue address, and drop the tests.
+
+    Raises:
+        ValueError: `rescue` is not a plain address. Its checksum and network are checked when the policy is parsed.
+    """
+    if rescue and not re.fullmatch(_ADDRESS, rescue):
+        raise ValueError("the rescue address must be a plain Bitcoin address")
+    text = with_rescue(profile, rescue).partition("\ntests:\n")[0].rstrip() + "\n"
+    text = re.sub(r"^name: .*", f"name: {name}", text, count=1, flags=re.MULTILINE)
+    text = re.sub(r"^network: \w+", f"network: {roster.network}", text, count=1, flags=re.MULTILINE)
+    others = ", ".join(node.role for node in roster.nodes if node.name != name)
+    return re.sub(r"^(change: \{nodes: )\[[^]]*\]", rf"\g<1>[{others}]", text, count=1, flags=re.MULTILINE)
+
+
+def with_rescue(profile: str, address: str) -> str:
+    """Turn a ready policy's commented `rescue` section into a rule that pays `address`, unless that is "".
+
+    A policy without such a section gets one that asks its owner, and a receive-only policy gets none.
+    """
+    if not address or "\nreceive_only: true" in profile:
+        return profile
+    if not _COMMENTED_RESCUE.search(profile):
+        profile = profile.replace("\nchange:", f"\n{_DEFAULT_RESCUE}\nchange:", 1)
+    return _COMMENTED_RESCUE.sub(
+        lambda match: f"rescue:\n  to: {address}\n" + re.sub("(?m)^# ", "", match[1]), profile, count=1
+    )
+
+
+def built_in_name(
+    set_up: str, node: NodeEntry, text: str, roster: Roster, profiles: Mapping[str, str], rescue: str = ""
+) -> str:
+    """Return the name of the ready policy from which `node`'s policy `text` was made, or "" if it is custom.
+
+    The policy must have exactly the rescue address `rescue`. Policies of earlier releases, which have none, count too.
+    """
+    treasurers = sum(TREASURER in person.roles for person in roster.people)
+    if set_up == COMPANY and treasurers < LEAST_TREASURERS:
+        return ""  # there are too few treasurers to approve a payment
+    known = [(name, profiles[name]) for name in SET_UPS.get(set_up, ())]
+    if not rescue:
+        known += [(name, EARLIER_POLICIES[name]) for name in EARLIER_SET_UPS.get(set_up, ())]
+    return next((name for name, ready in known if text == ready_policy(ready, node.name, roster, rescue)), "")
+
+
+def shared_rescue(set_up: str, texts: Sequence[str], roster: Roster, profiles: Mapping[str, str]) -> str:
+    """Return the rescue address if every node's policy is a ready one with that same address, and otherwise ""."""
+    address = next((match[1] for text in texts if (match := _RESCUE_TO.search(text))), "")
+    nodes = zip(roster.nodes, texts, strict=True)
+    is_ready = all(built_in_name(set_up, node, text, roster, profiles, address) for node, text in nodes)
+    return address if is_ready else ""
