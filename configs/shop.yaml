@@ -1,5 +1,8 @@
-# The till of a shop: a node that shows addresses, helps to prove what came in, and signs nothing, no matter who asks and
-# no matter who says yes. The owners' other nodes carry the profiles that can spend; see docs/howto/receive-only-shop.md.
+# A till that holds a share and signs nothing, whoever asks or approves. It shows addresses. The shop set-up does not
+# use this policy: its till holds no share. See docs/howto/take-payments-in-a-shop.md.
+#
+# True threshold: a 2-of-3 with this till is a 2-of-2 of the other nodes, so losing either stops all payments. A thief
+# is not bound by this policy: the till's share and any one other can spend everything.
 
 schema: 1
 name: shop
@@ -7,11 +10,11 @@ network: regtest
 
 receive_only: true
 
-limits:              # these have to be written or spelled out, even here
+limits:              # required in every policy
   amount: {sent: unlimited}
   velocity: unlimited
 
-change: {nodes: [home, phone], cooldown: 72h}    # to let it spend, both owners must agree, and have three days to cancel
+change: {nodes: [home, phone], cooldown: 72h}    # letting it sign needs both owners, and then waits for three days
 
 tests:
   wallet: {nodes: [home, phone, shop], threshold: 2, me: shop}

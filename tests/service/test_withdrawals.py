@@ -41,9 +41,10 @@ _BLOCK_EVERY_S = 4
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServedCluster]:
-    """A 2-of-3 with the ready policy `solo`, but with a higher daily sum, and so without its own tests."""
+    """A 2-of-3 with the ready policy `solo`, but with higher daily budgets, and so without its own tests."""
     with ServedCluster.at(tmp_path_factory.mktemp("withdrawals"), "solo") as made:
         policy = made.profiles["home"].partition("\ntests:")[0].replace("sum: 1_000_000sat", "sum: 1btc")
+        policy = policy.replace("fees: 100_000sat", "fees: 1btc")
         made.profiles = dict.fromkeys(made.nodes, policy)
         made.create()
         made.accept_roster()

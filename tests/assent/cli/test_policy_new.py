@@ -38,7 +38,8 @@ def test_a_profile_of_start_gets_a_rescue_and_no_payee_by_it(tmp_path: Path, nam
     assert run(["policy", "new", name, "--network", "signet", "--rescue", RESCUE, "--out", str(file)]) == 0
     written = yaml.safe_load(file.read_text())
     assert written["rescue"]["to"] == RESCUE
-    assert written["rescue"]["then"]["ask"].items() >= written["tiers"][-1]["then"]["ask"].items()
+    asked = {"owner": True, "people": {"treasurer": 1}} if name == "company" else {"match": True}
+    assert written["rescue"]["then"] == {"ask": asked}
     assert file.read_text().count(RESCUE) == 1
 
 

@@ -107,7 +107,7 @@ def test_who_can_names_the_tokens_that_can_pay(pocket, capsys):
     pocket("token", "revoke", "old")
     report = pocket(*WHO_CAN)["stolen_token"]
     assert (report["client"], report["tokens"], report["unchecked"]) == ("client", ["payouts"], [])
-    day = {"window": "24h", "to_strangers_sats": 750_000, "to_anyone_sats": 750_000, "fees_sats": 750_000}
+    day = {"window": "24h", "to_strangers_sats": 750_000, "to_anyone_sats": 750_000, "fees_sats": 150_000}
     assert report["losses"][0] == day
     assert run([*WHO_CAN, "--datadir", "client"]) == 0
     text = " ".join(capsys.readouterr().out.split())

@@ -49,7 +49,7 @@ def test_treasurers_are_shown_together_with_any_way_around_them():
 
 
 def test_the_amounts_come_from_the_policies():
-    generous = READY["solo"].replace("200_000sat, velocity", "900_000sat, velocity")
+    generous = READY["solo"].replace("sent_up_to: 200_000sat", "sent_up_to: 900_000sat")
     assert rows(2, a="drawer", b=generous)[0] == (900_000, owners(1, "a"))
 
 

@@ -417,7 +417,7 @@ def test_no_table_changes_what_the_first_device_asked_for(invitation):
         meet(at, *seats)
 
 
-def test_no_table_gives_a_till_the_policy_of_an_owner(invitation):
+def test_no_table_gives_the_spare_the_policy_of_an_everyday_device(invitation):
     """All screens would show it, with the same codes."""
     seats, at = planned(invitation, set_up="shop")
     seats[0].begun = PairingSetup(RequestedWallet("shop", "savings", 2), 3, 0, at.wanted.beside, READY)

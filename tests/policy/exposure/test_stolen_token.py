@@ -129,7 +129,7 @@ def test_a_company_pays_no_stranger_but_can_lose_fees():
     profiles = ready("company", "company", "company", "company", "drawer")
     loss, thief = in_a_day(profiles), Thief(profiles)
     assert loss.to_anyone_sats == thief.takes("a stranger", 10_000) == 0
-    burnt = thief.takes("the wallet itself", BTC, 40_000) * 40_000
+    burnt = thief.takes("the wallet itself", BTC, 20_000) * 20_000
     assert 0.98 * loss.fees_sats < burnt <= loss.fees_sats
 
 
