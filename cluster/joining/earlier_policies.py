@@ -4,6 +4,7 @@ Devices that still run these releases propose them, and existing nodes hold them
 text, so never edit them.
 """
 
+# ruff: noqa: E501
 from __future__ import annotations
 
 from collections.abc import Mapping

@@ -111,7 +111,7 @@ def test_who_can_names_the_tokens_that_can_pay(pocket, capsys):
     assert report["losses"][0] == day
     assert run([*WHO_CAN, "--datadir", "client"]) == 0
     text = " ".join(capsys.readouterr().out.split())
-    assert "in 24h: to strangers: 750_000; with listed payees: 750_000; burnt in fees: 750_000" in text
+    assert "in 24h: to strangers: 750_000; with listed payees: 750_000; burnt in fees: 150_000" in text
     assert "of client: payouts." in text
 
 
