@@ -15,7 +15,7 @@ from policy.exposure.circumstances import Circumstance
 from policy.exposure.places import Place, clauses_of, layers
 from policy.judging import tags
 from policy.judging.conditions import said_of
-from policy.judging.facts import Facts, OwnerSaid, PersonSaid, WalletFacts
+from policy.judging.facts import ChainFacts, CoinFacts, Facts, OwnerSaid, PersonSaid, WalletFacts
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
@@ -25,9 +25,11 @@ from policy.profile.values import People
 from policy.quorum import NO_DEMANDS, Conditions
 from policy.verdict import Judgement, Outcome
 from taproot import SIGHASH_DEFAULT, OutPoint, Spend, SpendInput
+from taproot.spend import MAX_MONEY_SATS
 
 _SPEND_ID = b"\x77" * 32
 _LONG_AGO = 1
+_TIP_HEIGHT = 100_000_000
 _MOST_PEOPLE = 64
 _GRANTED = frozenset({tags.GRANT, tags.GRANT_SUM, tags.GRANT_COUNT, tags.GRANT_EXPIRED})
 _FAR_MS = 400 * 86_400_000
@@ -146,6 +148,12 @@ def facts_for(
         intent=None if now.by_token else intent,
         listed_since_ms=dict.fromkeys(member.profile.listed_scripts, _LONG_AGO),
     )
+
+
+def old_coins(spend: Spend, now_ms: int) -> ChainFacts:
+    """Return the state of the chain that suits `spend` best: a new tip, old coins and the largest balance."""
+    coins = {coin.outpoint: CoinFacts(1, _LONG_AGO) for coin in spend.inputs}
+    return ChainFacts(_TIP_HEIGHT, now_ms, MAX_MONEY_SATS, coins)
 
 
 def _book(place: Place, now: Circumstance) -> Book:

@@ -54,7 +54,7 @@ def circumstances_of(profiles: Iterable[Profile], now_ms: int) -> tuple[tuple[Ci
         {name for p in every for layer in layers(p) if layer.intents for name in layer.intents.devices}
     )
     combinations = product(
-        list(_moments(every, now_ms)),
+        list(moments_of(every, now_ms)),
         ["client", *_words(clauses, "asked_by")],
         [(), *((role,) for role in _words(clauses, "asked_by_role"))],
         devices or ["client"],
@@ -98,7 +98,7 @@ def _many_outputs(profiles: tuple[Profile, ...], keys: set[str]) -> list[int]:
     return [most] if limited and most > 1 else []
 
 
-def _moments(profiles: tuple[Profile, ...], now_ms: int) -> Iterator[int]:
+def moments_of(profiles: tuple[Profile, ...], now_ms: int) -> Iterator[int]:
     """Yield sample times that cover every way the `days` and `hours` conditions can turn out, `now_ms` first."""
     clocks = [
         (layer.zone.tz, clause.value)
