@@ -157,8 +157,6 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
         missing.append(
             f"{remaining(standing.wait_ms)} of the cooldown of {duration(standing.rule.cooldown_ms)}"
         )
-    if standing.in_doubt:
-        missing.append("a clock that is sure: `assent clock confirm`")
     try:
         diff = handler.diff(pending)
         lines = [f"{change.direction.value}: {change.text}" for change in diff.changes]

@@ -23,6 +23,7 @@ from cluster.records.journal import SignedRecord
 from cluster.records.log import Body
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
+from policy.budget.elapsed import Corrections, Moment
 from policy.judging.facts import ChainFacts, Facts
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
@@ -117,12 +118,19 @@ class PersonReply(Struct, frozen=True):
     at_ms: int
 
 
+class WaitStart(Struct, frozen=True):
+    """When a request's delay began, on the policy clock and on the wall clock."""
+
+    moment: Moment
+    wall_ms: int
+
+
 class Replies(Struct, frozen=True):
     """The owner's and approvers' answers about one spend, plus the start of any delay that the policy imposed."""
 
     owner: OwnerReply | None = None
     people: tuple[PersonReply, ...] = ()
-    waiting_since_ms: int | None = None
+    wait: WaitStart | None = None
 
 
 NO_REPLIES = Replies()
@@ -154,6 +162,13 @@ class Judge(Protocol):
 
     def budget_time(self, now: Now) -> int:
         """Return the current time in ms on the policy clock, the tamper-resistant clock that budgets use."""
+
+    @property
+    def corrections(self) -> Corrections:
+        """The confirmations of the clock, which tell how much time has safely passed since a `moment`."""
+
+    def moment(self, now: Now) -> Moment:
+        """Return the present moment, to be stored as the start of a cooldown or delay."""
 
     def see_clock(self, now: Now) -> None:
         """Advance the tamper-resistant clock that budgets use, given the current system time `now`."""

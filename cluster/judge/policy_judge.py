@@ -14,14 +14,21 @@ from cluster.judge.books import Books
 from cluster.judge.chain_report import ChainReport, facts_for
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
-from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Replies
+from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Replies, WaitStart
 from cluster.judge.listed import ShiftedDates
 from cluster.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.judge.shadow import Shadow
 from cluster.judge.swaps import NodeSwaps
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
-from cluster.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord, SpendsMoved
+from cluster.records.clocks import (
+    BootRecord,
+    ClockCorrected,
+    ClockRecord,
+    HourRecord,
+    RecoveredRecord,
+    SpendsMoved,
+)
 from cluster.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.records.log import Body
 from cluster.records.past import RecordLog
@@ -34,6 +41,7 @@ from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 from policy.budget.book import Book
 from policy.budget.clock import NO_HOUR, SLACK_MS, ClockReading, Hour, PolicyClock
+from policy.budget.elapsed import Correction, Corrections, Moment
 from policy.judging.facts import Facts, OwnerSaid, PersonSaid, WalletFacts, WayFacts
 from policy.judging.granting import GrantLeft, left_of
 from policy.judging.grants import Grant
@@ -67,6 +75,7 @@ class PolicyJudge:
         self.grants = Grants(me)
         self.shadow = Shadow(lambda *texts: self.profiles.read_whole(Texts(*texts)))
         self.holds = Holds(roster)
+        self.corrections = Corrections()
         self._exhausted_ms: int | None = None
         self._rebuilt_at_ms = 0
         self._recovery_open = False
@@ -86,9 +95,23 @@ class PolicyJudge:
         self.shadow.apply(entry, wallet_id)
         self.holds.apply(entry, wallet_id)
         self.swaps.apply(entry, wallet_id)
+        self._apply_to_clock(entry)
         match entry:
             case PolicyRecord():
                 self.profiles.apply(entry, wallet_id)
+            case UnrequestedSpend():
+                self._books.add_unheard(entry, wallet_id)
+            case SpendsMoved():
+                self._books.move(entry)
+            case GrantRecord() | GrantRevoked():
+                self.grants.apply(entry, wallet_id)
+            case SnapshotRecord():
+                self._books.put_away(entry.booked)
+            case _:
+                pass
+
+    def _apply_to_clock(self, entry: Body) -> None:
+        match entry:
             case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
                 # An unconfirmed time comes from the wall clock, which may be years off in either direction.
                 guessed_ms = max(self._exhausted_ms or 0, at_ms, self._last_ms or 0)
@@ -104,24 +127,19 @@ class PolicyJudge:
                 # records.
                 if self._recovery_open:
                     self._exhausted_ms = max(self._exhausted_ms or 0, policy_ms)
+            case ClockCorrected():
+                self.corrections.all.append(Correction(entry.before_ms, entry.after_ms, entry.by_peers))
             case HourRecord():
                 self._hour = Hour(entry.ahead_ms, entry.bound_ms, entry.by_peers)
             case SignedRecord(budget_ms=budget_ms) | UnrequestedSpend(budget_ms=budget_ms):
                 self._last_ms = max(self._last_ms or 0, budget_ms)
                 if self._clock is not None and self._clock.in_doubt and self._in_doubt_ms is None:
                     self._pending_move = SpendsMoved(entry.at_ms, budget_ms, budget_ms, None)
-                if isinstance(entry, UnrequestedSpend):
-                    self._books.add_unheard(entry, wallet_id)
             case SpendsMoved():
                 self._pending_move = None
                 self._in_doubt_ms = entry.since_ms if entry.by_ms is None else None
-                self._books.move(entry)
-            case GrantRecord() | GrantRevoked():
-                self.grants.apply(entry, wallet_id)
             case BootRecord(at_ms=at_ms):
                 self._last_ms = self._last_ms if self._last_ms is not None else at_ms
-            case SnapshotRecord():
-                self._books.put_away(entry.booked)
             case _:
                 pass
 
@@ -204,6 +222,14 @@ class PolicyJudge:
         assert self._clock is not None  # created by see_clock
         return self._clock.now_ms
 
+    def moment(self, now: Now) -> Moment:
+        """Return the present moment, to be stored as the start of a cooldown or delay."""
+        return Moment(self.budget_time(now), self.clock_vouched)
+
+    def _waiting_since_ms(self, wait: WaitStart) -> int:
+        """Return the wall time from which a request's delay counts."""
+        return self.corrections.corrected(wait.moment).policy_ms - self._ahead_ms
+
     # Judging.
 
     def see_chain(self, news: ChainReport | None) -> None:
@@ -275,7 +301,7 @@ class PolicyJudge:
         """Return everything that the policy would use to judge the request now."""
         wallet = subject.wallet
         self.see_clock(now)
-        ahead_ms, since_ms = self._ahead_ms, replies.waiting_since_ms
+        ahead_ms, wait = self._ahead_ms, replies.wait
         initiator = self._roster.person_of(subject.client)
         book, news = self.book_of(wallet.wallet_id), self._chain_report
         return Facts(
@@ -293,7 +319,8 @@ class PolicyJudge:
             else facts_for(news, wallet.wallet_id, subject.spend, subject.spend_id, book),
             owner_said=_owner_reply(replies.owner, ahead_ms),
             people=self._approver_replies(replies),
-            waiting_since_ms=None if since_ms is None else since_ms - ahead_ms,
+            waiting_since_ms=None if wait is None else self._waiting_since_ms(wait),
+            first_delayed_ms=None if wait is None else wait.wall_ms,
             frozen=self.frozen(wallet.wallet_id),
             grants=self.grants.of(wallet.wallet_id),
             intent=None if subject.intent is None else intended(subject.intent, self._roster),

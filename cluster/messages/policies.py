@@ -29,8 +29,8 @@ class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     themselves.
 
     The change's id hashes the node, wallet, both digests, `version`, `since_ms` and `nonce`. The mandatory
-    waiting period began at `counts_from_ms` on the node's clock. It is paused while that clock is untrusted
-    (`in_doubt`).
+    waiting period began at `counts_from_ms` on the node's clock. While that clock is untrusted (`in_doubt`),
+    only the node's running time counts.
     """
 
     version: Count

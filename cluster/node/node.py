@@ -214,7 +214,6 @@ class Node(Handlers):
     def _confirm_clock(self, turn: Turn) -> None:
         """Apply the owner's confirmation of the clock without shortening any cooldown or freeze."""
         gained_ms = self._clocks.confirm(turn, by_peers=False)
-        self.policies.own.clock_set(gained_ms, turn)
         self.freezes.clock_set(gained_ms, turn)
         self.signing.verdicts.judge_all(turn)
 
@@ -259,7 +258,6 @@ class Node(Handlers):
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
         if self._clocks.tick(turn):
             gained_ms = self._clocks.confirm(turn, by_peers=True)
-            self.policies.own.clock_vouched(gained_ms, turn)
             self.freezes.clock_vouched(gained_ms, turn)
             self.signing.verdicts.judge_all(turn)
         self.freezes.tick(turn)

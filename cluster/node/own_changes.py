@@ -29,7 +29,7 @@ from cluster.records.changes import (
 from cluster.records.log import Body
 from cluster.requests.policy_changes import Consent, Terms, consent_in, may_send, missing_consents, rule_of
 from cluster.roster.roster import Roster
-from policy.budget.clock import SPREAD_MS
+from policy.budget.elapsed import Moment
 from policy.comparing.diff import Diff
 from policy.profile.payee_lists import NO_PAYEES
 from policy.profile.profile import ChangeRule
@@ -56,30 +56,28 @@ DAY_MS = 24 * 3_600_000
 class Pending:
     """A looser policy that waits for consents and a cooldown before it becomes active.
 
-    `since_ms` is the start of the cooldown, and `agreed` has the keys of those who consented. `sure` is True if
-    peers had confirmed the clock at `since_ms`. If not, a later clock correction cannot shorten the cooldown.
+    The cooldown began at `since`, when the wall clock showed `at_ms`. `agreed` has the keys of those who consented.
     """
 
     terms: Terms
     texts: Texts
-    since_ms: int
-    sure: bool
+    since: Moment
+    at_ms: int
     agreed: set[bytes] = field(default_factory=set)
 
 
 @dataclass(frozen=True, slots=True)
 class ChangeProgress:
-    """The remaining conditions for activating a looser policy: missing consents, waiting time and a trusted clock."""
+    """The remaining conditions for activating a looser policy: missing consents and waiting time."""
 
     rule: ChangeRule
     missing: tuple[str, ...]
     wait_ms: int
-    in_doubt: bool
 
     @property
     def ripe(self) -> bool:
         """True if the change may be activated now."""
-        return not self.missing and self.wait_ms == 0 and not self.in_doubt
+        return not self.missing and self.wait_ms == 0
 
 
 class Changes:
@@ -108,7 +106,7 @@ class Changes:
             case ChangeDelayed(change_id=change_id, since_ms=since_ms, sure=sure):
                 pending = self.find(change_id)
                 if pending is not None:
-                    pending.since_ms, pending.sure = since_ms, sure
+                    pending.since = Moment(since_ms, sure)
             case ConsentRecord(change_id=change_id, yes=True):
                 pending = self.find(change_id)
                 if pending is not None:
@@ -125,7 +123,7 @@ class Changes:
         self._proposed_ms = [*self._proposed_ms[1 - MAX_A_DAY :], entry.since_ms]
         payees = entry.payees if isinstance(entry, ChangeListsProposed) else NO_PAYEES
         texts = Texts(entry.text, entry.base, payees)
-        pending = Pending(terms, texts, entry.since_ms, entry.sure, {self._me})
+        pending = Pending(terms, texts, Moment(entry.since_ms, entry.sure), entry.at_ms, {self._me})
         self.pending[wallet_id] = pending
 
     def _forget(self, change_id: bytes, outcome: PolicyEnded) -> None:
@@ -159,8 +157,7 @@ class Changes:
         return ChangeProgress(
             rule,
             tuple(missing_consents(rule, self._roster, pending.agreed)),
-            max(0, pending.since_ms + rule.cooldown_ms - now_ms),
-            self._judge.clock_in_doubt,
+            max(0, rule.cooldown_ms - self._judge.corrections.elapsed_ms(pending.since, now_ms)),
         )
 
     def diff(self, pending: Pending) -> Diff:
@@ -210,10 +207,6 @@ class Changes:
         return False
 
     def _check_proposal(self, texts: Texts, wallet_id: bytes, now_ms: int) -> None:
-        if self._judge.clock_in_doubt and not self.is_offline:
-            raise ValueError(
-                "a looser profile needs a trusted clock for its cooldown; run `assent clock confirm` first"
-            )
         old = self._judge.profiles.in_force(wallet_id)
         if old is not None and len(texts) + len(texts_of(old)) > MAX_CHANGE_BYTES:
             raise ValueError(
@@ -232,28 +225,6 @@ class Changes:
         if pending is None:
             raise ValueError("this node has no pending change with that id")
         self._end(pending, ChangeState.CANCELLED, self._me, turn)
-
-    def clock_set(self, gained_ms: int, turn: Turn) -> None:
-        """Delay pending policy changes by `gained_ms`, so the owner cannot skip their wait by setting the clock."""
-        for pending in self.pending.values():
-            self._delay(pending, gained_ms, turn, sure=pending.sure)
-
-    def clock_vouched(self, gained_ms: int, turn: Turn) -> None:
-        """Keep cooldowns from ending early after peers corrected this node's clock forward by `gained_ms`.
-
-        Only policy changes proposed before peers had confirmed the clock are delayed. Otherwise downtime from
-        before the proposal would count towards the cooldown.
-        """
-        for pending in self.pending.values():
-            if not pending.sure:
-                self._delay(pending, gained_ms, turn, sure=True)
-
-    def _delay(self, pending: Pending, gained_ms: int, turn: Turn, *, sure: bool) -> None:
-        # Add SPREAD_MS, the tolerance of peers' clocks, so that alternating confirmations by the owner and by
-        # peers gain nothing.
-        since_ms = pending.since_ms + gained_ms + SPREAD_MS
-        delayed = ChangeDelayed(turn.now.wall_ms, pending.terms.id, since_ms, sure)
-        turn.store(delayed, pending.terms.wallet_id)
 
     # Messages from others.
 
@@ -333,7 +304,7 @@ class Changes:
             return None
         now_ms = self._judge.budget_time(turn.now)
         standings = [self.standing(item, now_ms) for item in self.pending.values()]
-        waits = [item.wait_ms for item in standings if not item.missing and not item.in_doubt]
+        waits = [item.wait_ms for item in standings if not item.missing]
         last = self._announced_at_ms if self._announced_at_ms is not None else turn.now.monotonic_ms
         return min([last + ANNOUNCE_EVERY_MS, *(turn.now.monotonic_ms + max(1, wait) for wait in waits)])
 
@@ -389,7 +360,7 @@ class Changes:
             base=pending.texts.base,
             old_text=old.text,
             old_base=old.base,
-            counts_from_ms=pending.since_ms,
+            counts_from_ms=self._judge.corrections.corrected(pending.since).policy_ms,
             in_doubt=self._judge.clock_in_doubt,
         )
         life_ms = ROUND_TRIP_MS if self.is_offline else ANNOUNCED_MS

@@ -153,8 +153,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             not reply.word.yes or (reply.freezes >= freezes and (begun or wall_ms <= reply.until_ms))
         )
         people = self.people.of(spend_id, psbt_id, wall_ms, begun=begun, freezes=freezes)
-        since_ms = self._waits.since_ms(spend_id, ticket)
-        return Replies(reply.word if reply is not None and is_valid else None, people, since_ms)
+        wait = self._waits.start_of(spend_id, ticket)
+        return Replies(reply.word if reply is not None and is_valid else None, people, wait)
 
     def _freeze_count(self, ticket: Ticket) -> int:
         """Return how often the request's wallet has been frozen, since each freeze voids earlier approvals.
@@ -170,7 +170,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
     def starts_waiting(self, ticket: Ticket) -> bool:
         """Return True if the judgement imposes a delay that has not started yet."""
         waits = ticket.judgement.decision is Decision.WAIT
-        return waits and self._waits.since_ms(ticket.subject.spend_id, ticket) is None
+        return waits and self._waits.start_of(ticket.subject.spend_id, ticket) is None
 
     def unsent_notices(self, ticket: Ticket) -> tuple[str, ...]:
         """Return the request's notices that the owner has not yet been sent."""

@@ -38,6 +38,7 @@ from cluster.records.journal import (
     JudgedRecord,
     NoticeRecord,
     UnlockedAnswerRecord,
+    UnsureWaitRecord,
     WaitRecord,
 )
 from cluster.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
@@ -201,10 +202,10 @@ class Verdicts:
         """Carry out what the policy asks for besides its verdict, such as a delay, a notification or a freeze."""
         judgement, subject = ticket.judgement, ticket.subject
         wallet_id, now_ms = subject.wallet.wallet_id, turn.now.wall_ms
-        # An untrusted policy clock may be days behind, and those days would count towards the delay once it is
-        # confirmed.
-        if self._tickets.starts_waiting(ticket) and not self._judge.clock_in_doubt:
-            turn.store(WaitRecord(now_ms, subject.spend_id, self._judge.budget_time(turn.now)), wallet_id)
+        if self._tickets.starts_waiting(ticket):
+            start = self._judge.moment(turn.now)
+            record = WaitRecord if start.sure else UnsureWaitRecord
+            turn.store(record(now_ms, subject.spend_id, start.policy_ms), wallet_id)
         for notice in self._tickets.unsent_notices(ticket):
             turn.store(NoticeRecord(now_ms, subject.request_id, notice), wallet_id)
             turn.notify(Notice(subject.request_id, subject.wallet.charter.name, notice))

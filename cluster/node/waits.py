@@ -9,14 +9,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from cluster.judge.judgement import WaitStart
 from cluster.node.ticket import Ticket
-from cluster.records.journal import WaitRecord
+from cluster.records.journal import UnsureWaitRecord, WaitRecord
+from policy.budget.elapsed import Moment
 
 
 @dataclass(frozen=True, slots=True)
 class _Wait:
     psbt_id: bytes
-    since_ms: int
+    start: WaitStart
 
 
 @dataclass(slots=True)
@@ -30,10 +32,10 @@ class Waits:
         """The ids of the spends that have a delayed request."""
         return set(self._waits)
 
-    def since_ms(self, spend_id: bytes, ticket: Ticket) -> int | None:
+    def start_of(self, spend_id: bytes, ticket: Ticket) -> WaitStart | None:
         """Return when the delay of this request's PSBT began, or None if no delay is running."""
         waits = self._waits.get(spend_id, {}).values()
-        return next((wait.since_ms for wait in waits if wait.psbt_id == ticket.psbt_id), None)
+        return next((wait.start for wait in waits if wait.psbt_id == ticket.psbt_id), None)
 
     def start(self, record: WaitRecord, live: Iterable[Ticket]) -> None:
         """Start the policy's delay for the open requests of the spend in `record`. A running delay is not reset."""
@@ -57,8 +59,9 @@ class Waits:
             self._waits.pop(spend_id, None)
 
     def _join(self, spend_id: bytes, ticket: Ticket, started: WaitRecord | None) -> None:
-        since_ms = self.since_ms(spend_id, ticket)
-        if since_ms is None and started is not None and started.spend_id == spend_id:
-            since_ms = started.since_ms
-        if since_ms is not None:
-            self._waits.setdefault(spend_id, {})[ticket.request_id] = _Wait(ticket.psbt_id, since_ms)
+        start = self.start_of(spend_id, ticket)
+        if start is None and started is not None and started.spend_id == spend_id:
+            moment = Moment(started.since_ms, sure=not isinstance(started, UnsureWaitRecord))
+            start = WaitStart(moment, started.at_ms)
+        if start is not None:
+            self._waits.setdefault(spend_id, {})[ticket.request_id] = _Wait(ticket.psbt_id, start)

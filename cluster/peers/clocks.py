@@ -18,6 +18,7 @@ from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
 from cluster.messages.kinds import ClockAsk, ClockReply, Kind
 from cluster.peers.answer_rate import ReplyLimiter
+from cluster.records.clocks import ClockCorrected
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_relayed
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -117,8 +118,10 @@ class ClockHandler:
         self.keep(turn)
         before_ms = self._judge.budget_time(turn.now)
         self._judge.confirm_clock(turn.now, by_peers=by_peers)
+        after_ms = self._judge.budget_time(turn.now)
+        turn.store(ClockCorrected(turn.now.wall_ms, before_ms, after_ms, by_peers))
         self.keep(turn)
-        return self._judge.budget_time(turn.now) - before_ms
+        return after_ms - before_ms
 
     def keep(self, turn: Turn) -> None:
         """Write the budget clock's state to the log when due, so that the clock survives a restart."""

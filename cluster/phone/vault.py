@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.judge.judgement import Judgement, Replies
+from cluster.judge.judgement import Judgement, Replies, WaitStart
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.keys.seed import Secrets
 from cluster.machine.step import Now
@@ -66,6 +66,10 @@ class AskingJudge(PolicyJudge):
     """A policy evaluator that always asks the owner before approving, because a phone never signs unattended."""
 
     vault: LentVault
+
+    def _waiting_since_ms(self, wait: WaitStart) -> int:
+        """Count a payment's delay by the phone's confirmed clock, because a phone has hardly any running time."""
+        return min(super()._waiting_since_ms(wait), wait.wall_ms)
 
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         """Evaluate the policy, but never approve a request until the owner has approved it and unlocked the share."""

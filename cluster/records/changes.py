@@ -34,7 +34,7 @@ class ChangeListsProposed(ChangeProposed, frozen=True):
 
 
 class ChangeDelayed(Body, frozen=True):
-    """A policy change's waiting period now starts at `since_ms`, so that a forward clock jump does not shorten it."""
+    """The cooldown of a policy change, of this node or a peer, counts from `since_ms` on this node's policy clock."""
 
     change_id: Bytes32
     since_ms: Millis

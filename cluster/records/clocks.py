@@ -31,6 +31,14 @@ class HourRecord(Body, frozen=True):
     by_peers: bool
 
 
+class ClockCorrected(Body, frozen=True):
+    """A confirmation moved the policy clock from `before_ms` to `after_ms`. Cooldowns and delays allow for it."""
+
+    before_ms: Millis
+    after_ms: Millis
+    by_peers: bool
+
+
 class SpendsMoved(Body, frozen=True):
     """A correction to the time of some spends, so that a node's downtime does not expire them from budgets
     early.

@@ -37,7 +37,14 @@ from cluster.records.changes import (
     ConsentRecord,
     Payees,
 )
-from cluster.records.clocks import BootRecord, ClockRecord, HourRecord, RecoveredRecord, SpendsMoved
+from cluster.records.clocks import (
+    BootRecord,
+    ClockCorrected,
+    ClockRecord,
+    HourRecord,
+    RecoveredRecord,
+    SpendsMoved,
+)
 from cluster.records.drills import DrillPassed, DrillSigned
 from cluster.records.freezes import FreezeDelayed, FreezeIssued, FreezeMoved, FreezeReceived
 from cluster.records.heads import LineageRecord, PeerDoubted, PeerHeads, PeerTrusted, QuarantineRecord
@@ -216,6 +223,10 @@ class WaitRecord(Body, frozen=True):
     since_ms: Millis
 
 
+class UnsureWaitRecord(WaitRecord, frozen=True):
+    """A delay that started while peers had not confirmed the clock."""
+
+
 class NoticeRecord(Body, frozen=True):
     """The policy notified the owner about a signing request. `text` is the notification."""
 
@@ -336,6 +347,7 @@ KINDS: dict[str, type[Body]] = {
     "boot": BootRecord,
     "clock": ClockRecord,
     "hour": HourRecord,
+    "clock-corrected": ClockCorrected,
     "charter": CharterRecord,
     "charter-answer": CharterAnswered,
     "keygen-started": KeygenStarted,
@@ -352,6 +364,7 @@ KINDS: dict[str, type[Body]] = {
     "unlocked-answer": UnlockedAnswerRecord,
     "person-said": ApproverReplyRecord,
     "wait": WaitRecord,
+    "wait-unsure": UnsureWaitRecord,
     "notice": NoticeRecord,
     "frozen": FrozenRecord,
     "thawed": ThawedRecord,

@@ -179,7 +179,8 @@ def _delay_reasons(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], 
     now_ms = facts.clock.now_ms
     since_ms = now_ms if facts.waiting_since_ms is None else facts.waiting_since_ms
     until_ms = since_ms + wait.delay_ms
-    if wait.expires_ms is not None and now_ms >= since_ms + wait.expires_ms:
+    began_ms = since_ms if facts.first_delayed_ms is None else min(since_ms, facts.first_delayed_ms)
+    if wait.expires_ms is not None and now_ms >= began_ms + wait.expires_ms:
         text = f"tier `{tier.name}`: the spend expired after {duration(wait.expires_ms)}"
         return [Reason(tags.WAIT_EXPIRED, tier.line, text, Outcome.REFUSE)], None
     if wait.expires_ms is not None and now_ms >= until_ms and facts.clock.in_doubt:

@@ -138,6 +138,8 @@ class Facts(Struct, frozen=True, dict=True):
     lockups: Mapping[bytes, tuple[frozenset[OutPoint], ...]] = field(default_factory=dict)
     open_swaps: Mapping[bytes, int] = field(default_factory=dict)
     is_offline: bool = False
+    first_delayed_ms: int | None = None
+    """When the delay really began, if a clock correction may have moved `waiting_since_ms`. Expiry counts from it."""
 
     @property
     def height(self) -> int | None:

@@ -14,6 +14,7 @@ from cluster.node.owner_commands import Answer, ClockConfirmed
 from cluster.node.peer_changes import PeerChange
 from cluster.records.journal import ComplaintRecord, read
 from cluster.records.log import NO_WALLET, Body
+from policy.budget.elapsed import Moment
 
 HOUR_MS = 3_600_000
 
@@ -57,6 +58,10 @@ class ChangingWorld(PolicedWorld):
         """Return a node's only pending change."""
         [pending] = self.node(name).policies.own.pending.values()
         return pending
+
+    def cooldown_start(self, name: str = "node0") -> Moment:
+        """Return the moment from which the cooldown of a node's only pending change counts."""
+        return self.watch.judges[name].corrections.corrected(self.pending(name).since)
 
     def heard(self, name: str) -> PeerChange:
         """Return the newest change that a node received from a peer."""

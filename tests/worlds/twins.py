@@ -101,6 +101,7 @@ def lasting(node: Node, now_ms: int) -> dict[str, Any]:
         "exhausted": (judge._exhausted_ms, judge._recovery_open),
         "swaps": (judge.swaps._open, judge.swaps._recent),
         "hour": judge._hour,
+        "corrections": judge.corrections.all,
         "freezes": (judge.holds._own, judge.holds._frozen_ms, judge.holds._by_others),
         "grants": (judge.grants._active, judge.grants._seen_ids),
         "shadow": (judge.shadow._records, judge.shadow._recorded, judge.shadow._differences),

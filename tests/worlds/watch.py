@@ -24,6 +24,7 @@ from cluster.records.journal import FinalRecord, RequestRecord, SignedRecord, re
 from cluster.records.log import Body, Record
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
+from policy.budget.elapsed import Corrections, Moment
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
 
@@ -83,6 +84,13 @@ class WatchedJudge:
 
     def budget_time(self, now: Now) -> int:
         return self.inner.budget_time(now)
+
+    @property
+    def corrections(self) -> Corrections:
+        return self.inner.corrections
+
+    def moment(self, now: Now) -> Moment:
+        return self.inner.moment(now)
 
     def see_clock(self, now: Now) -> None:
         self.inner.see_clock(now)

@@ -56,6 +56,7 @@ from cluster.wallets.charter import Charter, CharterMember, LeafPlan, Outsider
 from cluster.wallets.scheme_table import SCHEMES
 from cluster.wallets.wallet import Wallet
 from curve import SecretScalar, tagged_hash
+from policy.budget.elapsed import Corrections, Moment
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
 from policy.quorum import Conditions
@@ -176,6 +177,13 @@ class ScriptedJudge:
 
     def budget_time(self, now: Now) -> int:
         return now.wall_ms
+
+    @property
+    def corrections(self) -> Corrections:
+        return Corrections()
+
+    def moment(self, now: Now) -> Moment:
+        return Moment(now.wall_ms, sure=True)
 
     def see_clock(self, now: Now) -> None:
         """Do nothing."""

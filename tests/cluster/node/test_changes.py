@@ -78,7 +78,7 @@ def test_it_wakes_when_the_cooldown_is_over_and_not_much_later() -> None:
     world = ChangingWorld()
     pending = world.loosen()
     world.wait(DAY_MS - 2 * HOUR_MS)
-    left = pending.since_ms + DAY_MS - world.now.wall_ms
+    left = pending.since.policy_ms + DAY_MS - world.now.wall_ms
     world.advance(left - 100)
     world.perform("node0", world.node("node0").tick(world.now, world.entropy()))
     assert world.seats["node0"].wake_at_ms == world.now.monotonic_ms + 100
@@ -146,7 +146,7 @@ def test_a_hundred_confirmations_a_little_ahead_gain_nothing() -> None:
     assert world.limit() == "50_000sat"
 
 
-def test_a_clock_in_doubt_stops_the_cooldown_and_a_clock_set_back_shortens_nothing() -> None:
+def test_a_clock_in_doubt_counts_running_time_however_it_is_set() -> None:
     world = ChangingWorld()
     world.loosen()
     world.silence_clocks()
@@ -154,9 +154,10 @@ def test_a_clock_in_doubt_stops_the_cooldown_and_a_clock_set_back_shortens_nothi
     world.wait(DAY_MS - HOUR_MS)
     assert world.limit() == "50_000sat"
     world.jump(30 * DAY_MS)
-    world.wait(2 * DAY_MS)
+    world.wait(HOUR_MS // 2)
     assert world.limit() == "50_000sat"
-    assert world.node("node0").policies.own.standing(world.pending(), 0).in_doubt
+    world.wait(HOUR_MS)
+    assert world.limit() == "60_000sat" and world.watch.judges["node0"].clock_in_doubt
 
 
 def test_a_restart_keeps_the_change_and_shortens_nothing() -> None:
@@ -169,12 +170,12 @@ def test_a_restart_keeps_the_change_and_shortens_nothing() -> None:
     world.restart("node0")
     again = world.pending()
     assert (again.terms, again.agreed) == (pending.terms, pending.agreed)
-    world.wait(2 * DAY_MS)
-    assert world.limit() == "50_000sat", "the clock is in doubt"
+    world.wait(47 * HOUR_MS)
+    assert world.limit() == "50_000sat", "only running time counts"
     world.confirm_clock()
     world.run(ms=10_000)
     assert world.limit() == "50_000sat", "what the machine did not live through does not count"
-    world.wait(48 * HOUR_MS)
+    world.wait(2 * HOUR_MS)
     assert world.limit() == "60_000sat"
 
 
@@ -183,18 +184,9 @@ def test_a_restart_after_a_confirmation_remembers_what_it_cost() -> None:
     world.loosen()
     world.jump(2 * DAY_MS)
     world.confirm_clock()
-    since_ms = world.pending().since_ms
+    since_ms = world.cooldown_start().policy_ms
     world.restart("node0")
-    assert world.pending().since_ms == since_ms > world.pending().terms.since_ms + DAY_MS
-
-
-def test_nothing_is_proposed_by_a_clock_in_doubt_but_anything_is_tightened() -> None:
-    world = ChangingWorld()
-    world.restart("node0")
-    with pytest.raises(NothingToAnswer, match="clock confirm"):
-        world.propose_policy("node0", looser(OWNER_ALONE))
-    world.propose_policy("node0", tighter(OWNER_ALONE))
-    assert world.limit() == "40_000sat"
+    assert world.cooldown_start().policy_ms == since_ms > world.pending().terms.since_ms + DAY_MS
 
 
 # Required consents.

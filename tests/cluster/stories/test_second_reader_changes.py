@@ -54,14 +54,14 @@ def test_a_cooldown_that_peers_corrected_counts_what_they_vouch_for_afterwards()
     world = ChangingWorld()
     proposed_by_a_clock_that_lags(world)
     world.restart("node0")
-    assert not world.pending().sure, "remembered"
+    assert not world.cooldown_start().sure, "remembered"
     world.run(ms=120_000)
     assert world.limit() == "50_000sat"
-    assert world.pending().sure
+    assert world.cooldown_start().sure
     world.stop("node0")
     world.advance(DAY_MS + HOUR_MS)
     world.restart("node0")
-    assert world.pending().sure, "remembered too"
+    assert world.cooldown_start().sure, "remembered too"
     assert world.run(lambda: world.limit() == "60_000sat", ms=60_000)
 
 
