@@ -21,12 +21,16 @@ class Shared(Generic[_Result]):
     async def get(self, key: Hashable, compute: Callable[[], Awaitable[_Result]]) -> _Result:
         """Return the result for `key`, and call `compute` unless another caller has."""
         if key not in self._running:
-            self._running[key] = asyncio.ensure_future(compute())
-            self._running[key].add_done_callback(lambda done: self._forget_later(key, done))
+            self._running[key] = asyncio.ensure_future(self._compute(key, compute))
         return await asyncio.shield(self._running[key])
 
-    def _forget_later(self, key: Hashable, done: asyncio.Future[_Result]) -> None:
-        if self._reuse_s:
-            done.get_loop().call_later(self._reuse_s, self._running.pop, key)
-        else:
-            del self._running[key]
+    async def _compute(self, key: Hashable, compute: Callable[[], Awaitable[_Result]]) -> _Result:
+        try:
+            return await compute()
+        finally:
+            # A done callback would run too late. Until then callers would get the finished task, which returns
+            # without yielding, so one that calls in a loop would block the event loop.
+            if self._reuse_s:
+                asyncio.get_running_loop().call_later(self._reuse_s, self._running.pop, key)
+            else:
+                del self._running[key]
