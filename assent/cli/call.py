@@ -29,6 +29,11 @@ __all__ = ["NETWORKS", "Call", "PassphraseSource", "common", "passphrase_options
 MAX_PASSPHRASE_BYTES = 4096
 TRIES = 3
 
+_EASY_TO_GUESS = (
+    "This passphrase is very easy to guess, and whoever copies this disk can try without limit. "
+    "It is accepted; change it with `assent passphrase`, to five or more random words."
+)
+
 
 class PassphraseSource(Struct, frozen=True):
     """The source of the passphrase: a file, an inherited file descriptor, or a prompt at the terminal."""
@@ -107,6 +112,16 @@ class Call(Struct, frozen=True):
         if self.datadir is None and not any(DataDir.locate(None, name).path.exists() for name in networks):
             return None
         return self.locate(role)
+
+    def new_passphrase(self, prompt: str = "New passphrase", source: PassphraseSource | None = None) -> bytes:
+        """Read a new passphrase, twice at a prompt, and warn if it is very weak."""
+        passphrase = (source or self.passphrase).read(prompt, confirm=True)
+        if sys.stderr.isatty():  # a log must not tell a thief which disk is worth the effort
+            from assent._device.weak_passphrase import is_very_weak
+
+            if is_very_weak(passphrase):
+                self.output.talk(_EASY_TO_GUESS, Level.WARNING)
+        return passphrase
 
     def unlock(self, datadir: DataDir) -> Seed:
         """Read the passphrase and return the decrypted seed. At a terminal, the user gets three tries."""

@@ -34,6 +34,6 @@ def passphrase(call: Call, *, new_passphrase_file: Path | None, kdf_memory: int 
     """
     datadir, cost = call.locate(), kdf_cost(kdf_memory)
     old, seed = call.open_seed(datadir)
-    new = PassphraseSource(new_passphrase_file).read("New passphrase", confirm=True)
+    new = call.new_passphrase(source=PassphraseSource(new_passphrase_file))
     changed = change_passphrase(datadir, seed, old, new, cost)
     call.output.give({"changed": [str(party.path) for party in changed]}, "the passphrase was changed")

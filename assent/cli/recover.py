@@ -68,7 +68,7 @@ class _TerminalPrompts:
         return confirmed_by_user("Is the fingerprint the same? Type yes")
 
     def new_passphrase(self) -> bytes:
-        return self.call.passphrase.read("New passphrase", confirm=True)
+        return self.call.new_passphrase()
 
 
 @click.command()

@@ -101,7 +101,7 @@ def init(call: Call, *, kdf_memory: int | None, **options: Any) -> None:
         call.datadir,
         PartyOptions(network=call.network or "regtest", **options),
         kdf_cost(kdf_memory),
-        new_passphrase=lambda: call.passphrase.read("New passphrase", confirm=True),
+        new_passphrase=call.new_passphrase,
         show_seed=partial(show_words, call),
         progress=call.output.report,
     )

@@ -63,7 +63,7 @@ class TerminalOwner:
 
     def new_passphrase(self) -> bytes:
         """Read a new passphrase. At a prompt, the user must type it twice."""
-        return self._call.passphrase.read("A passphrase for this device", confirm=True)
+        return self._call.new_passphrase("A passphrase for this device")
 
     def unlock(self, datadir: DataDir) -> tuple[bytes, Seed]:
         """Read the passphrase and decrypt the seed with it."""

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 import pytest
 
 from assent._device import passphrase
 from assent._device.joining.device import Device
+from assent._device.weak_passphrase import is_very_weak
 from assent.cli.commands import run
 from cluster.errors import WrongPassphrase
 from cluster.keys.sealed import MINIMUM_COST
@@ -102,3 +104,32 @@ def test_after_a_power_cut_in_the_middle_the_same_command_goes_on(
         assert "run `assent passphrase` again" in capsys.readouterr().err
     assert changed() == 0
     assert [opened_by(one) for one in parties(node)] == [{NEW}] * 3
+
+
+@pytest.mark.parametrize(
+    "weak", ["", "k9#Tz", "password1", "Summer2024!", "bitcoin123", "qwertyuiop", "a" * 4000], ids=len
+)
+def test_short_common_and_repetitive_passphrases_are_very_weak(weak: str) -> None:
+    assert is_very_weak(weak.encode())
+    assert not is_very_weak(f"tulip ocean grader mint fjörd {weak}".encode())
+
+
+@pytest.mark.parametrize(
+    ("new", "is_terminal", "warns"),
+    [("hunter2", True, True), ("hunter2", False, False), ("tulip ocean grader mint", True, False)],
+)
+def test_a_very_weak_one_is_accepted_with_a_warning_that_reaches_no_log(
+    node: DataDir,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    new: str,
+    is_terminal: bool,
+    warns: bool,
+) -> None:
+    write_private(Path("new"), new.encode())
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: is_terminal)
+    assert changed() == 0
+    out, err = capsys.readouterr()
+    assert ("easy to guess" in err) == warns
+    assert new not in out + err
+    assert unseal_seed(node, new.encode()).expose() == SEED
