@@ -52,6 +52,11 @@ class HeldWallets:
         known = self._keygens.wallets.get(wallet_id)
         return known is None or not known.may_sign
 
+    def lacks_only_acks(self, wallet_id: bytes) -> bool:
+        """Return True if this wallet can sign, but cannot receive until more members have acknowledged it."""
+        known = self._keygens.wallets.get(wallet_id)
+        return known is not None and known.may_sign and not known.may_receive
+
     def take(self, node: bytes, held: HeldWallet, turn: Turn) -> None:
         """Restore a wallet that this coordinator lacks from a node's copy. Raise BadMessage if it fails
         verification.
@@ -65,6 +70,9 @@ class HeldWallets:
         except (ValueError, RosterError, KeygenError):
             raise BadMessage("held-wallet", "the node's copy is not a valid wallet of this cluster") from None
         known = self._keygens.wallets.get(charter.wallet_id)
+        if known is not None and self.lacks_only_acks(known.wallet_id) and known.acknowledged(held.acks):
+            turn.store(WalletComplete(turn.now.wall_ms, held.acks), known.wallet_id)
+            return
         if known is not None and (known.may_sign or not held.acks):
             return
         if held.acks and not wallet.acknowledged(held.acks):

@@ -104,6 +104,17 @@ class RebuildingHandler:
         lost = [HeldWalletId(item, 0, 0) for item in complete if self._wallets.lacks(item)]
         if lost and not any(self._wallets.lacks(item.wallet_id) for item in held.wallets):
             self._lists[node] = HeldList(tuple(lost), held.requests)
+        self._ask_for_acks(node, complete, turn)
+
+    def _ask_for_acks(self, node: bytes, complete: list[bytes], turn: Turn) -> None:
+        """Fetch the acknowledgements that a node has. Their signers may be away, or lost for good."""
+        lacking = [
+            item for item in complete if self._wallets.lacks_only_acks(item) and item not in self._asked
+        ]
+        if wanted := tuple(lacking[:ASKED_AT_ONCE]):
+            self._lists.setdefault(node, HeldList((), ()))
+            self._asked |= dict.fromkeys(wanted, _Asked(node, turn.now.monotonic_ms + ANSWER_MS))
+            turn.send(Kind.HELD_ASK, node, HeldAsk(wanted, ()))
 
     def vouch(self, question: Message, turn: Turn) -> None:
         """Send a client each node's signed list of wallets and used addresses. If a node's list is stale, ask

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from worlds.air_gapped import SafeWorld
 from worlds.losing import lose
 from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
@@ -148,3 +149,48 @@ def test_other_recovery_data_handed_in_first_does_not_stand_in_the_way_of_the_tr
         world.restart(name)
     world.run(ms=40_000)
     assert world.coordinator.keygen.wallets[wallet.wallet_id].recovery_data == wallet.recovery_data
+
+
+def can_receive(world: World, wallet: Wallet, *names: str) -> bool:
+    return all(world.node(name).keygen.wallets[wallet.wallet_id].may_receive for name in names)
+
+
+@pytest.mark.parametrize(
+    ("n", "recovered", "intact"),
+    [(3, 1, 1), (4, 2, 1), (3, 3, 0)],
+    ids=["the first device", "a threshold before the intact node", "every disk"],
+)
+def test_nodes_from_a_backup_without_acknowledgements_come_to_receive(
+    n: int, recovered: int, intact: int
+) -> None:
+    """The coordinator is lost too. The last node to return comes late, and any others never do."""
+    world = World(2, n)
+    wallet = world.make_wallet()
+    world.run(ms=2_000)
+    *early, late = world.node_names[: recovered + intact]
+    for name in world.node_names[:recovered]:
+        rebuild(world, name, wallet, ())
+    for name in world.node_names[len(early) :]:
+        world.stop(name)
+    lose(world)
+    world.run(ms=20_000)
+    assert not any(can_receive(world, wallet, name) for name in early)
+    world.restart(late)
+    assert world.run(lambda: can_receive(world, wallet, *early, late), ms=60_000)
+    assert wallet.acknowledged(world.coordinator.keygen.kept.shown(wallet.wallet_id).acks)
+
+
+def test_after_every_disk_is_lost_an_air_gapped_signer_acknowledges_again_by_bundles() -> None:
+    world = SafeWorld().with_wallet()
+    wallet, [signer] = world.wallet, world.offline
+    for name in world.node_names:
+        rebuild(world, name, wallet, ())
+    world.stop(signer)
+    world.keepers[signer].accepts = True
+    lose(world)
+    world.run(ms=20_000)
+    assert not can_receive(world, wallet, "node0")
+    world.round_trip()
+    assert world.run(lambda: can_receive(world, wallet, *world.online))
+    world.round_trip()
+    assert world.keepers[signer].visit.node.keygen.wallets[wallet.wallet_id].may_receive
