@@ -8,19 +8,28 @@ from pathlib import Path
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
 
-__all__ = ["has_copy_outside", "store_copy"]
+__all__ = ["has_complete_copy_outside", "has_copy_outside", "store_copy"]
 
 
-def store_copy(datadir: DataDir, wallet_id: str, copy: Path) -> None:
-    """Record the path of a verified backup copy, if it is on another disk than `datadir`."""
+def store_copy(datadir: DataDir, wallet_id: str, copy: Path, *, is_complete: bool) -> None:
+    """Record the path of a verified backup copy, if it is on another disk than `datadir`.
+
+    `is_complete` says that the copy has every owner's acknowledgement.
+    """
     if copy.exists() and os.stat(copy).st_dev != os.stat(datadir.path).st_dev:
-        write_private(_marker(datadir, wallet_id), f"{copy.absolute()}\n".encode())
+        for kind in ("outside", "complete") if is_complete else ("outside",):
+            write_private(_marker(datadir, wallet_id, kind), f"{copy.absolute()}\n".encode())
 
 
 def has_copy_outside(datadir: DataDir, wallet_id: str) -> bool:
     """Return True if a copy of the wallet's backup was ever verified on another disk."""
-    return _marker(datadir, wallet_id).exists()
+    return _marker(datadir, wallet_id, "outside").exists()
 
 
-def _marker(datadir: DataDir, wallet_id: str) -> Path:
-    return datadir.backup_dir / f"{wallet_id[:16]}.outside"
+def has_complete_copy_outside(datadir: DataDir, wallet_id: str) -> bool:
+    """Return True if such a copy is known to have every owner's acknowledgement."""
+    return _marker(datadir, wallet_id, "complete").exists()
+
+
+def _marker(datadir: DataDir, wallet_id: str, kind: str) -> Path:
+    return datadir.backup_dir / f"{wallet_id[:16]}.{kind}"

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from assent._client.backup_copies import store_copy
 from assent._client.backup_swaps import clients_swaps, give_client, swaps_of_file
 from assent._client.records import wallet_of, wallets_of_client
-from assent.events import Progress
+from assent.events import Event, Level, Progress
 from assent.node import Node, process_of
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.taking import import_records
@@ -36,6 +36,7 @@ from cluster.wallets.backup import (
 from cluster.wallets.wallet import Wallet
 
 __all__ = [
+    "CopyIncomplete",
     "ExportedBackup",
     "VerifiedCopy",
     "birthdays",
@@ -45,6 +46,20 @@ __all__ = [
     "read_backup_file",
     "verify_copy",
 ]
+
+
+class CopyIncomplete(Event, frozen=True):
+    """An intact copy of a backup was made before every owner had acknowledged the wallet."""
+
+    level = Level.WARNING
+    file: str
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares, but lacks the owners' acknowledgements; once the wallet shows "
+            "addresses, make a new copy with `assent backup show`"
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +126,9 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         check_copy(path, copy, read_backup(export_backup(datadir, name).content)[0])
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
-        store_copy(datadir, wallet.wallet_id.hex(), path)
+        store_copy(datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive)
+    if not wallet.may_receive:
+        progress(CopyIncomplete(str(path)))
     return VerifiedCopy(wallet, name, stage, role == "node", tuple(match_words("wallet", copy.recovery_data)))
 
 

@@ -25,6 +25,7 @@ __all__ = [
     "WalletAmbiguous",
     "WalletImport",
     "WalletInvalid",
+    "complete_wallets",
     "import_wallets",
     "signers_title",
 ]
@@ -113,6 +114,24 @@ def import_wallets(
     )
 
 
+def complete_wallets(client: ClientSession) -> list[str]:
+    """Fetch the acknowledgements that this client's wallets lack. Return the names of those that can now receive.
+
+    Nobody is asked: this adds no wallet, and only its members' signatures of the stored wallet count.
+    """
+    _, missing = _search(client, needs_used=False)
+    known = {
+        (entry.exact, entry.wallet.recovery_data) for entry in client.book.proposed.values() if entry.wallet
+    }
+    complete = [
+        (backup, wallet)
+        for backup, wallet in missing
+        if wallet.may_receive and (backup.charter, backup.recovery_data) in known
+    ]
+    names = _store(client, complete, {}) if complete else {}
+    return [names[wallet.wallet_id] for _, wallet in complete]
+
+
 def signers_title(wallet: Wallet, roster: Roster) -> str:
     """Return a wallet's name, threshold and signers, including external co-signers."""
     charter = wallet.charter
@@ -121,7 +140,7 @@ def signers_title(wallet: Wallet, roster: Roster) -> str:
     return f"wallet {charter.name} ({charter.t} of {len(signers)}: {', '.join(signers)})"
 
 
-def _search(client: ClientSession) -> tuple[WalletSearch, list[Read]]:
+def _search(client: ClientSession, *, needs_used: bool = True) -> tuple[WalletSearch, list[Read]]:
     """Ask the coordinators for their wallets. Return the search state and the wallets missing here.
 
     Raise PeerError if no coordinator lists wallets.
@@ -145,9 +164,11 @@ def _search(client: ClientSession) -> tuple[WalletSearch, list[Read]]:
                     missing.append((backup, wallet))
             except BackupError as error:
                 client.progress(WalletInvalid(str(error)))
-        connection.wait(
-            lambda: all(search.used(wallet.charter) is not None for _, wallet in missing), FURTHER_REPLIES_S
-        )
+        if needs_used:
+            connection.wait(
+                lambda: all(search.used(wallet.charter) is not None for _, wallet in missing),
+                FURTHER_REPLIES_S,
+            )
     return search, missing
 
 

@@ -85,6 +85,7 @@ def verify_descriptor(wallet: Wallet, file: Path) -> None:
 def _incomplete(wallet: str) -> StateError:
     return StateError(
         f"{wallet} is not finished and has no address yet; each node's owner must first confirm a copy of its backup "
-        "with `assent backup check FILE`",
+        "with `assent backup check FILE`; after a recovery, start every device, and on a client that "
+        "`assent run` does not run, use `assent wallet take`",
         code="wallet-incomplete",
     )

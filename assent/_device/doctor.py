@@ -12,7 +12,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from assent._client.backend_advice import uses_private_chain
-from assent._client.backup_copies import has_copy_outside
+from assent._client.backup_copies import has_complete_copy_outside, has_copy_outside
 from assent._client.service_config import read_service_config, service_file
 from assent._client.sync_progress import SyncProgress
 from assent._device.anchors import is_on_data_disk
@@ -53,6 +53,7 @@ class ProblemCode(StrEnum):
     WRONG_CLOCK = "clock"
     NO_POLICY = "no-policy"
     NO_BACKUP_ELSEWHERE = "no-copy-outside"
+    BACKUP_COPY_OUTDATED = "copy-outdated"
     ONE_MACHINE = "one-machine"
     CHAIN_UNREACHABLE = "chain-away"
 
@@ -188,6 +189,14 @@ def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
                 f"no backup of wallet {wallet.name} has been verified on another disk",
                 f"run `assent backup show --wallet {wallet.name} --out /media/stick/{wallet.name}.json`, then "
                 "`assent backup check` on that file; keep it with a seed phrase, away from all devices",
+            )
+        elif wallet.stage == Stage.COMPLETE and not has_complete_copy_outside(datadir, wallet.wallet_id):
+            yield Problem(
+                ProblemCode.BACKUP_COPY_OUTDATED,
+                f"the verified copy of wallet {wallet.name}'s backup may lack the owners' acknowledgements, "
+                "without which a recovered device needs the others before it can receive",
+                f"make a new copy with `assent backup show --wallet {wallet.name} --out FILE`, then run "
+                "`assent backup check FILE`",
             )
 
 

@@ -78,6 +78,9 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
     def log_store(text: str) -> None:
         log.warning("state store notice", says=text, see="assent status", message=text)
 
+    def log_backup(wallet: str, text: str) -> None:
+        log.warning("backup notice", wallet=wallet, says=text, see="assent doctor", message=text)
+
     def log_link(name: str, state: str) -> None:
         write = log.info if state == "connected" else log.warning
         write("coordinator connection", coordinator=name, state=state, message=_LINKS[state].format(name))
@@ -94,6 +97,7 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
             on_record=partial(log_records, log),
             on_store=log_store,
             on_link=log_link,
+            on_backup=log_backup,
             transcript=transcript,
         )
     log_stop(log, signal_number)

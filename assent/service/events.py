@@ -7,7 +7,7 @@ from typing import ClassVar
 from assent.events import Event, Level
 from cluster.errors import ClusterError
 
-__all__ = ["ChainChecked", "ServiceTrouble", "StatusChanged"]
+__all__ = ["ChainChecked", "ServiceTrouble", "StatusChanged", "WalletCompleted"]
 
 
 class ChainChecked(Event, frozen=True):
@@ -31,6 +31,16 @@ class StatusChanged(Event, frozen=True):
     def describe(self) -> str:
         """Return the payment's id and its status."""
         return f"payment {self.payment}: {self.status}"
+
+
+class WalletCompleted(Event, frozen=True):
+    """A recovered wallet has got every owner's acknowledgement."""
+
+    wallet: str
+
+    def describe(self) -> str:
+        """Return that the wallet can receive."""
+        return f"wallet {self.wallet} has every owner's acknowledgement, and can receive"
 
 
 class ServiceTrouble(Event, frozen=True):

@@ -18,6 +18,7 @@ from assent._client.service_config import ServiceConfig, read_service_config
 from assent._device.monitoring.service_status import ServiceStatus
 from assent.events import Progress
 from assent.service.changes import LogWatch
+from assent.service.completing import start_completing
 from assent.service.delivery.destinations import start_deliveries
 from assent.service.devices import DeviceRequests
 from assent.service.driving import drive_wallet
@@ -60,6 +61,7 @@ def serve(
             keys = party.keys(seed)
         settings = read_service_config(datadir)
         start_deliveries(progress, datadir, settings)
+        start_completing(progress, datadir, keys)
         requests, devices = OpenRequests(progress, datadir, keys), DeviceRequests(progress, datadir, keys)
         wallets = _Wallets(progress, datadir, keys, requests, settings)
 

@@ -78,6 +78,7 @@ def serve_node(
     on_record: Callable[[Sequence[Record]], None] = lambda records: None,
     on_store: Callable[[str], None] = lambda text: None,
     on_link: Callable[[str, str], None] = lambda coordinator, state: None,
+    on_backup: Callable[[str, str], None] = lambda wallet, text: None,
     transcript: Path | None = None,
 ) -> int:
     """Run a node until it is stopped, and return the signal number, or 0.
@@ -87,6 +88,7 @@ def serve_node(
     creates the object that evaluates requests against the policy, and tests may replace it.
     """
     from cluster.admin.node_handler import NodeHandler
+    from cluster.process.backup_files import refresh_backups
     from cluster.process.lending import lending, terminals
 
     blind(os.urandom(32))
@@ -102,7 +104,14 @@ def serve_node(
         endpoints = _connected(party, rescuers, keys, stack)
         links = NodeLinks(endpoints)
         mirror = _mirror(party, keys, stack, on_store)
-        memory = CommitPipeline(party.store, on_record, mirror, anchor_updater(anchor, node))
+        refresh_backups(party, node, judge, on_backup)
+
+        def on_committed(records: Sequence[Record]) -> None:
+            on_record(records)
+            if any(record.kind == "wallet-complete" for record in records):
+                refresh_backups(party, node, judge, on_backup)
+
+        memory = CommitPipeline(party.store, on_committed, mirror, anchor_updater(anchor, node))
         idle = first_of(
             lambda: mirror.fill(party.store),
             address_lookahead(node.keygen.wallets),

@@ -115,6 +115,10 @@ class DataDir:
         """The directory of recovery data and descriptors, which the owner should copy elsewhere."""
         return self.path / "backup"
 
+    def backup_file(self, wallet_name: str) -> Path:
+        """Return the file in which set-up or recovery stores a wallet's backup."""
+        return self.backup_dir / f"{wallet_name}.json"
+
     @property
     def control_socket(self) -> Path:
         """The Unix socket on which the running process accepts the owner's commands."""

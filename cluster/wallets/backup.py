@@ -37,6 +37,7 @@ __all__ = [
     "backup_of",
     "every_wallet",
     "in_order",
+    "is_superseded",
     "validate_backup",
     "made_ms_in",
     "others_of",
@@ -273,6 +274,15 @@ def read_backup(data: bytes) -> tuple[Backup, Wallet]:
                 "the backup was altered: its name, network or descriptor does not match its wallet"
             )
     return backup, wallet
+
+
+def is_superseded(file: bytes, current: Backup) -> bool:
+    """Return True if a backup file is damaged, or is an earlier version of `current`. Another wallet's is not."""
+    try:
+        stored, _ = _from_file(file)
+    except BackupError:
+        return True
+    return stored != current and stored.recovery_data == current.recovery_data
 
 
 def made_ms_in(data: bytes) -> int:

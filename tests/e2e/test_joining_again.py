@@ -8,6 +8,10 @@ import shutil
 import pytest
 from e2e.joined import QUICK, Devices, SyncedWallet, root_of
 from e2e.tour import free_port
+from msgspec.structs import replace
+from worlds.served import eventually
+
+from cluster.wallets.backup import read_backup, write_backup
 
 pytestmark = pytest.mark.slow
 
@@ -45,7 +49,10 @@ def test_the_coordinator_moves_to_another_address(synced_wallet: SyncedWallet) -
 def test_one_seed_phrase_and_another_devices_backup_bring_back_everything(
     synced_wallet: SyncedWallet,
 ) -> None:
-    """One seed phrase restores the first device's node, coordinator and client, which then pay."""
+    """One seed phrase restores the first device's node, coordinator and client, which then pay.
+
+    The backup was copied before any owner had acknowledged it, and the device still comes to receive.
+    """
     devices = synced_wallet.devices
     for name in ("home", "phone"):
         devices.run(name, "stop")
@@ -53,12 +60,17 @@ def test_one_seed_phrase_and_another_devices_backup_bring_back_everything(
     words, policy = devices.root / "words", devices.root / "home.yaml"
     words.write_text(" ".join(devices.people["home"].paper[str(at)] for at in range(1, 25)))
     words.chmod(0o600)
-    backup = root_of(devices, "phone").backup_dir / "savings.json"
+    complete, wallet = read_backup(root_of(devices, "phone").backup_file("savings").read_bytes())
+    assert wallet.may_receive
+    backup = devices.root / "early.json"
+    backup.write_bytes(write_backup(replace(complete, acks=())))
     typed = ("recover", "--name", "home", "--backup", str(backup), "--words-file", str(words), "--yes")
     at = devices.begin("home", *typed, *QUICK)
     at.answer("New passphrase: ", "the passphrase of home")
     at.answer("[Rr]epeat.*: ", "the passphrase of home")
     assert at.end() == 0, at.screen
+    assert "lacks the owners' acknowledgements" in at.screen
+    assert "wallet-incomplete" in devices.run("home", "receive", "--no-sync", "--json").stdout
     anchor = root_of(devices, "home").root / "regtest.anchor"
     assert anchor.exists()
     assert str(anchor) in root_of(devices, "home").config_file.read_text()
@@ -77,3 +89,5 @@ def test_one_seed_phrase_and_another_devices_backup_bring_back_everything(
     assert at.end() == 0, at.screen
     asking.see(r"\n0[12]0000000001[0-9a-f]+\n")
     assert asking.end() == 0
+    eventually(lambda: devices.run("home", "receive", "--no-sync").returncode == 0)
+    assert read_backup(root_of(devices, "home").backup_file("savings").read_bytes())[0] == complete

@@ -25,6 +25,7 @@ from cluster.process import party as parties
 from cluster.process.offline_node import premises
 from cluster.records.offline import PoolRecord
 from cluster.storage.reading import read_chain
+from cluster.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow
 
@@ -110,6 +111,13 @@ def test_every_device_knows_the_first_address(stored):
     answers = [devices.told(name, "address", "--index", "0") for name in ONLINE]
     answers.append(devices.told("offline", "offline", "address", "--index", "0", passphrase=True))
     assert {answer["address"] for answer in answers} == {facts["first_address"]}
+
+
+def test_every_device_has_completed_the_backup_that_set_up_named(stored):
+    """Releases 2 and 3 left it without acknowledgements everywhere, and 4 and 5 on the air-gapped signer."""
+    devices, _ = stored
+    for name in (*ONLINE, "offline"):
+        assert read_backup(devices.place(name).backup_file("savings").read_bytes())[1].may_receive, name
 
 
 def test_the_offline_pool_gives_the_nonces_that_the_coordinator_has(stored):

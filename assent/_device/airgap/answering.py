@@ -136,12 +136,12 @@ def answer_bundle(
         with premises(party, party.keys(unlock(party.datadir)), [verified.header.sender]) as loaded:
             run, keygen = OfflineRun(loaded, verified), loaded.node.keygen
             incomplete = [wallet.wallet_id for wallet in keygen.wallets.values() if not wallet.may_receive]
+            signer = AirGappedSigner(party, loaded)
             try:
-                answer = process_bundle(
-                    run, owner_for(AirGappedSigner(party, loaded), _paired_charters(party)), wishes
-                )
+                answer = process_bundle(run, owner_for(signer, _paired_charters(party)), wishes)
             finally:
                 _report_changes(run, progress)
+            signer.refresh_backups(progress)
             addresses = _finish_pairing(party.datadir, map(keygen.wallets.__getitem__, incomplete), progress)
     state: State = "signed" if run.signed else "refused" if run.verdict else "answered" if answer else "done"
     return BundleResult(

@@ -6,16 +6,19 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import ClassVar
 
 from assent._client.backups import read_backup_file
+from assent.events import Event, Level, Progress, ignore
 from cluster.admin.facts import called
 from cluster.admin.node_facts import backup_file_of
-from cluster.errors import Refused, StateError, UsageError
+from cluster.errors import Refused, StateError, UsageError, one_line
 from cluster.keys.seed import Seed
 from cluster.messages.states import Stage
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.offline.pool import Pools, StoredPool
 from cluster.offline.round_trip import RunContext
+from cluster.process.backup_files import refresh_backups
 from cluster.process.offline_node import premises
 from cluster.process.party import Party, opened
 from cluster.storage.datadir import DataDir
@@ -23,7 +26,27 @@ from cluster.storage.files import write_private
 from cluster.wallets.wallet import Wallet
 from taproot import RECEIVE, WalletPath
 
-__all__ = ["AirGappedSigner", "PoolStatus", "SignerStatus", "WalletAddress", "WalletStatus", "open_signer"]
+__all__ = [
+    "AirGappedSigner",
+    "BackupNotice",
+    "PoolStatus",
+    "SignerStatus",
+    "WalletAddress",
+    "WalletStatus",
+    "open_signer",
+]
+
+
+class BackupNotice(Event, frozen=True):
+    """The backup file of a wallet was rewritten, or could not be. Either way its owner should make a new copy."""
+
+    level: ClassVar[Level] = Level.WARNING
+    wallet: str
+    text: str
+
+    def describe(self) -> str:
+        """Return what happened to the file, and what to do."""
+        return f"wallet {self.wallet}: {one_line(self.text)}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,9 +129,14 @@ class AirGappedSigner:
         Return the file's path and a value derived from the file's content. Passing that value to the node
         proves that an intact backup exists.
         """
-        file = self.party.datadir.backup_dir / f"{plan.charter.name}.json"
+        file = self.party.datadir.backup_file(plan.charter.name)
         self._write_backup(plan, file, replace=True)
         return file, read_backup_file(file)[1].acknowledgement
+
+    def refresh_backups(self, progress: Progress) -> None:
+        """Rewrite the backups in the data directory that are outdated."""
+        node, judge = self.premises.node, self.premises.judge
+        refresh_backups(self.party, node, judge, lambda wallet, text: progress(BackupNotice(wallet, text)))
 
     def status(self) -> SignerStatus:
         """Return the signer's wallets and pending policy changes.
@@ -146,12 +174,16 @@ class AirGappedSigner:
 
 
 @contextmanager
-def open_signer(datadir: DataDir, unlock: Callable[[DataDir], Seed]) -> Iterator[AirGappedSigner]:
-    """Lock the data directory, decrypt its seed with `unlock`, and load the node."""
+def open_signer(
+    datadir: DataDir, unlock: Callable[[DataDir], Seed], progress: Progress = ignore
+) -> Iterator[AirGappedSigner]:
+    """Lock the data directory, decrypt its seed with `unlock`, load the node, and update its backups."""
     with opened(datadir, "node") as party:
         party.need_roster()
         with premises(party, party.keys(unlock(party.datadir))) as loaded:
-            yield AirGappedSigner(party, loaded)
+            signer = AirGappedSigner(party, loaded)
+            signer.refresh_backups(progress)
+            yield signer
 
 
 def _window_end(wallet: Wallet) -> int:

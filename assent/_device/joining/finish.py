@@ -123,7 +123,7 @@ def _follow_keygen(device: Device, plan: CheckedPlan, report: Progress) -> Paire
     An unfinished key generation is resumed, and a failed key generation is retried.
     """
     node, keygen = Node(device.datadir), Keygen(plan)
-    backup = device.datadir.backup_dir / f"{keygen.wallet_name}.json"
+    backup = device.datadir.backup_file(keygen.wallet_name)
     while True:
         match keygen.step(_view(node, keygen), time.monotonic_ns() // 1_000_000):
             case Wait(awaited, is_new):

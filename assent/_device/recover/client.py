@@ -17,6 +17,7 @@ from assent._device.recover.common import (
     entry_named,
     now_ms,
     recovered_fields,
+    report_incomplete,
     verified_part,
 )
 from assent._device.recover.events import ApproverRestored, ClientRestored
@@ -76,6 +77,8 @@ def recover_client(
         give_client(swaps_of_file(progress, path), wallet, datadir)
     names = tuple(wallet.charter.name for wallet in wallets)
     progress(ClientRestored(entry.name, names) if role == "client" else ApproverRestored(entry.name))
+    if role == "client":
+        report_incomplete(backups, role, progress)
     return RecoveredClient(*recovered_fields(config, datadir), wallets=names)
 
 

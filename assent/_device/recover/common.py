@@ -10,6 +10,9 @@ from typing import Protocol, TypeVar
 from msgspec import Struct
 
 from assent._device.datadir import make_part
+from assent._device.recover.events import AcknowledgementsMissing
+from assent.events import Progress
+from cluster.devices.taking import Read
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
@@ -26,6 +29,7 @@ from cluster.roster.roster import (
     match_words,
 )
 from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import every_wallet
 
 __all__ = [
     "Entry",
@@ -38,6 +42,7 @@ __all__ = [
     "now_ms",
     "part_of_entry",
     "recovered_fields",
+    "report_incomplete",
     "verified_part",
 ]
 
@@ -140,6 +145,13 @@ def confirm_roster(prompts: Prompts, encoded_roster: bytes) -> None:
     """
     if not prompts.confirm_roster(match_words("roster", encoded_roster)):
         raise StateError("the fingerprint was not confirmed; nothing was written", code="not-confirmed")
+
+
+def report_incomplete(backups: Sequence[Read], role: str, progress: Progress) -> None:
+    """Report each restored wallet that cannot receive yet, because its backup lacks the acknowledgements."""
+    for _, wallet in every_wallet(backups):
+        if not wallet.may_receive:
+            progress(AcknowledgementsMissing(wallet.charter.name, role))
 
 
 def now_ms() -> int:

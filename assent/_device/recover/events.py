@@ -5,6 +5,7 @@ from __future__ import annotations
 from assent.events import Event, Level
 
 __all__ = [
+    "AcknowledgementsMissing",
     "AnchorSuggested",
     "ApproverRestored",
     "ClientRestored",
@@ -84,6 +85,27 @@ class RestoredFromBackups(Event, frozen=True):
             "  - freezes: if a wallet was frozen, run `assent freeze` before `assent policy set`\n"
             "  - the record log: it starts again from zero, which the coordinator can see\n"
             "  - the anchor: the old one does not match the new record log"
+        )
+
+
+class AcknowledgementsMissing(Event, frozen=True):
+    """A node or client was restored from a backup that was made before every owner had acknowledged the wallet."""
+
+    level = Level.WARNING
+    wallet: str
+    role: str
+
+    def describe(self) -> str:
+        """Return a message that the wallet shows no address yet, and how the device gets what is missing."""
+        how = "Run `assent wallet take` to fetch them."
+        if self.role == "node":
+            how = (
+                "It gets them once it runs, and has met a node that still has them; an air-gapped signer gets them "
+                "with its next bundle.\nIf every disk was lost, recover every node: they acknowledge the wallet again."
+            )
+        return (
+            f"The backup of wallet {self.wallet} lacks the owners' acknowledgements, so this device shows no "
+            f"address yet.\n{how}"
         )
 
 

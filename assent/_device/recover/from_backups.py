@@ -20,6 +20,7 @@ from assent._device.recover.common import (
     entry_named,
     now_ms,
     recovered_fields,
+    report_incomplete,
     verified_part,
 )
 from assent._device.recover.companions import recover_companions
@@ -32,8 +33,11 @@ from cluster.process.config import Config
 from cluster.records.journal import UsedRecord, note
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
+from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import every_wallet
+from cluster.storage.files import write_private
+from cluster.wallets.backup import MAX_FILE_BYTES, every_wallet, made_ms_in, write_backup
+from cluster.wallets.backup_swaps import swaps_in
 
 __all__ = ["RecoveredNode", "recover_from_backups"]
 
@@ -69,6 +73,7 @@ def recover_from_backups(
     confirm_roster(prompts, backups[0][0].roster)
     records = recovery_records(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)
     records += _wallet_records(options, backup_files, backups, progress)
+    files = _backup_files(backup_files, backups)
     passphrase = prompts.new_passphrase()
     companions = recover_companions(options, datadir, seed, roster, passphrase, backups, progress)
     if (
@@ -78,7 +83,10 @@ def recover_from_backups(
     with anchored(config, seed):
         make_datadir(datadir, config, seed, part, passphrase, options.cost, records=records)
     seed.wipe()
+    for name, content in files.items():
+        write_private(datadir.backup_file(name), content)
     _report_next_steps(config, datadir, progress)
+    report_incomplete(backups, "node", progress)
     return RecoveredNode(
         *recovered_fields(config, datadir),
         anchor=config.anchor,
@@ -106,6 +114,15 @@ def _wallet_records(
     for path, wallet in zip(backup_files, wallets, strict=True):
         records += records_of_swaps(swaps_of_file(progress, path), wallet, at_ms)
     return records
+
+
+def _backup_files(paths: Sequence[Path], backups: Sequence[Read]) -> dict[str, bytes]:
+    """Return each backup as a file, by wallet name. The node keeps it, and updates it when it is outdated."""
+    files = {}
+    for path, (backup, wallet) in zip(paths, backups, strict=True):
+        given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
+        files[wallet.charter.name] = write_backup(backup, made_ms_in(given), swaps_in(given)[0])
+    return files
 
 
 def _report_next_steps(config: Config, datadir: DataDir, progress: Progress) -> None:

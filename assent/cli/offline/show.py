@@ -34,7 +34,7 @@ def address(call: Call, *, wallet: str, shown: str, index: int | None, qr: bool)
         raise UsageError("give either ADDRESS or --index, not both", code="conflicting-options")
     datadir = call.locate()
     script = script_of(shown, datadir.network, "ADDRESS") if shown else None
-    with open_signer(datadir, call.unlock) as signer:
+    with open_signer(datadir, call.unlock, call.output.report) as signer:
         derived = (
             signer.receiving_address(wallet, index)
             if script is None
@@ -61,7 +61,7 @@ def backup(call: Call, *, wallet: str, file: Path) -> None:
 
     With this backup and a device's seed phrase, `assent recover` restores that device.
     """
-    with open_signer(call.locate(), call.unlock) as signer:
+    with open_signer(call.locate(), call.unlock, call.output.report) as signer:
         name = signer.export_backup(wallet, file)
     call.output.give({"wallet": name, "file": str(file)}, str(file))
 
@@ -74,7 +74,7 @@ def status(call: Call) -> None:
 
     For each wallet, this also shows how many pre-generated signing nonces are left.
     """
-    with open_signer(call.locate(), call.unlock) as signer:
+    with open_signer(call.locate(), call.unlock, call.output.report) as signer:
         current = signer.status()
     changes = [change_id.hex() for change_id in current.pending_changes]
     rows = [

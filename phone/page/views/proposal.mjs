@@ -22,6 +22,7 @@ export async function proposal(app, { id }) {
       title: `Keep a copy of “${one.wallet}”`,
       lead: "With this device's seed it brings the share back after a loss. It is private, not secret.",
       back: app.home,
+      body: [notice("wait", "Save it again once the wallet is ready: only that copy shows that every device has confirmed.")],
       acts: [button("Save the copy", () => keep(app, one.wallet), "no"),
         button("I have it: confirm with face or finger", async () => { await app.proven({ do: "copy", wallet: one.wallet }); await app.home(); })],
     };

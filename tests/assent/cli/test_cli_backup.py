@@ -8,15 +8,21 @@ from collections.abc import Iterator
 from contextlib import chdir
 from datetime import UTC, datetime
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from msgspec.structs import replace
 from worlds.homely import PASS, Home
 
+from assent._client import backup_copies
 from assent._device.anchors import anchor_beside
+from assent._device.doctor import _check_backups
 from assent.cli.commands import run
+from assent.node import Node
 from cluster.messages.codec import decode, encode
+from cluster.process import backup_files
+from cluster.process.backup_files import refresh_backups
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
 from cluster.records.journal import RosterRecord, read
@@ -207,3 +213,53 @@ def test_a_node_that_comes_back_without_an_anchor_says_what_to_type(
     assert read_config(datadir).anchor == str(datadir.root / "regtest-2.anchor")
     datadir.root.chmod(0o770)
     assert not anchor_beside(datadir), "others could put an older one back"
+
+
+def refreshed(home: Home) -> list[str]:
+    """Let node0 update its backup files, and return what it tells its owner."""
+    world, texts = home.world, []
+    party = SimpleNamespace(datadir=home.datadir, roster_exact=encode(world.roster))
+    refresh_backups(
+        party, world.node("node0"), world.watch.judges["node0"].inner, lambda _, text: texts.append(text)
+    )
+    return texts
+
+
+def test_a_node_rewrites_its_backup_only_if_it_is_incomplete_or_damaged(home: Home, told: Any) -> None:
+    current, other = (
+        told("node0", "show", "--wallet", name)["backup"].encode() for name in ("vault", "savings")
+    )
+    file = home.datadir.backup_file("vault")
+    for outdated in (write_backup(replace(read_backup(current)[0], acks=())), current[:100]):
+        file.write_bytes(outdated)
+        [text] = refreshed(home)
+        assert "copy it again" in text
+        assert file.read_bytes() == current
+    for kept in (current, other):
+        file.write_bytes(kept)
+        assert (refreshed(home), file.read_bytes()) == ([], kept)
+
+
+def test_a_backup_that_cannot_be_read_back_does_not_replace_the_old_one(
+    home: Home, told: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    backup, _ = read_backup(told("node0", "show", "--wallet", "vault")["backup"].encode())
+    file, early = home.datadir.backup_file("vault"), write_backup(replace(backup, acks=()))
+    file.write_bytes(early)
+    monkeypatch.setattr(backup_files, "write_private", lambda path, data: path.write_bytes(data[:-9]))
+    [text] = refreshed(home)
+    assert "cannot update" in text
+    assert file.read_bytes() == early
+
+
+def test_the_doctor_asks_for_a_new_copy_until_a_complete_one_is_verified(
+    home: Home, told: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    on_stick = SimpleNamespace(stat=lambda path: SimpleNamespace(st_dev=path.name == "stick.json"))
+    monkeypatch.setattr(backup_copies, "os", on_stick)
+    backup, _ = read_backup(told("node0", "show", "--wallet", "vault")["backup"].encode())
+    for copy, expected in ((replace(backup, acks=()), ["copy-outdated"]), (backup, [])):
+        (tmp_path / "stick.json").write_bytes(write_backup(copy))
+        told("node0", "check", str(tmp_path / "stick.json"))
+        problems = _check_backups(home.datadir, SimpleNamespace(wallets=Node(home.datadir).wallets()))
+        assert [problem.code for problem in problems if "vault" in str(problem)] == expected

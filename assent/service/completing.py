@@ -1,0 +1,53 @@
+"""Fetches the acknowledgements of wallets that were recovered from a backup without them, so that they can receive."""
+
+from __future__ import annotations
+
+import time
+from threading import Thread
+
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.wallet_import import complete_wallets
+from assent.events import Progress
+from assent.service.events import ServiceTrouble, WalletCompleted
+from assent.service.retrying import Retry
+from cluster.keys.seed import Keys
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+__all__ = ["start_completing"]
+
+_LONGEST_RETRY_S = 10.0
+_PAUSE_S = 0.25
+
+
+def start_completing(progress: Progress, datadir: DataDir, keys: Keys) -> None:
+    """Start a thread that asks the coordinators again and again, and ends when every wallet can receive."""
+    Thread(target=_complete_all, args=(progress, datadir, keys), name="completing", daemon=True).start()
+
+
+def _complete_all(progress: Progress, datadir: DataDir, keys: Keys) -> None:
+    retry = Retry(_LONGEST_RETRY_S)
+    while True:
+        try:
+            if _try_once(progress, datadir, keys):
+                return
+        except Exception as error:
+            retry.report(progress, ServiceTrouble.of("acknowledgements", error))
+        retry.postpone()
+        while not retry.is_due:
+            time.sleep(_PAUSE_S)
+
+
+def _try_once(progress: Progress, datadir: DataDir, keys: Keys) -> bool:
+    """Return True if every wallet can receive."""
+    with opened(datadir, "client") as party:
+        book = wallets_of_client(party)
+        incomplete = [wallet for wallet in book.by_id.values() if not wallet.may_receive]
+        if not incomplete:
+            return True
+        party.leave()
+        completed = complete_wallets(ClientSession(progress, party, keys, book))
+    for name in completed:
+        progress(WalletCompleted(name))
+    return len(completed) == len(incomplete)

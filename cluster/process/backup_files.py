@@ -1,0 +1,58 @@
+"""Keeps the wallet backups in a node's data directory up to date.
+
+A backup is first written before any member has acknowledged it, so it must be written again when all have.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+from cluster.admin.node_facts import backup_file_of
+from cluster.errors import StateError
+from cluster.judge.judgement import Judge
+from cluster.node.node import Node
+from cluster.node.wallet_proposals import WalletProposal
+from cluster.process.party import Party
+from cluster.storage.files import move, read_file, write_private
+from cluster.wallets.backup import MAX_FILE_BYTES, backup_of, is_superseded
+
+__all__ = ["refresh_backups"]
+
+
+def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[str, str], None]) -> None:
+    """Rewrite each complete wallet's backup file that is outdated or damaged, and call `report(wallet, text)`.
+
+    A failure is only reported, because the node must go on signing. The next start tries again.
+    """
+    for plan in node.keygen.plans.values():
+        name, file = plan.charter.name, party.datadir.backup_file(plan.charter.name)
+        try:
+            if not (plan.acks and file.exists() and _is_outdated(file, party, node, plan)):
+                continue
+            _write_and_read_back(file, backup_file_of(node, judge, party.roster_exact, plan).file.encode())
+            text = (
+                f"the backup {file} was updated; copy it again, to replace the copies that you made earlier"
+            )
+        except StateError as error:
+            text = f"cannot update the backup ({error}); export a new copy, and replace the earlier ones"
+        report(name, text)
+
+
+def _is_outdated(file: Path, party: Party, node: Node, plan: WalletProposal) -> bool:
+    wallets = node.keygen.wallets
+    wallet = wallets[plan.charter.wallet_id]
+    current = backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values())
+    return is_superseded(read_file(file, max_bytes=MAX_FILE_BYTES), current)
+
+
+def _write_and_read_back(file: Path, content: bytes) -> None:
+    """Replace `file`, but only once the new content has been read back from the same disk."""
+    new = file.with_name(f".{file.name}.checked")
+    write_private(new, content)
+    try:
+        if read_file(new, max_bytes=MAX_FILE_BYTES) != content:
+            raise StateError(f"{new}: differs from what was written; check the disk", code="write-failed")
+        move(new, file, replace=True)
+    except OSError as error:
+        raise StateError(f"{file}: {error.strerror}", code="write-failed") from None
