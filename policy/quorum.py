@@ -76,3 +76,20 @@ class Conditions(Struct, frozen=True):
 
 NO_DEMANDS = Conditions(0)
 """Conditions that any quorum meets."""
+
+
+class RoleWait(Struct, frozen=True):
+    """A tier's wait for the nodes of `roles`. They must sign until the request's `age_ms` reaches `delay_ms`.
+
+    `is_reported` is True if this device cannot count the age itself, and takes it from elsewhere.
+    """
+
+    roles: tuple[str, ...]
+    delay_ms: int
+    age_ms: int
+    is_reported: bool = False
+
+    @property
+    def left_ms(self) -> int:
+        """The time until others may sign in place of `roles`, or 0."""
+        return max(0, self.delay_ms - self.age_ms)

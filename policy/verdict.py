@@ -8,7 +8,7 @@ from enum import IntEnum
 from msgspec import Struct
 
 from policy.budget.bookings import Booking
-from policy.quorum import Conditions
+from policy.quorum import Conditions, RoleWait
 
 
 class Outcome(IntEnum):
@@ -43,6 +43,7 @@ class Judgement(Struct, frozen=True):
     True if the owner must also enter the number shown on the requesting device, and `unlocked` if the owner may
     approve without the passphrase. `wait_until_ms` is the policy time at which to judge again. `notices` are
     notifications for the owner. If `freezes` is True, this node must freeze the wallet in the same commit.
+    `role_wait` is the wait after which fewer roles must sign, if a tier has one.
     """
 
     outcome: Outcome
@@ -58,6 +59,7 @@ class Judgement(Struct, frozen=True):
     wait_until_ms: int | None = None
     notices: tuple[str, ...] = ()
     freezes: bool = False
+    role_wait: RoleWait | None = None
 
     @property
     def codes(self) -> tuple[str, ...]:

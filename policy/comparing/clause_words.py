@@ -7,12 +7,11 @@ from datetime import UTC, datetime
 from policy.judging.condition import read_flag
 from policy.judging.conditions import CONDITIONS
 from policy.profile.actions import Action, Ask, Wait
-from policy.profile.profile import ChangeRule, Clause, RescueRule
+from policy.profile.profile import ChangeRule, Clause, RescueRule, Tier
 from policy.profile.units import COUNT, DURATION, RATE, SATS, SHARE, Unit
 from policy.profile.values import CoinSet, Destinations, Value
 from policy.profile.windows import Velocity, Zone
 from policy.profile.wording import duration, sats
-from policy.quorum import Conditions
 
 _UNITS: dict[str, Unit[int]] = {
     "sent": SATS,
@@ -91,12 +90,14 @@ def _wait(wait: Wait) -> str:
     return f"wait {duration(wait.delay_ms)}{expires}{cancel}"
 
 
-def quorum_words(conditions: Conditions | None) -> str:
-    """Format quorum requirements."""
+def quorum_words(tier: Tier) -> str:
+    """Format a tier's quorum requirements."""
+    conditions = tier.quorum
     if conditions is None:
         return "the wallet's threshold"
     parts = [f"{conditions.need_nodes} nodes"] if conditions.need_nodes else []
     parts += [f"with {', '.join(conditions.roles)}"] if conditions.roles else []
+    parts += [] if tier.or_after_ms is None else [f"or without them after {duration(tier.or_after_ms)}"]
     parts += [f"never only {' and '.join(sorted(never))}" for never in conditions.never_only]
     parts += [
         f"{role} under {' or '.join(sorted(digest.hex()[:16] for digest in digests))}"

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from policy.profile.actions import Action, Ask, Wait
+from policy.profile.profile import Tier
 from policy.quorum import NO_DEMANDS, Conditions
 
 
@@ -64,6 +67,16 @@ def _longer(new: Wait, old: Wait) -> bool:
 def _no_later(new: int | None, old: int | None) -> bool:
     """Return True if `new` is no later than `old`, where None means never."""
     return old is None or (new is not None and new <= old)
+
+
+def at_least_the_signers(new: Tier, old: Tier) -> bool:
+    """Return True if tier `new` demands at least the signers that `old` demands, whatever the request's age."""
+    if new.or_after_ms is None or new.quorum is None:
+        return at_least_the_quorum(new.quorum, old.quorum)
+    later, old_later = replace(new.quorum, roles=()), old.quorum
+    if old.quorum is not None and old.or_after_ms is not None and old.or_after_ms <= new.or_after_ms:
+        old_later = replace(old.quorum, roles=())
+    return at_least_the_quorum(new.quorum, old.quorum) and at_least_the_quorum(later, old_later)
 
 
 def at_least_the_quorum(new: Conditions | None, old: Conditions | None) -> bool:

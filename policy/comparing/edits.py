@@ -339,9 +339,9 @@ def _tier_edits(old: Tier, new: Tier, written: Tier, pair: _Pair) -> Iterator[tu
     if old.then != new.then:
         text = f"then {action_words(old.then)} -> {action_words(new.then)}"
         yield "then", written.line, text, replace(old, then=new.then)
-    if old.quorum != new.quorum:
-        text = f"quorum {quorum_words(old.quorum)} -> {quorum_words(new.quorum)}"
-        yield "quorum", written.line, text, replace(old, quorum=new.quorum)
+    if (old.quorum, old.or_after_ms) != (new.quorum, new.or_after_ms):
+        text = f"quorum {quorum_words(old)} -> {quorum_words(new)}"
+        yield "quorum", written.line, text, replace(old, quorum=new.quorum, or_after_ms=new.or_after_ms)
     if old.unlocked is not new.unlocked:
         yield "unlocked", written.line, _unlocked(new.unlocked), replace(old, unlocked=new.unlocked)
     if old.notify is not new.notify:

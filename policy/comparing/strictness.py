@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
-from policy.comparing.demands import at_least_the_action, at_least_the_quorum
+from policy.comparing.demands import at_least_the_action, at_least_the_signers
 from policy.comparing.effort import Effort
 from policy.comparing.implying import Fit, Ground, Held, Known, clash, covers, denied, fits, implies, may_fit
 from policy.comparing.layers import Layer, Layers, rescue_ways
@@ -207,7 +207,7 @@ def _at_least(new: Fit, old: Fit, holding: list[Held]) -> bool:
     return (
         at_least_the_action(action, other)
         and (old.tier.unlocked or not new.tier.unlocked or other.ask is None or not other.ask.owner)
-        and at_least_the_quorum(new.tier.quorum, old.tier.quorum)
+        and at_least_the_signers(new.tier, old.tier)
         and all(any(implies(held, Held(limit, old.ground)) for held in kept) for limit in old.tier.limits)
     )
 

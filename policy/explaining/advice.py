@@ -312,6 +312,7 @@ ADVICE: dict[str, Advise] = {
     tags.QUORUM_NODES: _nodes,
     tags.QUORUM_ROLES: _roles,
     tags.QUORUM_NEVER: _fixed("add a node of another role to the quorum"),
+    tags.QUORUM_REJECTED: _fixed("agree with the owner of that node, and then make the payment again"),
     tags.QUORUM_POLICY: _fixed(
         "activate one of the listed policies on that node, or list its new policy in the tier"
     ),

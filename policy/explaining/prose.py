@@ -174,6 +174,9 @@ def tier_words(tier: Tier, zone: Zone | None) -> str:
         parts.append("The owner may approve from an unlocked terminal, without the passphrase.")
     if tier.quorum is not None:
         parts.append(quorum_words(tier.quorum))
+    if tier.quorum is not None and tier.or_after_ms is not None:
+        roles = listed(tier.quorum.roles, "or")
+        parts.append(f"After {duration(tier.or_after_ms)} others may sign instead, unless {roles} refuses.")
     if tier.notify:
         parts.append("The owner is notified.")
     return " ".join(parts)

@@ -125,6 +125,11 @@ _QUORUM = (
     ("`nodes`", "the minimum number of signing nodes; never fewer than the wallet's threshold"),
     ("`roles`", "a node of each of these roles must sign"),
     (
+        "`or_after`",
+        "`roles` need not sign a request of this age, such as `3d`; "
+        "if a node of one of them refuses the spend, the wait ends and the request is refused",
+    ),
+    (
         "`never_only`",
         "the signers must not all have these roles; one set such as `[phone, offline]`, or a list of sets",
     ),
@@ -237,6 +242,7 @@ _CODE = {
     "wait": "judging/deciding",
     "grants": "judging/granting",
     "quorum": "quorum",
+    "rejections": "judging/role_waits",
     "conditions": "judging/conditions",
 }
 """The module that assigns the tags of each group, for tags without their own rule function."""

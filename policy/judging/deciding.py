@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from policy.judging import tags
 from policy.judging.facts import Facts
@@ -11,12 +12,15 @@ from policy.judging.when_people import approvers, missing, unknown
 from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Profile, Tier
 from policy.profile.wording import duration, remaining, shown
-from policy.quorum import NO_DEMANDS, Conditions
+from policy.quorum import NO_DEMANDS, Conditions, RoleWait
 from policy.verdict import Outcome, Reason
 
 
 class Decided(Struct, frozen=True):
-    """What one policy tier decided about a spend: its reasons, the approvals or delay still due, and any grant used."""
+    """What one policy tier decided about a spend: its reasons, the approvals or delay still due, and any grant used.
+
+    `awaited_roles` must sign too, but only for now (`quorum.or_after`).
+    """
 
     reasons: tuple[Reason, ...]
     conditions: Conditions = NO_DEMANDS
@@ -27,11 +31,15 @@ class Decided(Struct, frozen=True):
     unlocked: bool = False
     wait_until_ms: int | None = None
     freezes: bool = False
+    awaited_roles: tuple[str, ...] = ()
+    role_wait: RoleWait | None = None
 
 
 def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
     """Apply the action of a matching tier to a spend. The caller checks the tier's limits."""
     action, demands = tier.then, tier.quorum or NO_DEMANDS
+    if tier.or_after_ms is not None:
+        demands = replace(demands, roles=())  # see `with_role_wait`
     if action.refuse or action.freeze:
         tag, verb = (tags.FREEZE, "freezes the wallet") if action.freeze else (tags.TIER, "refuses")
         reason = Reason(tag, tier.line, f"tier `{tier.name}` {verb}", Outcome.REFUSE)

@@ -108,6 +108,21 @@ class OwnerSaid(Struct, frozen=True):
     unlocked: bool = False
 
 
+class AgeFacts(Struct, frozen=True):
+    """What a node knows about a request whose tier waits for other nodes (`quorum.or_after`).
+
+    `is_reported` is True if the device did not count `age_ms` itself. `rejected_by` has the roles of the nodes that
+    refused this request, and `rejected_before` those that refused any request for the same transaction. `may_end`
+    is False until a coordinator has shown the other nodes' verdicts, among which a refusal could be.
+    """
+
+    age_ms: int = 0
+    is_reported: bool = False
+    rejected_by: frozenset[str] = frozenset()
+    rejected_before: frozenset[str] = frozenset()
+    may_end: bool = True
+
+
 class Facts(Struct, frozen=True, dict=True):
     """Everything known about one request at this moment. None means that this node has no source for a fact.
 
@@ -140,6 +155,7 @@ class Facts(Struct, frozen=True, dict=True):
     is_offline: bool = False
     first_delayed_ms: int | None = None
     """When the delay really began, if a clock correction may have moved `waiting_since_ms`. Expiry counts from it."""
+    age: AgeFacts = AgeFacts()
 
     @property
     def height(self) -> int | None:

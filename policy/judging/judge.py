@@ -22,6 +22,7 @@ from policy.judging.facts import Facts, WalletFacts
 from policy.judging.refunding import with_refund
 from policy.judging.registry import RULES
 from policy.judging.rescuing import with_rescue
+from policy.judging.role_waits import next_to_end, with_role_wait
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.profile.spend_words import describe
 from policy.quorum import NO_DEMANDS, Conditions
@@ -84,6 +85,7 @@ def _judged(profile: Profile, facts: Facts) -> Judgement:
         wait_until_ms=None if refused else max(waits, default=None),
         notices=tuple(notice for layer in layers for notice in layer.notices),
         freezes=any(layer.freezes for layer in layers),
+        role_wait=None if refused else next_to_end(decided),
     )
 
 
@@ -227,7 +229,7 @@ def _decided(tier: Tier, profile: Profile, facts: Facts) -> Decided:
     """Check a matching tier's limits and apply its action."""
     broken = tuple(_misses(tier, tier.limits, "refuses", profile, facts))
     try:
-        decided = decide(tier, profile, facts)
+        decided = with_role_wait(decide(tier, profile, facts), tier, facts.age)
     except Exception as error:
         decided = Decided((_error_reason(tags.TIER, error, tier.line),))
     return (
@@ -271,11 +273,14 @@ def _conditions(decided: list[Decided], profile: Profile, facts: Facts) -> tuple
     """Merge the tiers' requirements on who must sign. Also return a refusal for each one that cannot be met."""
     try:
         demands = (result.conditions for result in decided)
-        conditions = reduce(Conditions.with_these, demands, Conditions(facts.wallet.approvals))
+        lasting = reduce(Conditions.with_these, demands, Conditions(facts.wallet.approvals))
+        awaited = tuple(role for result in decided for role in result.awaited_roles)
+        conditions = lasting.with_these(Conditions(0, awaited))
         if conditions.too_many:
             text = "the combined quorum requirements are too many to fit in a verdict"
             return NO_DEMANDS, [Reason(tags.QUORUM_NODES, 0, text, Outcome.REFUSE)]
-        return conditions, list(_unsatisfiable(conditions, profile, facts.wallet))
+        # An awaited role may be vacant: the request then waits as it does for a node that is off.
+        return conditions, list(_unsatisfiable(lasting, profile, facts.wallet))
     except Exception as error:
         return NO_DEMANDS, [_error_reason(tags.QUORUM_NODES, error)]
 

@@ -216,6 +216,10 @@ DECISIONS = (
         tags.QUORUM_POLICY, "quorum", "Require that each listed role approved under one of its listed policies.",
         _QUORUM, keys=("tiers[].quorum.policies",),
     ),
+    Tag(
+        tags.QUORUM_REJECTED, "rejections", "Refuse a request that a node which the tier waits for has refused.",
+        "that node's signed verdict", keys=("tiers[].quorum.or_after",),
+    ),
 )  # fmt: skip
 
 

@@ -61,7 +61,12 @@ def _quorums(profile: Profile, known: Known) -> Iterator[Remark]:
                 f"write more than {known.wallet.t}, or leave it out",
             )  # fmt: skip
         unknown = sorted(set(demands.roles) - roles) if roles else []
-        if unknown:
+        if unknown and tier.or_after_ms is not None:
+            yield Remark.warning(
+                tier.line, f"{path}.roles", f"`{tier.name}` always waits: no node has the role {unknown[0]}",
+                f"write roles of this wallet: {', '.join(sorted(roles))}",
+            )  # fmt: skip
+        elif unknown:
             yield Remark.error(
                 tier.line, f"{path}.roles", f"`{tier.name}` can never approve: no node has the role {unknown[0]}",
                 f"write roles of this wallet: {', '.join(sorted(roles))}",

@@ -126,6 +126,11 @@ def _times(number: int, tier: Tier, known: Known) -> Iterator[Remark]:
         return
     path, life = f"tiers[{number}].then", duration(life_ms)
     wait, asked = tier.then.wait, tier.then.ask
+    if tier.or_after_ms is not None and tier.or_after_ms >= life_ms:
+        yield Remark.error(
+            tier.line, f"tiers[{number}].quorum.or_after", f"is never reached: a request expires after {life}",
+            f"write a delay below {life}",
+        )  # fmt: skip
     if wait is not None and wait.delay_ms >= life_ms:
         yield Remark.error(
             tier.line, f"{path}.wait.delay", f"`{tier.name}` can never approve: a request expires after {life}",
@@ -141,7 +146,7 @@ def _times(number: int, tier: Tier, known: Known) -> Iterator[Remark]:
             tier.line, f"{path}.ask.within", f"has no effect: a request expires after {life}",
             "leave it out, or make it shorter",
         )  # fmt: skip
-    delay_ms = 0 if wait is None else wait.delay_ms
+    delay_ms = max(0 if wait is None else wait.delay_ms, tier.or_after_ms or 0)
     if asked is not None and asked.within_ms is not None and asked.within_ms < delay_ms:
         yield Remark.warning(
             tier.line, f"{path}.ask.within",

@@ -163,3 +163,4 @@ class Case:
     quorum: tuple[CaseSeat, ...] = ()
     swap: CaseSwap = CaseSwap()
     refund: bool = False
+    rejected_by: frozenset[str] = frozenset()

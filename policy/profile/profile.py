@@ -62,7 +62,8 @@ class Tier:
     """A rule for the spends that match all its `clauses`. The first matching tier decides.
 
     A tier does not match if it has `unless` clauses and all of them hold. `unlocked` lets the owner approve
-    without the passphrase, after `assent unlock`.
+    without the passphrase, after `assent unlock`. With `or_after_ms`, the roles in `quorum` need not sign a
+    request of that age, unless one of them has refused it.
     """
 
     name: str
@@ -74,6 +75,7 @@ class Tier:
     quorum: Conditions | None = None
     notify: bool = False
     unlocked: bool = False
+    or_after_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,6 +234,13 @@ class Profile:
         return any(mine) or (self.base is not None and self.base.has_tripwires)
 
     @property
+    def awaited_roles(self) -> frozenset[str]:
+        """The roles for which a tier of this profile or its base waits only until its `or_after` has passed."""
+        waiting = (tier.quorum for tier in self.tiers if tier.or_after_ms is not None)
+        mine = frozenset(role for quorum in waiting if quorum is not None for role in quorum.roles)
+        return mine if self.base is None else mine | self.base.awaited_roles
+
+    @property
     def others_freeze_ms(self) -> int:
         """How long another node or approver may freeze a wallet here. If parent profiles differ, the longest wins."""
         written = self.freeze_ms.value
@@ -345,6 +354,7 @@ def _deny(rule: Deny) -> Plain:
 
 def _tier(tier: Tier) -> Plain:
     extra: tuple[Plain, ...] = (1,) if tier.unlocked else ()  # omitted if unset, to keep older digests
+    extra += () if tier.or_after_ms is None else (("or_after", tier.or_after_ms),)
     return (
         tier.name,
         _clauses(tier.clauses),

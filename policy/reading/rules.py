@@ -81,6 +81,7 @@ def read_tiers(node: Node | None, context: Context) -> tuple[Tier, ...]:
                 None if quorum is None else _quorum(quorum),
                 _flag(fields, "notify"),
                 _unlocked(fields, action),
+                None if quorum is None else _or_after(quorum),
             )
         )
     return tuple(tiers)
@@ -233,8 +234,11 @@ def _wait(node: Node) -> Wait:
 # The quorum.
 
 
+_QUORUM_KEYS = ("nodes", "roles", "never_only", "policies", "or_after")
+
+
 def _quorum(node: Node) -> Conditions:
-    fields = Fields(node, ("nodes", "roles", "never_only", "policies"))
+    fields = Fields(node, _QUORUM_KEYS)
     nodes, roles = fields.get("nodes"), fields.get("roles")
     never, policies = fields.get("never_only"), fields.get("policies")
     if isinstance(nodes, Scalar) and nodes.value == 0 and not isinstance(nodes.value, bool):
@@ -260,6 +264,15 @@ def _quorum(node: Node) -> Conditions:
     if conditions == NO_DEMANDS:
         raise ProfileError(node.line, node.path, "is empty; write nodes, roles, never_only or policies")
     return conditions
+
+
+def _or_after(quorum: Node) -> int | None:
+    fields = Fields(quorum, _QUORUM_KEYS)
+    node = fields.get("or_after")
+    if node is None:
+        return None
+    fields.need("roles", "`or_after` ends the wait for these roles; write them, or remove `or_after`")
+    return DURATION.read(node)
 
 
 def _never_only(node: Node) -> tuple[frozenset[str], ...]:

@@ -11,7 +11,7 @@ from curve import tagged_hash
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
-from policy.judging.facts import ChainFacts, CoinFacts, Facts, OwnerSaid, PersonSaid, WalletFacts
+from policy.judging.facts import AgeFacts, ChainFacts, CoinFacts, Facts, OwnerSaid, PersonSaid, WalletFacts
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
@@ -111,6 +111,7 @@ def facts_of(profile: Profile, case: Case) -> Facts:
             PersonSaid(reply.name, reply.roles, reply.yes, case.at_ms - reply.ago_ms) for reply in case.people
         ),
         waiting_since_ms=None if case.waited_ms is None else case.at_ms - case.waited_ms,
+        age=AgeFacts(case.waited_ms or 0, rejected_by=case.rejected_by),
         frozen="set by the test case" if case.frozen else "",
         grants=grants,
         intent=_intent(case, spend),

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from curve import tagged_hash
 from policy.budget.book import Book
 from policy.budget.clock import ClockReading
-from policy.judging.facts import Facts
+from policy.judging.facts import AgeFacts, Facts
 from policy.judging.judge import judge
 from policy.judging.swapping import ended_swaps
 from policy.profile.cases import Case
@@ -88,6 +88,7 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
             owner_said=None,
             people=(),
             waiting_since_ms=None,
+            age=AgeFacts(),
             listed_since_ms=listed,
             lockups=lockups,
             open_swaps=open_swaps.setdefault(wallet, {}),

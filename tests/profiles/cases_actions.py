@@ -6,7 +6,7 @@ from profiles.cases_base import Case
 from profiles.harness import HOUR_MS, NO, NOW_MS, PROFILE, ROLES, YES, facts, person, wallet
 from worlds.values import replace
 
-from policy.judging.facts import OwnerSaid
+from policy.judging.facts import AgeFacts, OwnerSaid
 from policy.verdict import Outcome
 
 
@@ -68,5 +68,10 @@ CASES: dict[str, Case] = {
     "policy-quorum-policy": Case(
         NODES, NODES, text=quorum(f"{{policies: {{phone: {DIGEST}}}}}"),
         bad_text=quorum(f"{{policies: {{home: {DIGEST}}}}}"),
+    ),
+    "policy-quorum-rejected": Case(
+        replace(NODES, age=AgeFacts(rejected_by=frozenset({"offline"}))),
+        replace(NODES, age=AgeFacts(rejected_by=frozenset({"phone"}))),
+        text=quorum("{roles: [home, phone], or_after: 3d}"),
     ),
 }  # fmt: skip

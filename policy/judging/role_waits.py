@@ -1,0 +1,44 @@
+"""Applies `quorum.or_after`: the listed roles must sign, until the request is old enough and none has refused it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from policy.judging import tags
+from policy.judging.deciding import Decided
+from policy.judging.facts import AgeFacts
+from policy.profile.profile import Tier
+from policy.profile.wording import duration, remaining
+from policy.quorum import RoleWait
+from policy.verdict import Outcome, Reason
+
+
+def with_role_wait(decided: Decided, tier: Tier, age: AgeFacts) -> Decided:
+    """Add the wait for a tier's roles to its result. `decided` must not demand these roles on its own account."""
+    if tier.or_after_ms is None or tier.quorum is None:
+        return decided
+    roles, named = tier.quorum.roles, " and ".join(tier.quorum.roles)
+
+    def says(tag: str, text: str, outcome: Outcome = Outcome.APPROVE) -> Decided:
+        reason = Reason(tag, tier.line, f"tier `{tier.name}`: {text}", outcome)
+        return replace(decided, reasons=(*decided.reasons, reason))
+
+    if refusing := sorted(age.rejected_by.intersection(roles)):
+        return says(tags.QUORUM_REJECTED, f"{refusing[0]} refused this spend", Outcome.REFUSE)
+    if refusing := sorted(age.rejected_before.intersection(roles)):
+        text = f"{named} must sign, because {refusing[0]} once refused this spend"
+        return replace(says(tags.QUORUM_ROLES, text), awaited_roles=roles)
+    wait = RoleWait(roles, tier.or_after_ms, age.age_ms, age.is_reported)
+    if wait.left_ms or not age.may_end:
+        until = f"for another {remaining(wait.left_ms)}" if wait.left_ms else "until their verdicts are known"
+        return replace(says(tags.QUORUM_ROLES, f"{named} must sign, {until}"), awaited_roles=roles, role_wait=wait)
+    text = f"the wait of {duration(wait.delay_ms)} for {named} is over"
+    return replace(says(tags.WAIT, text), role_wait=wait)
+
+
+def next_to_end(decided: Iterable[Decided]) -> RoleWait | None:
+    """Return the running wait that ends first, or else one that is over, or None if no tier waits for roles."""
+    waits = [result.role_wait for result in decided if result.role_wait is not None]
+    return min(waits, key=lambda wait: (not wait.left_ms, wait.left_ms), default=None)
