@@ -14,7 +14,7 @@ from msgspec import structs
 from policy.exposure.answers import Member, facts_for, old_coins
 from policy.exposure.circumstances import Circumstance, moments_of
 from policy.exposure.places import Place, clauses_of, layers
-from policy.judging.facts import Facts, OwnerSaid, PersonSaid, WalletFacts, WayFacts
+from policy.judging.facts import AgeFacts, Facts, OwnerSaid, PersonSaid, WalletFacts, WayFacts
 from policy.judging.grants import Grant
 from policy.judging.judge import judge
 from policy.linting.membership import Client, Membership, Signer
@@ -134,6 +134,7 @@ class Survivors:
             owner_said=OwnerSaid(True, now_ms, matched=True),
             people=tuple(PersonSaid(person.name, person.roles, True, now_ms) for person in self._people),
             waiting_since_ms=now_ms - request.waited_ms,
+            age=AgeFacts(request.waited_ms),
             frozen="for the rescue" if sample.is_rescue else "",
             grants=(grant,),
         )
@@ -208,6 +209,7 @@ def _delays(profiles: Iterable[Profile]) -> list[int]:
     actions = [tier.then for layer in every for tier in layer.tiers]
     actions += [layer.rescue.then for layer in every if layer.rescue is not None]
     delays = {action.wait.delay_ms for action in actions if action.wait is not None}
+    delays |= {tier.or_after_ms for layer in every for tier in layer.tiers if tier.or_after_ms is not None}
     return sorted(delay for delay in {0, *delays} if delay < LONGEST_REQUEST_MS)
 
 
