@@ -10,7 +10,7 @@ from policy.judging import tags
 from policy.judging.deciding import Decided
 from policy.judging.facts import AgeFacts
 from policy.profile.profile import Tier
-from policy.profile.wording import duration, remaining
+from policy.profile.wording import duration, elapsed
 from policy.quorum import RoleWait
 from policy.verdict import Outcome, Reason
 
@@ -31,11 +31,13 @@ def with_role_wait(decided: Decided, tier: Tier, age: AgeFacts) -> Decided:
         text = f"{named} must sign, because {refusing[0]} once refused this spend"
         return replace(says(tags.QUORUM_ROLES, text), awaited_roles=roles)
     wait = RoleWait(roles, tier.or_after_ms, age.age_ms, age.is_reported)
-    if wait.left_ms or not age.may_end:
-        until = f"for another {remaining(wait.left_ms)}" if wait.left_ms else "until their verdicts are known"
-        return replace(says(tags.QUORUM_ROLES, f"{named} must sign, {until}"), awaited_roles=roles, role_wait=wait)
-    text = f"the wait of {duration(wait.delay_ms)} for {named} is over"
-    return replace(says(tags.WAIT, text), role_wait=wait)
+    is_over = not wait.left_ms and age.may_end
+    waited = f"{elapsed(wait.age_ms)}{' (as reported)' if wait.is_reported else ''}"
+    text = f"it has waited {waited} of {duration(wait.delay_ms)} for {named}"
+    if is_over:
+        return replace(says(tags.WAIT, f"{text}, so others may sign"), role_wait=wait)
+    still = says(tags.QUORUM_ROLES, f"{text}, who must still be among the signers")
+    return replace(still, awaited_roles=roles, role_wait=wait)
 
 
 def next_to_end(decided: Iterable[Decided]) -> RoleWait | None:

@@ -42,6 +42,14 @@ def remaining(milliseconds: int) -> str:
     raise AssertionError
 
 
+def elapsed(milliseconds: int) -> str:
+    """Format a time that has passed, rounded down, such as "2d 23h" or "40min"."""
+    days, hours = divmod(milliseconds // _HOUR, 24)
+    if days:
+        return f"{days}d {hours}h"
+    return f"{hours}h" if hours else f"{milliseconds // _MINUTE}min"
+
+
 def _decimal(value: int, digits: int) -> str:
     whole, part = divmod(value, 10**digits)
     return f"{whole:_}.{part:0{digits}d}".rstrip("0").rstrip(".")
