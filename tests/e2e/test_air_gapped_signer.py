@@ -10,6 +10,8 @@ from e2e.offline_device import Safe, joins
 from e2e.terminals import PROGRAM
 from e2e.tour import free_port
 
+from cluster.wallets.backup import read_backup
+
 pytestmark = pytest.mark.slow
 
 CUT_OFF = [shutil.which("unshare") or "false", "--map-root-user", "--net"]
@@ -122,6 +124,10 @@ def cancels(safe):
 
 def test_it_joins_makes_the_key_verifies_an_address_pays_and_drills(safe):
     address = joins(safe)
+    for name in safe.devices.names:
+        assert read_backup(root_of(safe.devices, name).backup_file("savings").read_bytes())[1].may_receive, (
+            name
+        )
     assert [safe.gives("address", one).end() for one in (address, FRIEND)] == [0, 4]
     pays(safe)
     bumps_and_withdraws(safe)
