@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from assent._client.bundle_relay import Relay
+from assent._client.drill_results import store_drilled
 from assent.events import Event, Progress
 from chain.source import ChainFault, ChainTx
 from cluster.errors import Misbehaviour, NoQuorum, Refused, UsageError, Waiting
@@ -250,5 +251,6 @@ def _check_drill(
             passed = results[wallet.charter.name] = proof is not None and proves_alone(
                 wallet, index, challenge, proof
             )
+            store_drilled(relay.datadir, wallet, [signer] if passed else [])
             progress(DrillChecked(wallet.charter.name, relay.roster.name_of(signer), passed))
     return results

@@ -6,10 +6,10 @@ from assent.node import Node
 from cluster.errors import ClusterError, ConfigError
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.roster.roster import Roster
+from cluster.roster.roster import ClientEntry, Roster
 from cluster.storage.datadir import DataDir
 
-__all__ = ["client_device", "reject_node", "roster_of_node"]
+__all__ = ["client_device", "first_client", "reject_node", "roster_of_node"]
 
 _UNNAMED = "the device that has the wallet's client"
 
@@ -34,8 +34,17 @@ def client_device(datadir: DataDir) -> str:
     except ClusterError:
         return _UNNAMED
     # Pairing names a client after the node whose device it shares.
-    devices = {f"{node.name}-client": node.name for node in roster.nodes}
-    return " or ".join(devices.get(client.name, client.name) for client in roster.clients) or _UNNAMED
+    devices = {f"{node.name[:24]}-client": node.name for node in roster.nodes}
+    first = first_client(roster)  # the other computers' clients are unused until their owners enable them
+    clients = [client for client in roster.clients if first in {None, client} or client.name not in devices]
+    return " or ".join(devices.get(client.name, client.name) for client in clients) or _UNNAMED
+
+
+def first_client(roster: Roster) -> ClientEntry | None:
+    """Return the client of the device that ran `assent start`, or None if the roster has no such client."""
+    # Pairing names a client and a coordinator after the node whose device they share.
+    host = roster.coordinators[0].name.removesuffix("-coordinator")
+    return next((client for client in roster.clients if client.name == f"{host}-client"), None)
 
 
 def roster_of_node(datadir: DataDir) -> Roster:

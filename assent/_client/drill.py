@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from assent._client.backups import check_copy, clients_backup, read_backup_file
+from assent._client.drill_results import store_drilled
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent.events import Event
@@ -88,6 +89,7 @@ def run_drill(client: ClientSession, wallet_name: str, backup: Path | None, time
     nodes = tuple(
         NodeOutcome(roster.name_of(node), view.word(node), clocks.get(node, 0)) for node in identities
     )
+    store_drilled(client.party.datadir, wallet, (node for node in identities if view.word(node) == "signs"))
     if not view.over:
         raise _timeout(
             endpoint, fault, [node.node for node in nodes if node.outcome == "silent"], is_heard=is_heard

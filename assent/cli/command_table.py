@@ -83,6 +83,7 @@ GROUPS = {
             "quarantine:quarantine", "Show or lift a node's signing block after a data rollback."
         ),
         "clock": Entry("approvals:clock", "Confirm this node's clock after a restart or time jump."),
+        "client": Entry("own_client:client", "Pay from this computer after the first device is lost."),
         "evidence": Entry("evidence:evidence", "List, export or verify proofs of misbehaviour."),
         "audit": Entry("audit:audit_command", "Check members' databases and message logs for violations."),
     },

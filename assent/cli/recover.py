@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -10,6 +12,7 @@ import click
 
 from assent._device.anchors import check_anchor_path
 from assent._device.datadir import kdf_cost
+from assent._device.mainnet import acknowledge_mainnet, device_parties
 from assent._device.recover.client import recover_client
 from assent._device.recover.common import Prompts, Recovered, RecoveryOptions
 from assent._device.recover.coordinator import recover_coordinator
@@ -17,12 +20,15 @@ from assent._device.recover.from_backups import recover_from_backups
 from assent._device.recover.from_store import recover_from_store, store_location
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
+from assent.cli.mainnet import typed_acknowledgement
 from assent.cli.output import words_table
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import read_words
-from assent.events import Progress
-from cluster.errors import UsageError
+from assent.events import Level, Progress
+from cluster.errors import ConfigError, UsageError
+from cluster.joining.mainnet import MAINNET
 from cluster.keys.seed import Seed
+from cluster.storage.datadir import DataDir
 
 __all__ = ["recover"]
 
@@ -213,7 +219,21 @@ def recover(
         party = _coordinator(options, given, prompts, call.output.report)
     else:
         party = _client(options, role, given, prompts, call.output.report)
+    if party.network == MAINNET:
+        _allow_mainnet(call, DataDir(Path(party.datadir).parent, party.network))
     call.output.give(party, party.datadir)
+
+
+def _allow_mainnet(call: Call, datadir: DataDir) -> None:
+    """Have the owner of the restored device acknowledge the risk of mainnet, or say how to do that later."""
+    if sys.stdin.isatty() and call.passphrase.asks:
+        with suppress(ConfigError):
+            acknowledge_mainnet(datadir, lambda: typed_acknowledgement(call.output))
+            return
+    files = ", ".join(str(party.config_file) for party in device_parties(datadir))
+    call.output.talk(
+        f"mainnet uses real money; before you go on, set `allow_mainnet: true` in {files}", Level.WARNING
+    )
 
 
 def _node(options: RecoveryOptions, given: _Sources, prompts: Prompts, progress: Progress) -> Recovered:

@@ -21,18 +21,24 @@ from cluster.roster.roster import Name, NameOrNone, RosterError
 __all__ = [
     "JOINING_VERSION",
     "MAX_DEVICES",
+    "REPLY_VERSION",
     "TROUBLE",
     "ServerReply",
     "DeviceMessage",
+    "Introduction",
     "Trouble",
     "is_approval",
     "read_device_message",
+    "split_introduction",
     "signed",
     "approval_message",
 ]
 
 JOINING_VERSION = 1
-"""The version of the pairing messages."""
+"""The version of a device's messages, and of the replies of a server whose plan has a single client."""
+
+REPLY_VERSION = 2
+"""The version of the server's replies. Devices that know only version 1 could not accept its plan."""
 
 MAX_DEVICES = 15
 """The maximum number of devices in one pairing."""
@@ -102,6 +108,14 @@ class Signed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     signature: Bytes64
 
 
+class Introduction(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """What a joining computer sends until it has the plan: its signed message, and its client's public key file."""
+
+    version: Literal[2]
+    message: bytes
+    client: Annotated[bytes, Meta(max_length=16 * 1024)]
+
+
 class ServerReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The pairing server's reply: who has joined and, once all have, the plan (roster, charter and policies).
 
@@ -138,6 +152,15 @@ def signed(said: DeviceMessage, identity: Identity) -> bytes:
     """Encode and sign a device's message."""
     exact = encode(said)
     return encode(Signed(exact, identity.sign(_MESSAGE_DOMAIN + exact)))
+
+
+def split_introduction(data: bytes) -> tuple[bytes, PublicPart | None]:
+    """Return the signed message in `data`, and the client that it introduces, if any. Raise ValueError if invalid."""
+    try:
+        introduction = decode(data, Introduction)
+    except ValueError:
+        return data, None
+    return introduction.message, read_public_part(introduction.client)
 
 
 def read_device_message(message: bytes) -> tuple[DeviceMessage, PublicPart]:

@@ -346,7 +346,7 @@ class Pairing:
 
 
 def check_network(network: str, requested: str | None = None) -> None:
-    """Raise ConfigError if `network` is unknown, is not the `requested` one, or is mainnet."""
+    """Raise ConfigError if `network` is unknown, or is not the `requested` one."""
     if network not in {known.value for known in Network}:
         raise ConfigError(
             f"the wallet is on the unknown network {network}; update Assent", code="wrong-network"
@@ -354,11 +354,6 @@ def check_network(network: str, requested: str | None = None) -> None:
     if requested not in {None, network}:
         raise ConfigError(
             f"the wallet is on {network}, not {requested}; omit --network", code="wrong-network"
-        )
-    if network == Network.MAINNET.value:
-        raise ConfigError(
-            "Assent is too new to hold real money on mainnet; use signet, testnet4 or regtest",
-            code="mainnet-unsupported",
         )
 
 

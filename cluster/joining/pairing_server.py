@@ -14,13 +14,15 @@ from msgspec import Struct
 
 from cluster.joining.messages import (
     JOINING_VERSION,
+    REPLY_VERSION,
     DeviceMessage,
     ServerReply,
     Trouble,
     is_approval,
     read_device_message,
+    split_introduction,
 )
-from cluster.joining.plan import Plan, commitment, could_be_words, devices_of, plan_digest
+from cluster.joining.plan import Plan, client_name, commitment, could_be_words, devices_of, plan_digest
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32
 from cluster.roster.public_part import PublicPart, read_public_part, roster_of
@@ -29,7 +31,7 @@ from cluster.roster.roster import Roster, RosterError
 __all__ = ["DeviceState", "PairingServer", "PairingServerRecord", "ExpectedDevices"]
 
 PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes]], Plan]
-"""Builds the pairing plan from each device's public keys and name (by arrival) and commitment (in roster order)."""
+"""Builds the pairing plan from the devices (by arrival) and their clients, and the commitments (in roster order)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +81,9 @@ class PairingServer:
     who: str = ""
     _parts: dict[bytes, PublicPart] = field(default_factory=dict)
     _devices: dict[bytes, DeviceState] = field(default_factory=dict)
+    _clients: dict[bytes, PublicPart] = field(default_factory=dict)
     _order: tuple[bytes, ...] = ()
+    _version: int = REPLY_VERSION
 
     @classmethod
     def again(
@@ -91,6 +95,8 @@ class PairingServer:
             part = read_public_part(device.file)
             server._parts[part.identity], server._devices[part.identity] = part, device
         server._order = _order_of(kept.plan)
+        if decode(kept.plan, Plan).version == 1:  # older devices may still be finishing this pairing
+            server._version = JOINING_VERSION
         return server
 
     @property
@@ -117,10 +123,11 @@ class PairingServer:
         if not message:
             return self._reply(self._admission_error(now_ms))
         try:
+            message, client = split_introduction(message)
             said, part = read_device_message(message)
         except ValueError:
             return self._reply("unreadable")
-        error = self._process(said, part, now_ms)
+        error = self._process(said, part, client, now_ms)
         return self._reply(error, part.name, is_participant=True)
 
     def _admission_error(self, now_ms: int) -> Trouble:
@@ -129,14 +136,16 @@ class PairingServer:
             return "full"
         return "expired" if now_ms >= self.wanted.ends_at_ms else ""
 
-    def _process(self, said: DeviceMessage, part: PublicPart, now_ms: int) -> Trouble:
+    def _process(
+        self, said: DeviceMessage, part: PublicPart, client: PublicPart | None, now_ms: int
+    ) -> Trouble:
         known = self._devices.get(part.identity)
         if said.version != JOINING_VERSION:
             return "version"
         if said.meeting != self.meeting:
             return "unreadable"
         if not self.plan:
-            return "other-plan" if said.plan else self._admit(known, said, part, now_ms)
+            return "other-plan" if said.plan else self._admit(known, said, part, client, now_ms)
         if known is None:
             return "full"
         if (known.file, known.commitment) != (said.part, said.commitment):
@@ -146,25 +155,35 @@ class PairingServer:
         return self._abort("words-differ", part) if said.refuses else self._merge(known, said, part)
 
     def _admit(
-        self, known: DeviceState | None, said: DeviceMessage, part: PublicPart, now_ms: int
+        self,
+        known: DeviceState | None,
+        said: DeviceMessage,
+        part: PublicPart,
+        client: PublicPart | None,
+        now_ms: int,
     ) -> Trouble:
         """Register a joining device, and build the plan if it is the last. Return an error code, or "" on success."""
         error = self._admission_error(now_ms) if known is None else ""
-        if not error and (known is None or known.file != said.part):
-            error = self._conflict(part)
+        if not error and (
+            known is None or known.file != said.part or self._clients.get(part.identity) != client
+        ):
+            error = self._conflict(part, client)
         if error:
             return error
         self._parts[part.identity] = part
         self._devices[part.identity] = DeviceState(said.part, said.commitment)
+        self._clients.pop(part.identity, None)
+        if client is not None:
+            self._clients[part.identity] = client
         if len(self._parts) == self.wanted.devices:
-            parts = tuple(self._parts.values())
+            parts = (*self._parts.values(), *self._clients.values())
             roster = roster_of((*parts, *self.wanted.beside), bytes(32))
             commitments = [self._devices[seat.identity].commitment for seat in devices_of(roster)]
             self.plan = encode(self.make(parts, commitments))
             self._order = _order_of(self.plan)
         return ""
 
-    def _conflict(self, part: PublicPart) -> Trouble:
+    def _conflict(self, part: PublicPart, client: PublicPart | None) -> Trouble:
         """Return an error code if the device `part` cannot join (say, its name is taken), or "" if it can."""
         if part.identity != self.wanted.host and self.wanted.host not in self._parts:
             return "early"
@@ -172,13 +191,17 @@ class PairingServer:
         capacity = {"node": self.wanted.nodes, "person": self.wanted.people}.get(part.role, 0)
         if sum(other.role == part.role for other in joined) >= capacity:
             return "full"
-        others = (*joined, *self.wanted.beside)
-        if part.name in {other.name for other in others}:
+        clients = [other for owner, other in self._clients.items() if owner != part.identity]
+        others = (*joined, *clients, *self.wanted.beside)
+        taken = {other.name for other in others} | {client_name(other.name) for other in joined}
+        if part.name in taken or (part.identity != self.wanted.host and client_name(part.name) in taken):
             return "name"
+        if client is not None and not _is_client_of(client, part):
+            return "unfit"
         if could_be_words(part.name) or (part.role == "node" and part.roles != (part.name,)):
             return "unfit"  # every device would reject a plan that includes it
         try:
-            roster_of((*others, part), bytes(32))
+            roster_of((*others, part) if client is None else (*others, part, client), bytes(32))
         except RosterError:
             return "unfit"
         return ""
@@ -211,7 +234,7 @@ class PairingServer:
         openings = tuple(device.opening for device in devices)
         return encode(
             ServerReply(
-                JOINING_VERSION,
+                self._version,
                 trouble,
                 self.who if self.trouble else who,
                 self.wanted.beside[0].network,
@@ -223,6 +246,11 @@ class PairingServer:
                 tuple(device.kept for device in devices),
             )
         )
+
+
+def _is_client_of(client: PublicPart, node: PublicPart) -> bool:
+    expected = ("node", "client", client_name(node.name), "")
+    return (node.role, client.role, client.name, client.person) == expected and client.name != node.name
 
 
 def _order_of(plan: bytes) -> tuple[bytes, ...]:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from msgspec import Struct
@@ -11,8 +12,10 @@ from msgspec import Struct
 from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.joining.messages import (
     JOINING_VERSION,
+    REPLY_VERSION,
     TROUBLE,
     DeviceMessage,
+    Introduction,
     ServerReply,
     approval_message,
     is_approval,
@@ -28,9 +31,9 @@ from cluster.joining.plan import (
     read_plan,
 )
 from cluster.joining.planning import PairingSetup
-from cluster.messages.codec import Identity, decode
+from cluster.messages.codec import Identity, decode, encode
 from cluster.messages.types import Bytes32, Bytes64
-from cluster.roster.public_part import PublicPart
+from cluster.roster.public_part import PublicPart, read_public_part
 
 __all__ = ["Agreed", "OwnIdentity", "PairingOver", "NameTaken", "Participant", "read_server_reply"]
 
@@ -67,6 +70,13 @@ class OwnIdentity:
     part: PublicPart
     file: bytes
     identity: Identity
+    client_file: bytes = b""
+    """The public key file of the client that a joining computer adds to the roster. Other devices have none."""
+
+    @property
+    def client(self) -> PublicPart | None:
+        """The client that this device adds to the roster, or None."""
+        return read_public_part(self.client_file) if self.client_file else None
 
 
 class Agreed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -104,7 +114,7 @@ class Participant:
     @classmethod
     def again(cls, pairing: bytes, me: OwnIdentity, profile_of: ProfileOf, agreed: Agreed) -> Participant:
         """Resume a pairing after a restart, from the approval (`agreed`) that this device's owner already gave."""
-        read = read_plan(agreed.plan, me.part, agreed.commitment, agreed.wanted, profile_of)
+        read = read_plan(agreed.plan, me.part, agreed.commitment, agreed.wanted, profile_of, me.client)
         return cls(pairing, me, profile_of, b"", agreed.commitment, read, yes=agreed.yes)
 
     def send(self) -> bytes:
@@ -121,10 +131,18 @@ class Participant:
             self.refuses,
             self.kept,
         )
-        return signed(said, self.me.identity)
+        message = signed(said, self.me.identity)
+        return encode(Introduction(2, message, self.me.client_file)) if self._introduces else message
+
+    @property
+    def _introduces(self) -> bool:
+        return self.read is None and bool(self.me.client_file)
 
     def receive(self, answer: bytes) -> None:
         """Process the server's reply. Raise Refused if it reports an error, or Misbehaviour if it is inconsistent."""
+        if self._introduces and _lacks_introductions(answer):
+            self.me = replace(self.me, client_file=b"")
+            return
         heard = read_server_reply(answer)
         if self.heard is not None and heard.wanted != self.heard.wanted:
             raise Misbehaviour(
@@ -135,7 +153,9 @@ class Participant:
         if not heard.plan:
             return
         if self.read is None:
-            read = read_plan(heard.plan, self.me.part, self.commitment, heard.wanted, self.profile_of)
+            read = read_plan(
+                heard.plan, self.me.part, self.commitment, heard.wanted, self.profile_of, self.me.client
+            )
             if self.begun is not None:
                 self.begun.check(read)
             self.read = read
@@ -193,6 +213,14 @@ class Participant:
         )
 
 
+def _lacks_introductions(answer: bytes) -> bool:
+    """Return True if `answer` is how an older server replies to an `Introduction`. It plans a single client."""
+    with suppress(ValueError):
+        heard = decode(answer, ServerReply)
+        return (heard.version, heard.trouble) == (JOINING_VERSION, "unreadable")
+    return False
+
+
 def read_server_reply(answer: bytes) -> ServerReply:
     """Decode the server's reply. Raise PeerError if it is unreadable, or Refused if it carries an error code."""
     try:
@@ -202,7 +230,7 @@ def read_server_reply(answer: bytes) -> ServerReply:
             "cannot read the first device's reply; install the same version of Assent on both devices",
             code="unreadable-reply",
         ) from None
-    if heard.version != JOINING_VERSION:
+    if heard.version not in {JOINING_VERSION, REPLY_VERSION}:
         raise PeerError(TROUBLE["version"], code="pairing-version")
     if heard.trouble:
         who = "one device" if not heard.who or could_be_words(heard.who) else heard.who

@@ -19,7 +19,7 @@ from cluster.errors import Misbehaviour
 from cluster.joining.messages import MAX_DEVICES
 from cluster.messages.codec import decode
 from cluster.messages.types import Bytes32
-from cluster.roster.public_part import PublicPart, own_entry
+from cluster.roster.public_part import PublicPart, entry_of, own_entry
 from cluster.roster.roster import Entry, Name, Roster, check_roster, digest
 from cluster.wallets.charter import FROST_SCHEME, Charter, check_charter
 from curve import tagged_hash
@@ -32,6 +32,7 @@ __all__ = [
     "Plan",
     "CheckedPlan",
     "Words",
+    "client_name",
     "commitment",
     "could_be_words",
     "match_words",
@@ -39,7 +40,9 @@ __all__ = [
     "read_plan",
 ]
 
-PLAN_VERSION = 1
+PLAN_VERSION = 2
+"""The version of new plans. In version 1, only the first device has a client."""
+
 ONE_OWNER = "solo"
 """The set-up in which one person owns all devices. In other set-ups, each owner types the codes of two devices."""
 
@@ -99,6 +102,11 @@ def devices_of(roster: Roster) -> tuple[Entry, ...]:
     return (*roster.nodes, *roster.people)
 
 
+def client_name(node: str) -> str:
+    """Return the roster name of the client on the device of the node `node`, shortened to fit."""
+    return f"{node[:24]}-client"
+
+
 def commitment(identity: bytes, opening: bytes) -> bytes:
     """Return the hash with which a device commits to its random bytes (`opening`) before it sees the pairing plan."""
     return tagged_hash("assent/joining/commitment", identity + opening)
@@ -110,12 +118,17 @@ def plan_digest(exact: bytes) -> bytes:
 
 
 def read_plan(
-    exact: bytes, part: PublicPart, own_commitment: bytes, wanted: int, profile_of: ProfileOf
+    exact: bytes,
+    part: PublicPart,
+    own_commitment: bytes,
+    wanted: int,
+    profile_of: ProfileOf,
+    client: PublicPart | None = None,
 ) -> CheckedPlan:
     """Decode and validate the proposed roster, charter and policies in `exact`. Raise Misbehaviour if invalid.
 
-    `part` is this device's roster entry. Call this before revealing the random bytes hashed in
-    `own_commitment`.
+    `part` is this device's roster entry, and `client` the client that it introduced, if any. Call this before
+    revealing the random bytes hashed in `own_commitment`.
     """
     try:
         plan = decode(exact, Plan)
@@ -124,6 +137,7 @@ def read_plan(
         check_charter(charter, roster)
         own_entry(roster, part)
         _check_shape(plan, roster, charter, wanted)
+        _check_clients(plan, roster, part.name, client)
         profiles = tuple(profile_of(text) for text in plan.policies)
         if any(profile.network.value != roster.network for profile in profiles):
             raise ValueError("a policy is for another network")
@@ -138,15 +152,17 @@ def read_plan(
 def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> None:
     """Raise ValueError unless the plan is a plain FROST wallet with no settings hidden from the owners' summary."""
     devices = len(roster.nodes) + len(roster.people)
-    if plan.version != PLAN_VERSION:
+    if plan.version not in {1, PLAN_VERSION}:
         raise ValueError(f"the plan has version {plan.version}, expected {PLAN_VERSION}")
     if devices < 2 or devices != wanted:
         raise ValueError(f"the plan is for {devices} devices, expected {wanted}")
     if (len(plan.policies), len(plan.commitments)) != (len(roster.nodes), devices):
         raise ValueError("the plan has the wrong number of policies or commitments")
-    if (len(roster.coordinators), len(roster.clients)) != (1, 1) or roster.epoch != 1:
+    if len(roster.coordinators) != 1 or not roster.clients or roster.epoch != 1:
         raise ValueError("the roster has parties that the summary would not show")
-    if roster.clients[0].person or any(node.role != node.name for node in roster.nodes):
+    if any(client.person for client in roster.clients) or any(
+        node.role != node.name for node in roster.nodes
+    ):
         # Policies refer to roles, and never count the approval of a person whose own client made the request.
         raise ValueError("the roster assigns a role that the summary would not show")
     if any(could_be_words(seat.name) for seat in devices_of(roster)):
@@ -159,6 +175,20 @@ def _check_shape(plan: Plan, roster: Roster, charter: Charter, wanted: int) -> N
         raise ValueError("the wallet has an additional way to spend")
     if charter.t < LEAST_THRESHOLD:
         raise ValueError("one device alone could spend")
+
+
+def _check_clients(plan: Plan, roster: Roster, name: str, own: PublicPart | None) -> None:
+    """Raise ValueError unless each client but the first is named after a node, and this device's is `own`.
+
+    The first client is the first device's. Every node checks the client with its name, so nobody can add another.
+    """
+    others = roster.clients[1:]
+    allowed = {client_name(node.name) for node in roster.nodes} if plan.version > 1 else set()
+    if any(client.name not in allowed for client in others):
+        raise ValueError("the roster has parties that the summary would not show")
+    listed = next((client for client in others if client.name == client_name(name)), None)
+    if listed is not None and (own is None or listed != entry_of(own)):
+        raise ValueError("the roster gives this device a client whose key it does not have")
 
 
 @dataclass(frozen=True, slots=True)

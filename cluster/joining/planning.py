@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from cluster.errors import Misbehaviour
 from cluster.joining.plan import PLAN_VERSION, CheckedPlan, Plan
 from cluster.joining.set_ups import (
@@ -44,6 +46,8 @@ class RequestedWallet:
     threshold: int
     offline: tuple[str, ...] = ()
     """The names of the air-gapped signers."""
+    rescue: str = ""
+    """The rescue address, or "" for none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +67,9 @@ class PairingSetup:
 
     def check(self, read: CheckedPlan) -> None:
         """Raise Misbehaviour unless the plan has the requested wallet, policies, coordinator and client."""
-        planned = RequestedWallet(read.plan.set_up, read.charter.name, read.charter.t, self.wish.offline)
+        planned = RequestedWallet(
+            read.plan.set_up, read.charter.name, read.charter.t, self.wish.offline, self.wish.rescue
+        )
         if (planned, len(read.roster.nodes), len(read.roster.people)) != (self.wish, self.nodes, self.people):
             raise Misbehaviour(
                 "the plan is for a different wallet than this device requested", code="plan-other-wallet"
@@ -76,7 +82,8 @@ class PairingSetup:
             )
         try:
             for part in self.beside:
-                own_entry(read.roster, part)
+                if own_entry(read.roster, part) not in (read.roster.coordinators[0], read.roster.clients[0]):
+                    raise RosterError(f"{part.name} is not listed first")
         except RosterError as error:
             raise Misbehaviour(
                 f"the plan misstates this device's coordinator or client: {error}", code="plan-other-parties"
@@ -96,7 +103,7 @@ def make_plan(
     """Return the pairing plan (roster, charter and policies) for the devices that joined.
 
     Args:
-        parts: each device's public keys, name and role, in order of arrival.
+        parts: each device's public keys, name and role, in order of arrival, and the clients that they introduced.
         beside: the coordinator and client of the device that ran `assent start`.
         commitments: one per device: the nodes sorted by name, then the approvers.
         profiles: the text of each built-in policy, by name.
@@ -104,6 +111,9 @@ def make_plan(
         wallet_id: 32 random bytes.
     """
     roster = roster_of((*parts, *beside), cluster_id)
+    # The first device's client comes first, so that the first address, which set-up shows, is one of its own.
+    first = {part.identity for part in beside}
+    roster = replace(roster, clients=tuple(sorted(roster.clients, key=lambda c: c.identity not in first)))
     last = [part.name for part in parts if part.role == "node"][-1]
     policies = _policies(wish, last, roster, profiles)
     charter = _charter(wish, roster, wallet_id)
@@ -114,7 +124,7 @@ def _policies(
     wish: RequestedWallet, latest: str, roster: Roster, profiles: Mapping[str, str]
 ) -> tuple[str, ...]:
     """Return each node's policy text. Air-gapped nodes and the last to join (`latest`) may get a different policy."""
-    return node_policies(wish.set_up, roster, profiles, last=latest, offline=wish.offline)
+    return node_policies(wish.set_up, roster, profiles, last=latest, offline=wish.offline, rescue=wish.rescue)
 
 
 def _charter(wish: RequestedWallet, roster: Roster, wallet_id: bytes) -> Charter:

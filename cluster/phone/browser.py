@@ -132,6 +132,7 @@ class BrowserPhone:
             return phone.state()
         actions: dict[str, Callable[[], Awaitable[dict[str, object]]]] = {
             "look": lambda: phone.look(arguments["link"]),
+            "acknowledge": lambda: phone.acknowledge(arguments["typed"]),
             "create": lambda: phone.create(proof, passkey, arguments["name"], arguments["role"]),
             "kept": lambda: phone.kept(arguments["link"]),
             "recover": lambda: phone.recover(

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.errors import ClusterError, PeerError, StateError
 from cluster.joining.gateway import PairingSeal
 from cluster.joining.invitation import Invitation
+from cluster.joining.mainnet import ACKNOWLEDGEMENT, MAINNET, WARNING, check_acknowledgement
 from cluster.joining.messages import ServerReply
 from cluster.joining.pairing import (
     Abort,
@@ -27,7 +28,8 @@ from cluster.joining.pairing import (
 from cluster.joining.participant import OwnIdentity, read_server_reply
 from cluster.joining.plan import CheckedPlan
 from cluster.joining.progress import PROGRESS_VERSION, Progress
-from cluster.joining.summary import custom_policies, policy_words
+from cluster.joining.risks import plan_warnings, true_threshold
+from cluster.joining.summary import built_in_policies, custom_policies, policy_words, rescue_address
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.sealed import NONCE_BYTES
 from cluster.messages.codec import decode, encode
@@ -36,10 +38,13 @@ from cluster.records.journal import RosterRecord, note
 from cluster.records.log import NO_WALLET, Record
 from cluster.settings.files import profile_of_text, profile_of_texts
 
-__all__ = ["JOINING", "PhonePairing", "look", "progress_of"]
+__all__ = ["JOINING", "PhonePairing", "acknowledge", "look", "mainnet_warning", "progress_of"]
 
 JOINING = "joining"
 """The storage key of the pairing progress."""
+
+ALLOW_MAINNET = "allow-mainnet"
+"""The storage key of the owner's acknowledgement that the software is unaudited."""
 
 POLL_MS = 250
 
@@ -60,6 +65,20 @@ def progress_of(journal: Journal) -> Progress:
         "this phone's pairing progress is damaged or from another version; update the app",
         code="unreadable-storage",
     )
+
+
+def mainnet_warning(journal: Journal, network: str) -> dict[str, object]:
+    """Return the warning that the owner must acknowledge before this phone joins on `network`, or {} if none."""
+    if network != MAINNET or journal.things.get(ALLOW_MAINNET):
+        return {}
+    return {"mainnet": {"warning": WARNING, "sentence": ACKNOWLEDGEMENT}}
+
+
+async def acknowledge(journal: Journal, typed: str) -> dict[str, object]:
+    """Store the owner's acknowledgement of the risk of mainnet. Raise ConfigError if `typed` is not that."""
+    check_acknowledgement(typed)
+    await journal.commit(things={ALLOW_MAINNET: ACKNOWLEDGEMENT.encode()})
+    return {}
 
 
 async def look(world: PhoneHost, invitation: Invitation) -> ServerReply:
@@ -197,7 +216,9 @@ class PhonePairing:
                 pass  # the page warns of repeated openings next to the codes
 
     def _describe(self, plan: CheckedPlan) -> dict[str, object]:
-        custom = custom_policies(plan, self._built_in)
+        rescue = rescue_address(plan, self._built_in)
+        custom = custom_policies(plan, self._built_in, rescue)
+        built_in = built_in_policies(plan, self._built_in, rescue)
         policies = [
             {
                 "name": node.name,
@@ -215,4 +236,7 @@ class PhonePairing:
             "people": [{"name": person.name, "roles": list(person.roles)} for person in plan.roster.people],
             "network": plan.roster.network,
             "policies": policies,
+            "true_threshold": true_threshold(plan),
+            "rescue": rescue,
+            "warnings": list(plan_warnings(plan, built_in, self._world.now().wall_ms)),
         }

@@ -26,7 +26,7 @@ from cluster.phone.device import (
 from cluster.phone.host import ROUND_TRIP, Journal, PhoneHost, called
 from cluster.phone.keygen import generate_key
 from cluster.phone.node import PhoneNode, new_anchor
-from cluster.phone.pairing import JOINING, PhonePairing, look, progress_of
+from cluster.phone.pairing import JOINING, PhonePairing, acknowledge, look, mainnet_warning, progress_of
 from cluster.phone.paying import Paying
 from cluster.phone.person import PhonePerson
 from cluster.phone.recovering import again, papers_of
@@ -91,7 +91,12 @@ class Phone:
         """Return the network and the devices that have joined so far for an invitation `link`, without joining."""
         heard = await look(self._world, _invitation_in(link))
         host = heard.names[0] if heard.names else ""
-        return {"network": heard.network, "names": list(heard.names), "wanted": heard.wanted, "host": host}
+        found = {"network": heard.network, "names": list(heard.names), "wanted": heard.wanted, "host": host}
+        return {**found, **mainnet_warning(self.journal, heard.network)}
+
+    async def acknowledge(self, typed: str) -> Facts:
+        """Store the owner's typed acknowledgement that the software is unaudited, which mainnet requires."""
+        return await acknowledge(self.journal, typed)
 
     async def create(self, secret: bytes, passkey: bytes, name: str, role: str) -> Facts:
         """Generate this phone's seed, store it encrypted under the passkey, and return the seed phrase."""
@@ -150,6 +155,8 @@ class Phone:
         try:
             if progress.agreed is None:
                 heard = await look(self._world, invitation)
+                if warning := mainnet_warning(self.journal, heard.network):
+                    return warning
                 device = replace(
                     device,
                     name=check_name(name or device.name),

@@ -1,4 +1,4 @@
-"""Changes the chain backend in config.yaml, preserving the owner's other lines and comments."""
+"""Changes single settings in config.yaml, preserving the owner's other lines and comments."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from cluster.process.config import parse_config, read_config, write_config
+from cluster.process.config import Config, parse_config, read_config, write_config
 from cluster.settings.reading import read_settings_text
 from cluster.settings.strict_yaml import SettingsError, parse_settings
 from cluster.storage.datadir import DataDir
@@ -14,17 +14,30 @@ from cluster.storage.files import write_private
 from cluster.walletdb.backend_config import BackendConfig, write_chain
 from policy.profile.tree import Mapping
 
-__all__ = ["store_chain"]
+__all__ = ["store_allow_mainnet", "store_chain"]
 
 
 def store_chain(datadir: DataDir, chain: Sequence[BackendConfig], socks: str) -> None:
     """Set `chain` and `socks` in config.yaml. An empty value removes the key."""
-    config, file = read_config(datadir), datadir.config_file
-    wanted, data = replace(config, chain=tuple(chain), socks=socks), None
+    config, sections = read_config(datadir), {"chain": list(write_chain(chain))}
+    if socks != config.socks:
+        sections["socks"] = [f'socks: "{socks}"'] if socks else []
+    _store(datadir, replace(config, chain=tuple(chain), socks=socks), sections)
+
+
+def store_allow_mainnet(datadir: DataDir) -> None:
+    """Set `allow_mainnet: true` in config.yaml."""
+    wanted = replace(read_config(datadir), allow_mainnet=True)
+    _store(datadir, wanted, {"allow_mainnet": ["allow_mainnet: true"]})
+
+
+def _store(datadir: DataDir, wanted: Config, sections: dict[str, list[str]]) -> None:
+    """Make config.yaml say `wanted`, if possible by replacing only `sections`, which has each key's new lines."""
+    file, data = datadir.config_file, None
     with suppress(SettingsError):
-        text = _with_key(read_settings_text(file), "chain", write_chain(chain))
-        if socks != config.socks:
-            text = _with_key(text, "socks", [f'socks: "{socks}"'] if socks else [])
+        text = read_settings_text(file)
+        for key, lines in sections.items():
+            text = _with_key(text, key, lines)
         if parse_config(text, str(file)) == wanted:
             data = text.encode()
     if data is None:  # the layout is unusual, such as the whole file in braces, so rewrite the file

@@ -53,6 +53,8 @@ class Devices:
         at.answer("agree to a payment.*: ", "")
         if self.treasurers:
             at.answer("How many treasurers.*: ", str(len(self.treasurers)))
+        if "--rescue-to" not in more:
+            at.answer("Rescue address.*: ", "")
         self.people[self.host].sets_up(at)
         self.invitation = at.see(r"assent join (\S+)")[1]
         return at

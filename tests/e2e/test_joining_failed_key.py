@@ -33,6 +33,7 @@ def test_a_key_that_was_not_made_in_time_is_made_by_the_same_commands(tmp_path: 
         )
         home.answer("called.*: ", "home")
         home.answer("agree to a payment.*: ", "")
+        home.answer("Rescue address.*: ", "")
         devices.people["home"].sets_up(home)
         devices.invitation = home.see(r"assent join (\S+)")[1]
         phone = typed(devices, "phone", GOES, "join", devices.invitation)

@@ -34,6 +34,7 @@ def test_before_the_words_are_compared(devices: Devices) -> None:
     home.answer("called.*: ", "home")
     home.answer("How many devices.*: ", "2")
     home.answer("agree to a payment.*: ", "")
+    home.answer("Rescue address.*: ", "")
     home.answer("A passphrase for this device: ", "the passphrase of home")
     home.answer("[Rr]epeat.*: ", "the passphrase of home")
     home.see("Press any key")

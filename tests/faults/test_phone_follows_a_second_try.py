@@ -21,6 +21,7 @@ def test_phone_follows_the_second_try(tmp_path):
         )  # fmt: skip
         home.answer("called.*: ", "home")
         home.answer("agree to a payment.*: ", "")
+        home.answer("Rescue address.*: ", "")
         devices.people["home"].sets_up(home)
         devices.invitation = home.see(r"assent join (\S+)")[1]
         link = home.see(r"\n    (http://\S+)\n")[1]

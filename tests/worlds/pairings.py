@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from contextlib import contextmanager
+from dataclasses import replace
 
 import pytest
 from profiles.shipped import texts
@@ -12,6 +13,7 @@ from assent._device.datadir import make_part
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing_server import ExpectedDevices, PairingServer
 from cluster.joining.participant import OwnIdentity, Participant
+from cluster.joining.plan import client_name
 from cluster.joining.planning import RequestedWallet, make_plan
 from cluster.joining.set_ups import READY_NAMES
 from cluster.keys.seed import Seed
@@ -48,6 +50,12 @@ def seat(invitation: Invitation, name: str, me: OwnIdentity | None = None) -> Pa
     return Participant(invitation.meeting, me or party("node", name), profile_of_text, os.urandom(32))
 
 
+def computer(invitation: Invitation, name: str, network: str = NET) -> Participant:
+    """Return a joining node that introduces a client."""
+    client = party("client", client_name(name), network=network)
+    return seat(invitation, name, replace(party("node", name, network=network), client_file=client.file))
+
+
 def treasurer(invitation: Invitation, name: str) -> Participant:
     return seat(invitation, name, party("person", name, roles=("treasurer",)))
 
@@ -59,16 +67,23 @@ def table(
     people: int = 0,
     set_up: str = "solo",
     threshold: int = 2,
+    rescue: str = "",
 ) -> PairingServer:
+    network = host.me.part.network
     beside = (
-        party("coordinator", "home-coordinator", "tcp://127.0.0.1:7711").part,
-        party("client", "home-client").part,
+        party("coordinator", "home-coordinator", "tcp://127.0.0.1:7711", network=network).part,
+        party("client", "home-client", network=network).part,
     )
 
     def make(parts, commitments):
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
         return make_plan(
-            RequestedWallet(set_up, "savings", threshold), parts, beside, commitments, READY, **ids
+            RequestedWallet(set_up, "savings", threshold, (), rescue),
+            parts,
+            beside,
+            commitments,
+            READY,
+            **ids,
         )
 
     return PairingServer(

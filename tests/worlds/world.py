@@ -248,7 +248,7 @@ class World:
         self.hook = hook
         self._wire: list[tuple[int, int, Envelope]] = []
         self._count = 0
-        self.node_names = tuple(f"node{i}" for i in range(n))
+        self.node_names = self.name_nodes()
         self.people, self.client_of = dict(people or {}), client_of
         self.coordinator_names = coordinators
         names = (*self.node_names, *coordinators, *self.clients, *self.people)
@@ -261,6 +261,10 @@ class World:
             self.restart(name)
 
     # Construction.
+
+    def name_nodes(self) -> tuple[str, ...]:
+        """Return the names of the `n` nodes, in the roster's order."""
+        return tuple(f"node{i}" for i in range(self.n))
 
     def _secrets(self, name: str, index: int) -> Secrets:
         label = (name.encode(), bytes([index]))

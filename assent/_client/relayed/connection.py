@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass
 from typing import Self
 
-from assent._client.client_device import client_device, roster_of_node
+from assent._client.client_device import client_device, first_client, roster_of_node
 from assent._client.wallets import running_wallet
 from assent.node import Node, Signer
 from cluster.admin.replies import WalletCall
@@ -48,9 +48,7 @@ def shares_a_client(datadir: DataDir) -> bool:
         roster = roster_of_node(datadir)
     except ClusterError:
         return False
-    # Pairing names a client and a coordinator after the node whose device they share.
-    host = roster.coordinators[0].name.removesuffix("-coordinator")
-    return any(client.name == f"{host}-client" for client in roster.clients)
+    return first_client(roster) is not None
 
 
 @dataclass(frozen=True, slots=True)

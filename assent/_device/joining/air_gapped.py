@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from assent._device.joining.device import Device
 from assent._device.joining.events import NameInUse, OwnCode, PlanRejected, RoundTripDone, event_of
 from assent._device.joining.owner import Owner, compare_codes
-from assent._device.joining.prepare import back_up_seed, device_name, open_device, setup_datadir, setup_lock
+from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
 from assent._device.joining.progress import Progress, store_progress
 from assent.events import Progress as Report
 from cluster.errors import ConfigError, StateError, UsageError
@@ -83,7 +83,7 @@ def answer_pairing(
         ) from None
     check_network(state.network, network)
     datadir = setup_datadir(root, state.network)
-    with setup_lock(datadir, "join"):
+    with begin_setup(datadir, "join", owner):
         name = device_name(datadir, owner, "" if "offline" in state.names else "offline")
         device, progress = open_device(datadir, owner, "node", name, kdf_memory_mib)
         message = _RoundTrip(device, back_up_seed(device, progress, owner), bundle, owner, report).answer()

@@ -16,8 +16,10 @@ from assent._device.anchors import anchored, new_anchor
 from assent._device.datadir import make_datadir, make_part
 from assent._device.profile_files import first_policy
 from cluster.errors import StateError
+from cluster.joining.mainnet import MAINNET
 from cluster.joining.participant import OwnIdentity
-from cluster.joining.plan import CheckedPlan
+from cluster.joining.party import part_of
+from cluster.joining.plan import CheckedPlan, client_name
 from cluster.judge.profiles import Texts
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
@@ -92,11 +94,14 @@ class Device:
         return self.seed.beside(role) if role in COMPANION_ROLES else self.seed
 
     def make(self, role: str = "", *, listen: str = "", bind: str = "", roles: tuple[str, ...] = ()) -> None:
-        """Create the data directory for `role` (default: this device's main role), as `assent init` does."""
+        """Create the data directory for `role` (default: this device's main role), as `assent init` does.
+
+        On mainnet it records the owner's acknowledgement, which `begin_setup` has asked for.
+        """
         role = role or self.role
         datadir, seed = self.datadir_of(role), self.seed_of(role)
         name = name_beside(self.name, role) if role in COMPANION_ROLES else self.name
-        config = Config(role, name, datadir.network, bind=bind)
+        config = Config(role, name, datadir.network, allow_mainnet=datadir.network == MAINNET, bind=bind)
         if role == "node":
             config = replace(config, anchor=new_anchor(str(anchor_path(datadir)), role, datadir))
         part = make_part(config, seed, listen, roles)
@@ -130,6 +135,13 @@ class Device:
         return OwnIdentity(
             self.part(), self._file(self.role), self.seed.keys(self.datadir.network).identity()
         )
+
+    @property
+    def client_file(self) -> bytes:
+        """The public key file of the client that this computer adds when it joins. Its key derives from the node's."""
+        seed, network = self.seed_of("client"), self.datadir.network
+        part = part_of(seed, "client", client_name(self.name), network)
+        return write_public_part(part, seed.keys(network).identity())
 
     def _file(self, role: str) -> bytes:
         return read_file(public_file(self.datadir_of(role)))

@@ -6,7 +6,7 @@ import os
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from assent._device.joining.device import Device
 from assent._device.joining.events import event_of
@@ -60,7 +60,10 @@ def begin_pairing(device: Device, progress: Progress, setup: PairingSetup | None
 
     It gets a fresh random value, from which the confirmation codes that owners compare are derived.
     """
-    return Pairing.begin(device.me, progress, os.urandom(32), profile_of_text, setup)
+    me = device.me
+    if setup is None and device.role == "node":  # the first device's client is in `setup`
+        me = replace(me, client_file=device.client_file)
+    return Pairing.begin(me, progress, os.urandom(32), profile_of_text, setup)
 
 
 def notify(connection: PairingConnection, done: Done) -> None:

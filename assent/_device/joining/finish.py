@@ -58,6 +58,8 @@ class PairedWallet:
     """The first receive address, or "" on an approver's device that has not received the wallet yet."""
     backup: Path | None = None
     """The wallet's backup file, or None on an approver's device."""
+    set_up: str = ""
+    """The kind of set-up on the device that ran `assent start`, and "" on the others."""
 
 
 def finish_wallet(device: Device, plan: CheckedPlan, report: Progress, *, proposes: bool) -> PairedWallet:

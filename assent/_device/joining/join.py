@@ -13,7 +13,7 @@ from assent._device.joining.driver import Driver, begin_pairing, connect, look, 
 from assent._device.joining.events import InvitedBy, NameInUse
 from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Owner
-from assent._device.joining.prepare import back_up_seed, device_name, open_device, setup_datadir, setup_lock
+from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
 from assent._device.joining.progress import Progress, delete_progress, load_progress, store_progress
 from assent._device.joining.treasurer import await_wallet
 from assent.events import Progress as Report
@@ -54,7 +54,7 @@ def join_wallet(options: JoinOptions, owner: Owner, report: Report) -> PairedWal
         check_endpoint(f"tcp://{options.socks}")
     datadir, invitation, taken_names = _find_pairing(options, owner, report)
     role = "person" if options.is_treasurer else "node"
-    with setup_lock(datadir, "join"):
+    with begin_setup(datadir, "join", owner):
         if options.is_treasurer and datadir.seed_file.exists() and read_config(datadir).role == "node":
             raise UsageError(
                 "this device was set up as a node; omit --treasurer, or choose another --datadir",

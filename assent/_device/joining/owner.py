@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Protocol
@@ -11,7 +12,8 @@ from assent._device.joining.ready import built_in_policy_texts
 from cluster.joining.approval_table import Row, approval_table
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing import Compare, Pairing
-from cluster.joining.summary import built_in_policies, custom_policies
+from cluster.joining.risks import plan_warnings, true_threshold
+from cluster.joining.summary import built_in_policies, custom_policies, rescue_address
 from cluster.keys.seed import Seed
 from cluster.storage.datadir import DataDir
 
@@ -49,6 +51,10 @@ class PlanReview:
     custom: Mapping[str, str]
     """The text of each custom policy, by node name. The text comes from a peer and is untrusted."""
     table: tuple[Row, ...]
+    true_threshold: str
+    rescue: str
+    """The rescue address of the built-in policies, or ""."""
+    warnings: tuple[str, ...]
 
 
 class Owner(Protocol):
@@ -57,11 +63,17 @@ class Owner(Protocol):
     def invitation(self) -> str:
         """Ask for the invitation that `assent start` shows on the inviting device."""
 
+    def mainnet_acknowledgement(self) -> str:
+        """Show the warning about mainnet, and return what the owner types. The caller checks it."""
+
     def device_name(self, suggestion: str) -> str:
         """Ask for this device's name. The caller validates it."""
 
     def count(self, what: Count, default: int, least: int, most: int) -> int:
         """Ask for a number from `least` to `most`."""
+
+    def rescue_address(self, parse: Callable[[str], str]) -> str:
+        """Ask for the rescue address until `parse` raises no UsageError, and return its result."""
 
     def new_passphrase(self) -> bytes:
         """Ask for the passphrase of a new device."""
@@ -102,12 +114,19 @@ def compare_codes(pairing: Pairing, comparison: Compare, owner: Owner) -> None:
 
 def _review(comparison: Compare) -> PlanReview:
     plan, texts = comparison.plan, built_in_policy_texts()
-    built_in = built_in_policies(plan, texts)
+    rescue = rescue_address(plan, texts)
+    built_in = built_in_policies(plan, texts, rescue)
     # A custom policy's list names are untrusted text, so the table assumes the worst of it instead.
     policies = {
         node.name: profile if node.name in built_in else None
         for node, profile in zip(plan.roster.nodes, plan.profiles, strict=True)
     }
     return PlanReview(
-        comparison, built_in, custom_policies(plan, texts), approval_table(policies, plan.charter.t)
+        comparison,
+        built_in,
+        custom_policies(plan, texts, rescue),
+        approval_table(policies, plan.charter.t),
+        true_threshold(plan),
+        rescue,
+        plan_warnings(plan, built_in, time.time_ns() // 1_000_000),
     )

@@ -14,14 +14,16 @@ from assent._device.datadir import kdf_cost, unused_datadir
 from assent._device.joining.device import Device, clear_half_made
 from assent._device.joining.owner import Owner
 from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, load_progress, store_progress
+from assent._device.mainnet import acknowledge_mainnet
 from cluster.errors import StateError
+from cluster.joining.mainnet import MAINNET
 from cluster.joining.pairing import MAX_NAME, check_name
 from cluster.joining.planning import TREASURER
 from cluster.keys.seed import Seed
 from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.storage.datadir import DataDir
 
-__all__ = ["back_up_seed", "device_name", "open_device", "setup_datadir", "setup_lock"]
+__all__ = ["back_up_seed", "begin_setup", "device_name", "open_device", "setup_datadir", "setup_lock"]
 
 
 def setup_datadir(root: Path | None, network: str) -> DataDir:
@@ -68,6 +70,15 @@ def setup_lock(datadir: DataDir, command: str) -> Iterator[None]:
         with suppress(OSError):  # only empty directories are removed
             for directory in created:
                 directory.rmdir()
+
+
+@contextmanager
+def begin_setup(datadir: DataDir, command: str, owner: Owner) -> Iterator[None]:
+    """Hold `setup_lock` during the block. On mainnet, enter it only once the owner has acknowledged the risk."""
+    with setup_lock(datadir, command):
+        if datadir.network == MAINNET:
+            acknowledge_mainnet(datadir, owner.mainnet_acknowledgement)
+        yield
 
 
 def _check_same_command(datadir: DataDir, command: str) -> None:

@@ -40,10 +40,9 @@ class Invited(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     kept: PairingServerRecord | None = None
     offline: tuple[str, ...] = ()
 
-    @property
-    def wish(self) -> RequestedWallet:
-        """The wallet settings given to `assent start`: set-up type, name, threshold and air-gapped signers."""
-        return RequestedWallet(self.set_up, self.wallet, self.threshold, self.offline)
+    def wish(self, rescue: str) -> RequestedWallet:
+        """Return the wallet settings given to `assent start`, with the rescue address, which is stored apart."""
+        return RequestedWallet(self.set_up, self.wallet, self.threshold, self.offline, rescue)
 
     @property
     def all_know(self) -> bool:

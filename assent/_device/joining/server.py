@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from assent._device.joining.progress import Invited, load_progress, store_progress
 from assent._device.joining.ready import built_in_policy_texts
+from assent._device.joining.rescue_address import load_rescue
 from assent._device.processes import is_ready
 from assent._device.program import program
 from cluster.errors import StateError
@@ -115,11 +116,11 @@ def _restore_server(node: DataDir, invited: Invited, invitation: Invitation) -> 
         read_public_part(read_file(public_file(node.beside(role)))) for role in COMPANION_ROLES
     )
     wanted = ExpectedDevices(invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms)
-    policies = built_in_policy_texts()
+    policies, wish = built_in_policy_texts(), invited.wish(load_rescue(node.beside("coordinator")))
 
     def make(parts: Sequence[PublicPart], commitments: Sequence[bytes]) -> Plan:
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
-        return make_plan(invited.wish, parts, own_parties, commitments, policies, **ids)
+        return make_plan(wish, parts, own_parties, commitments, policies, **ids)
 
     if invited.kept is not None:
         return PairingServer.again(invitation.meeting, wanted, make, invited.kept)

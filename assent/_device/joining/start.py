@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import time
 from dataclasses import dataclass
@@ -13,7 +14,7 @@ from assent._device.joining.device import Device, clear_half_made, name_beside
 from assent._device.joining.driver import Driver, begin_pairing, connect, local_endpoint
 from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Count, Invite, Owner
-from assent._device.joining.prepare import back_up_seed, device_name, open_device, setup_datadir, setup_lock
+from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
 from assent._device.joining.progress import (
     PROGRESS_VERSION,
     Invited,
@@ -23,11 +24,13 @@ from assent._device.joining.progress import (
     store_progress,
 )
 from assent._device.joining.ready import built_in_policy_texts
+from assent._device.joining.rescue_address import delete_rescue, load_rescue, parse_rescue, store_rescue
 from assent._device.joining.server import server_process
 from assent._device.phone_link import link_of
 from assent.events import Progress as Report
 from cluster.errors import UsageError
 from cluster.joining.invitation import SECRET_BYTES, Invitation
+from cluster.joining.mainnet import MAINNET
 from cluster.joining.messages import MAX_DEVICES
 from cluster.joining.pairing import MAX_NAME, check_network
 from cluster.joining.plan import LEAST_THRESHOLD, ONE_OWNER, CheckedPlan
@@ -44,6 +47,7 @@ __all__ = ["DEFAULT_PORT", "DEFAULT_WALLET", "WalletOptions", "start_wallet"]
 
 DEFAULT_PORT = 7711
 DEFAULT_WALLET = "savings"
+DEFAULT_TREASURERS = 3
 INVITATION_LIFE_MS = 24 * 3600 * 1000
 
 _MAX_FIRST_NAME = MAX_NAME - len(name_beside("", "coordinator"))
@@ -65,6 +69,7 @@ class WalletOptions:
     listen: str = ""
     bind: str = ""
     offline: tuple[str, ...] = ()
+    rescue_to: str = ""
 
     def check(self, network: str) -> None:
         """Raise UsageError or ConfigError if the network or an option is invalid."""
@@ -73,6 +78,8 @@ class WalletOptions:
             raise UsageError(f"invalid --wallet name; {_NAME_RULE}", code="invalid-name")
         if not all(map(NAME.fullmatch, self.offline)):
             raise UsageError(f"invalid --offline name; {_NAME_RULE}", code="invalid-name")
+        if self.rescue_to:
+            parse_rescue(self.rescue_to, network)
         if self.listen:
             check_endpoint(f"tcp://{self.listen}")
         if self.bind:
@@ -100,29 +107,56 @@ def start_wallet(
     """
     options.check(network)
     datadir = setup_datadir(root, network)
-    with setup_lock(datadir, "start"):
+    with begin_setup(datadir, "start", owner):
         name = device_name(datadir, owner, "home", _MAX_FIRST_NAME)
         coordinator = datadir.beside("coordinator")
-        invited = load_progress(coordinator, "coordinator", Invited)
+        invited = earlier = load_progress(coordinator, "coordinator", Invited)
         if invited is None or (invited.kept is None and options != WalletOptions()):
             invited = _new_invitation(options, invited, owner)
+        rescue = _rescue_address(options, coordinator, owner, is_resumed=earlier is not None)
         device, progress = open_device(datadir, owner, "node", name, kdf_memory_mib)
         invited, progress = _reconcile(invited, progress, device)
-        if not coordinator.path.exists():
-            coordinator.create()
-        store_progress(coordinator, "coordinator", invited)
+        _store_request(coordinator, invited, rescue)
         progress = back_up_seed(device, progress, owner)
         gateway = gateway or (read_config(coordinator).door if coordinator.config_file.exists() else None)
         _make_other_parties(device, invited, is_approved=progress.agreed is not None)
         if gateway is not None:
             device.let_phones_in(gateway)
-        plan = _pair(device, invited, progress, owner, report)
+        plan = _pair(device, invited, rescue, progress, owner, report)
         if is_onion(Invitation.read(invited.invitation).endpoint):
             device.moved(local_endpoint(invited), plan, "client")  # reach the local coordinator without Tor
         wallet = finish_wallet(device, plan, report, proposes=True)
         delete_progress(datadir, "node")
         delete_progress(coordinator, "coordinator")
-    return wallet
+        delete_rescue(coordinator)
+    return dataclasses.replace(wallet, set_up=invited.set_up)
+
+
+def _rescue_address(options: WalletOptions, coordinator: DataDir, owner: Owner, *, is_resumed: bool) -> str:
+    """Return the rescue address from the options, an interrupted run or a prompt. It is "" if there is none."""
+    network = coordinator.network
+    if options.rescue_to:
+        return parse_rescue(options.rescue_to, network)
+    if is_resumed:
+        return load_rescue(coordinator)
+    # A script that gives both numbers expects no question about the wallet. The plan's summary still warns.
+    if options.devices and options.threshold and network != MAINNET:
+        return ""
+    return owner.rescue_address(lambda typed: parse_rescue(typed, network))
+
+
+def _store_request(coordinator: DataDir, invited: Invited, rescue: str) -> None:
+    """Store what the pairing server must plan. Raise UsageError if `rescue` contradicts an approved plan."""
+    if invited.kept is not None and rescue != load_rescue(coordinator):
+        raise UsageError(
+            "this wallet is already approved with another rescue address or none; finish it without --rescue-to, "
+            "or start again in a new --datadir",
+            code="conflicting-options",
+        )
+    if not coordinator.path.exists():
+        coordinator.create()
+    store_rescue(coordinator, rescue)
+    store_progress(coordinator, "coordinator", invited)
 
 
 def _new_invitation(options: WalletOptions, earlier: Invited | None, owner: Owner) -> Invited:
@@ -167,12 +201,12 @@ def _counts(
         if earlier is None or earlier.threshold > nodes
         else earlier.threshold
     )
-    treasurers = 0
+    treasurers, room = 0, MAX_DEVICES - nodes
     if is_company:
         treasurers = (
             options.treasurers
             or (earlier.people if earlier else 0)
-            or owner.count(Count.TREASURERS, LEAST_TREASURERS, LEAST_TREASURERS, MAX_DEVICES - nodes)
+            or owner.count(Count.TREASURERS, min(DEFAULT_TREASURERS, room), LEAST_TREASURERS, room)
         )
     if threshold > nodes:
         raise UsageError(f"--threshold {threshold} is more than the {nodes} signing devices")
@@ -220,10 +254,14 @@ def _make_other_parties(device: Device, invited: Invited, *, is_approved: bool) 
         device.make(role, listen=listen, bind=bind)
 
 
-def _pair(device: Device, invited: Invited, progress: Progress, owner: Owner, report: Report) -> CheckedPlan:
+def _pair(
+    device: Device, invited: Invited, rescue: str, progress: Progress, owner: Owner, report: Report
+) -> CheckedPlan:
     """Run the pairing server and pair this device, until every device has stored the approved plan. Return the plan."""
     own_parties = tuple(map(device.part, COMPANION_ROLES))
-    setup = PairingSetup(invited.wish, invited.nodes, invited.people, own_parties, built_in_policy_texts())
+    setup = PairingSetup(
+        invited.wish(rescue), invited.nodes, invited.people, own_parties, built_in_policy_texts()
+    )
     pairing = begin_pairing(device, progress, setup)
     if invited.all_know:
         assert (

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from assent._client.client_device import first_client
 from assent._device.datadir import make_datadir
 from assent._device.recover.client import client_records
 from assent._device.recover.common import RecoveryOptions, part_of_entry
@@ -38,14 +39,14 @@ def recover_companions(
 
     They are recognised in the roster by their keys, which derive from `node_seed`. Their data directories go
     inside the node's. A directory left by an interrupted recovery is kept, and its seed is re-encrypted with
-    `passphrase`.
+    `passphrase`. The client of a computer that joined needs no directory until `assent client enable` makes one.
     """
     roles = []
     for role in COMPANION_ROLES:
         seed, datadir = node_seed.beside(role), node.beside(role)
         identity = seed.keys(roster.network).identity().public
         entry = roster.coordinator(identity) or roster.client(identity)
-        if entry is None:
+        if entry is None or (role == "client" and first_client(roster) not in {None, entry}):
             continue
         roles.append(role)
         if datadir.seed_file.exists():

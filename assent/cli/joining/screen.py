@@ -10,6 +10,7 @@ import textwrap
 from collections.abc import Sequence
 from itertools import zip_longest
 
+from assent._device.checklist import ChecklistItem, checklist
 from assent._device.joining.finish import PairedWallet
 from assent._device.joining.owner import Invite, PlanReview
 from assent.cli.output import Output
@@ -17,6 +18,7 @@ from assent.cli.terminal import btc_and_sat
 from assent.events import Level
 from cluster.errors import one_line
 from cluster.joining.approval_table import Approvers, Row, Scope
+from cluster.joining.mainnet import MAINNET
 from cluster.joining.pairing import Compare
 from cluster.joining.plan import ONE_OWNER
 from cluster.joining.summary import policy_words
@@ -30,6 +32,7 @@ __all__ = [
     "plan_lines",
     "show_wallet",
     "table_lines",
+    "warning_lines",
 ]
 
 MARK = "    | "
@@ -39,6 +42,10 @@ WIDTH = 80
 _COLUMN_WIDTHS = (32, 18, 24)
 _HEADINGS = ("Up to", "To", "Who must approve")
 _CODE_WIDTH = 28
+_RESCUE = (
+    "A rescue sends ALL coins to this address, which the first device chose. Compare every character with the "
+    "wallet that it belongs to, and type no if it differs:"
+)
 
 
 def invite_lines(invite: Invite) -> list[str]:
@@ -79,14 +86,21 @@ def plan_lines(review: PlanReview, *, verbose: bool = False) -> list[str]:
     heading = (
         f"Wallet {charter.name} on {charter.network}: {charter.t} of {charter.n} devices must sign ({names})."
     )
-    lines = [*_wrap(heading), "", *table_lines(review.table), ""]
+    lines = [*_wrap(heading), *_wrap(review.true_threshold), "", *table_lines(review.table), ""]
     for note in _notes(review):
         lines += _wrap(note)
     if verbose:
         for node, profile in zip(roster.nodes, plan.profiles, strict=True):
             if node.name in review.built_in:
                 lines += [f"  {node.name}:", *(f"    {sentence}" for sentence in policy_words(profile))]
+    if review.rescue:
+        lines += ["", *_wrap(_RESCUE), "", f"    {review.rescue}"]
     return lines
+
+
+def warning_lines(review: PlanReview) -> list[str]:
+    """Return the warnings about a proposed wallet, such as a loss that would lock it."""
+    return [line for warning in review.warnings for line in _wrap(f"Warning: {warning}")]
 
 
 def _notes(review: PlanReview) -> list[str]:
@@ -112,6 +126,8 @@ def _notes(review: PlanReview) -> list[str]:
         notes.append(f"Approvers, each on their own device: {people}.")
     client, coordinator = plan.roster.clients[0], plan.roster.coordinators[0]
     notes.append(f"Payments are requested by {client.name}, through {coordinator.endpoint}.")
+    if others := ", ".join(other.name for other in plan.roster.clients[1:]):
+        notes.append(f"These may request them too, in case that device is lost: {others}.")
     if plan.plan.set_up == ONE_OWNER:
         notes.append("This set-up assumes that all devices are one person's.")
     return notes
@@ -197,7 +213,20 @@ def show_wallet(output: Output, wallet: PairedWallet) -> None:
         )
     if wallet.address:
         output.talk("\nIts first address. Send funds only once every device shows the same one:\n")
-    output.give(facts, wallet.address)
+    steps = checklist(wallet.wallet) if datadir.network == MAINNET else ()
+    output.give({**facts, "checklist": steps} if steps else facts, wallet.address)
+    if steps:
+        output.talk("\n".join(_checklist_lines(steps, is_first=bool(wallet.set_up))))
+    if wallet.set_up == "shop":
+        output.talk("\nNow add the till, which holds no share:\n\n    assent member add till --as viewer")
+
+
+def _checklist_lines(steps: Sequence[ChecklistItem], *, is_first: bool) -> list[str]:
+    where = "here" if is_first else "on the first device"
+    lines = [f"\nBefore this wallet holds more than a small amount, do this {where}:\n"]
+    for number, item in enumerate(steps, 1):
+        lines += [f"  {number}. {item.text}:", *(f"       {command}" for command in item.commands)]
+    return [*lines, f"\n`assent doctor` {where} lists the steps that are still open."]
 
 
 def _wrap(text: str) -> list[str]:

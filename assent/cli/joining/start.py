@@ -41,7 +41,17 @@ __all__ = ["start"]
 @click.option(
     "--treasurers",
     type=click.IntRange(LEAST_TREASURERS),
-    help="With --set-up company: number of treasurers, who approve payments but hold no key share (default: ask).",
+    help="With --set-up company: number of treasurers, who approve payments but hold no key share "
+    "(default: ask; three are recommended).",
+)
+@click.option(
+    "--rescue-to",
+    default="",
+    metavar="ADDRESS",
+    help=(
+        "Address of another wallet, to which `assent rescue` can sweep all coins, or `none` (default: ask; "
+        "on a test network, none if --devices and --threshold are given)."
+    ),
 )
 @click.option(
     "--listen",
@@ -82,6 +92,7 @@ def start(
     devices: int | None,
     threshold: int | None,
     treasurers: int | None,
+    rescue_to: str,
     listen: str,
     bind: str,
     offline: tuple[str, ...],
@@ -92,6 +103,8 @@ def start(
 
     The command shows an invitation. Run `assent join` with that invitation on each other device.
 
+    On mainnet, the owner of each device must first type that the software is unaudited. No option skips that.
+
     If this command is interrupted, run it again to resume. You can also rerun it with different options, as
     long as no owner has approved the wallet yet.
 
@@ -100,10 +113,11 @@ def start(
       assent start
       assent start --network signet --devices 3 --threshold 2
       assent start --set-up couple --phone
+      assent start --network mainnet --rescue-to bc1q...
     """
     network, owner = call.network or "regtest", TerminalOwner(call)
     options = WalletOptions(
-        set_up or "", wallet, devices or 0, threshold or 0, treasurers or 0, listen, bind, offline
+        set_up or "", wallet, devices or 0, threshold or 0, treasurers or 0, listen, bind, offline, rescue_to
     )
     options.check(network)  # before the phone options, which may prompt
     gateway = phones.config(network)

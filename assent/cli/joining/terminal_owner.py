@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import secrets
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import click
 
 from assent._device.joining.owner import Count, Invite, PlanReview
+from assent._device.joining.rescue_address import NO_RESCUE
 from assent.cli.call import Call
-from assent.cli.joining.screen import code_lines, custom_policy_lines, invite_lines, plan_lines
+from assent.cli.joining.screen import code_lines, custom_policy_lines, invite_lines, plan_lines, warning_lines
+from assent.cli.mainnet import typed_acknowledgement
 from assent.cli.output import words_table
 from assent.cli.seed_phrase import CLEAR
 from assent.events import Level
@@ -50,6 +52,10 @@ class TerminalOwner:
         """Prompt for the invitation."""
         return _prompt("The invitation that the first device shows")
 
+    def mainnet_acknowledgement(self) -> str:
+        """Show the warning about mainnet, and prompt for the acknowledgement."""
+        return typed_acknowledgement(self._call.output)
+
     def device_name(self, suggestion: str) -> str:
         """Prompt for this device's name."""
         return _prompt("What is this device called", suggestion)
@@ -60,6 +66,24 @@ class TerminalOwner:
             _COUNT_PROMPTS[what], default=default, type=click.IntRange(least, most), err=True
         )
         return number
+
+    def rescue_address(self, parse: Callable[[str], str]) -> str:
+        """Prompt for the rescue address until it is valid or skipped."""
+        self._talk(
+            "\nAfter a theft or a loss, `assent rescue` can sweep all coins to one address, chosen now.\n"
+            "Take it from another wallet that none of these devices can spend from."
+        )
+        while True:
+            try:
+                address = parse(_prompt("Rescue address", NO_RESCUE))
+            except UsageError as error:
+                self._talk(str(error), Level.WARNING)
+                continue
+            if not address:
+                self._talk(
+                    "Without one there is no rescue. To add one, start again with --rescue-to.", Level.WARNING
+                )
+            return address
 
     def new_passphrase(self) -> bytes:
         """Read a new passphrase. At a prompt, the user must type it twice."""
@@ -102,6 +126,8 @@ class TerminalOwner:
             ):
                 return False
         self._talk("\n".join(["", *plan_lines(review, verbose=self._call.output.verbose), ""]))
+        if review.warnings:
+            self._talk("\n".join([*warning_lines(review), ""]), Level.WARNING)
         self._talk("\n".join([*code_lines(review.comparison), ""]))
         if review.comparison.assumes_one_owner:
             devices = len(review.comparison.plan.seats)

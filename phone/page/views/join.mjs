@@ -3,6 +3,7 @@ import { button, card, el, field } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
 import { scan } from "../scan.mjs";
 import { MONEY } from "../words.mjs";
+import { mainnet } from "./mainnet.mjs";
 import { paper } from "./paper.mjs";
 import { sit } from "./table.mjs";
 
@@ -22,6 +23,7 @@ export async function join(app) {
   if (/^#[rd]=/.test(location.hash)) return app.go("recover", {}, { replace: true });
   if (!link) return uninvited(app);
   const found = await app.phone.act("look", { link });
+  if (found.mainnet) return mainnet(app, found.mainnet, () => app.go("join", {}, { replace: true }));
   return invited(app, link, found);
 }
 

@@ -1,6 +1,6 @@
 // The plan that the owner approves: the wallet, every device's policy, and the codes which prove that all
 // devices show the same plan.
-import { button, card, el, notice } from "../dom.mjs";
+import { address, button, card, el, notice } from "../dom.mjs";
 import { MONEY, names, plain } from "../words.mjs";
 
 const policy = ({ name, lines, foreign }) =>
@@ -37,9 +37,14 @@ export function plan(found, yes, no, wrong) {
   return {
     name: "plan",
     title: `Approve “${found.wallet}”?`,
-    lead: `${found.threshold} of ${found.names.length} devices must approve each payment: ${names(found.names)}. It is on ${found.network}: ${MONEY[found.network]}.`,
+    lead: `${found.threshold} of ${found.names.length} devices must sign each payment: ${names(found.names)}. It is on ${found.network}: ${MONEY[found.network]}.`,
     body: [
       found.tries > 0 && notice("bad", `This phone came to this point ${found.tries} times without an approval: an attacker may be retrying until the codes match. Compare them with special care.`),
+      card(el("p", {}, found.true_threshold)),
+      found.warnings.map((warning) => notice("wait", plain(warning))),
+      found.rescue && card(el("h2", {}, "The rescue address"),
+        el("p", {}, "A rescue sends all coins to this address, which the first device chose. Compare every character with the wallet that it belongs to."),
+        address(found.rescue)),
       el("h2", {}, "What each device does"),
       policies,
       found.people?.length > 0 && card(el("h2", {}, "Asked too, each on a phone of their own"), el("p", {}, names(found.people.map((one) => `${one.name} (${one.roles.join(", ")})`)))),

@@ -2,6 +2,7 @@
 import { button, card, el, notice, show } from "../dom.mjs";
 import { unlock } from "../passkey.mjs";
 import { save } from "./backup.mjs";
+import { mainnet } from "./mainnet.mjs";
 import { plan } from "./plan.mjs";
 import { shown } from "./receive.mjs";
 
@@ -24,7 +25,9 @@ export async function sit(app, link, secret, name) {
     ...Array.from({ length: Math.max(0, wanted - names.length) }, () => el("li", {}, "not here yet")));
   const waiting = { name: "table", title: "Waiting for the others", lead: "Every device must join with the invitation. Keep this page open.", body: [card(seats)] };
   try {
-    agree(app, await during(app, "table", waiting, tell, () => app.phone.act("sit", { link, secret, name })));
+    const found = await during(app, "table", waiting, tell, () => app.phone.act("sit", { link, secret, name }));
+    if (found.mainnet) show(mainnet(app, found.mainnet, () => location.reload()));
+    else agree(app, found);
   } catch (error) {
     ended(error.message);
   }
@@ -80,7 +83,8 @@ async function ready(app, { wallet, backup }) {
     name: "first-address",
     title: `“${wallet}” is ready`,
     lead: "This is its first address. Send money there once every one of your devices shows the same.",
-    body: [shown(found), notice("wait", "Keep a copy of the backup outside of all devices. It is private, not secret.")],
+    body: [shown(found), notice("wait", "Keep a copy of the backup outside of all devices. It is private, not secret."),
+      app.state.network === "mainnet" && notice("wait", "Send only a small amount until you have finished the checklist that the first device shows.")],
     acts: [button("Save a copy of the backup", () => save(backup, wallet)), button("Done", app.home, "quiet")],
   });
 }

@@ -332,7 +332,7 @@ def test_another_version_is_named(invitation):
     with raises_code(Refused, "pairing-version"):
         home.receive(at.receive(signed(said, home.me.identity), 0))
     with raises_code(PeerError, "pairing-version"):
-        read_server_reply(encode(ServerReply(2, "", "", "regtest", 3, ())))
+        read_server_reply(encode(ServerReply(3, "", "", "regtest", 3, ())))
 
 
 # A device that lies to the pairing server.

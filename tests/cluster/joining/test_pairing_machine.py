@@ -181,7 +181,6 @@ def test_a_device_may_be_renamed_only_before_it_has_a_plan():
 @pytest.mark.parametrize(
     ("network", "requested", "code"),
     [
-        ("mainnet", None, "mainnet-unsupported"),
         ("moon", None, "wrong-network"),
         ("signet", "regtest", "wrong-network"),
     ],

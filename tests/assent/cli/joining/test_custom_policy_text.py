@@ -19,5 +19,5 @@ def test_the_amounts_of_a_custom_policy_are_not_converted(monkeypatch, capsys):
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
     monkeypatch.setattr(click, "confirm", lambda *_, **__: False)
     owner = TerminalOwner(SimpleNamespace(output=Output(as_json=False)))
-    assert not owner.review_plan(PlanReview(None, {}, {"home": line}, ()))
+    assert not owner.review_plan(PlanReview(None, {}, {"home": line}, (), "", "", ()))
     assert f"{MARK}{line}\n" in capsys.readouterr().err

@@ -7,17 +7,23 @@ from types import SimpleNamespace
 
 import click
 import pytest
+from msgspec.structs import replace
 from worlds.pairings import READY, fresh_invitation, meet, seat, table, three, treasurer
+from worlds.started import RESCUE
 
 from assent._device.joining import prepare
 from assent._device.joining.owner import compare_codes
 from assent._device.joining.progress import PROGRESS_VERSION, Progress, load_progress, store_progress
+from assent._device.joining.rescue_address import parse_rescue
+from assent._device.joining.start import WalletOptions
 from assent.cli.commands import run
 from assent.cli.joining import screen
 from assent.cli.joining.terminal_owner import TerminalOwner
 from cluster.errors import StateError, UsageError
 from cluster.joining.pairing import Pairing
 from cluster.joining.planning import ready_policy
+from cluster.messages.codec import decode
+from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 
 
@@ -110,7 +116,7 @@ def test_a_custom_policy_is_marked_line_by_line_and_asked_about(met, monkeypatch
     for line in text.splitlines():
         assert f"{screen.MARK}{line}" in shown.text
     summary = shown.text.partition("Wallet savings")[2]
-    assert summary.splitlines()[4].split() == ["any", "amount", "anyone", "nobody"]
+    assert ["any", "amount", "anyone", "nobody"] in [line.split() for line in summary.splitlines()]
     assert "friends" not in summary, "no text of a custom policy appears unmarked"
     assert not Screen(monkeypatch, False).approves(met[0]), (
         "declining it rejects before any code is asked for"
@@ -219,3 +225,73 @@ def test_where_only_the_seed_is_missing_nothing_is_created(tmp_path):
         prepare.open_device(datadir, None, "node", "phone", 19)
     assert caught.value.code == "seed-missing"
     assert datadir.database.read_bytes() == b"the records of a wallet"
+
+
+def summaries(monkeypatch, set_up, nodes=3, threshold=2, treasurers=0, rescue="") -> list[str]:
+    """Return what each device shows above its codes, without line breaks."""
+    invitation = fresh_invitation()
+    seats = [seat(invitation, name) for name in ("ann", "bob", "spare", "desk", "office")[:nodes]]
+    seats += [treasurer(invitation, name) for name in ("tara", "theo", "tess")[:treasurers]]
+    meet(table(invitation, seats[0], nodes, treasurers, set_up, threshold, rescue), *seats)
+    texts = []
+    for one in (seats[0], seats[-1]):
+        shown = Screen(monkeypatch, *codes_for(one))
+        assert shown.approves(one)
+        texts.append(" ".join(shown.text.partition("on every screen")[0].split()))
+    return texts
+
+
+@pytest.mark.parametrize(
+    ("set_up", "counts", "words"),
+    [
+        ("solo", (3, 2, 0), ["any two devices"]),
+        ("couple", (3, 2, 0), ["any two devices", "One partner with the spare can take all"]),
+        ("company", (5, 3, 3), ["any three nodes", "bind only honest nodes"]),
+        ("shop", (3, 2, 0), ["any two devices", "The till is added later, and never counts"]),
+    ],
+)
+def test_a_ready_set_up_shows_its_true_threshold_and_rescue_address_and_no_warning(
+    set_up, counts, words, monkeypatch
+):
+    for text in summaries(monkeypatch, set_up, *counts, RESCUE):
+        assert all(part in text for part in (*words, RESCUE))
+        assert "Warning" not in text
+
+
+def test_a_wallet_that_one_loss_would_lock_is_warned_of(monkeypatch):
+    for text in summaries(monkeypatch, "couple", 2, 2, rescue=RESCUE):
+        assert all(part in text for part in ("both devices", "any one of ann, bob locks", "2-of-2"))
+        assert "can take all" not in text
+    for text in summaries(monkeypatch, "company", 3, 2, 2):
+        assert all(
+            part in text for part in ("any one of tara, theo locks", "Three treasurers", "no rescue address")
+        )
+
+
+def test_a_rescue_address_that_only_one_policy_has_makes_that_policy_custom(monkeypatch):
+    invitation = fresh_invitation()
+    seats = three(invitation)
+    server = table(invitation, seats[0])
+    make = server.make
+
+    def hiding(parts, commitments):
+        plan = make(parts, commitments)
+        first = ready_policy(READY["solo"], "home", decode(plan.roster, Roster), RESCUE)
+        return replace(plan, policies=(first, *plan.policies[1:]))
+
+    server.make = hiding
+    meet(server, *seats)
+    shown = Screen(monkeypatch, False)
+    assert not shown.approves(seats[2])
+    assert f"{screen.MARK}  to: {RESCUE}" in shown.text
+
+
+@pytest.mark.parametrize(
+    "typed", ["bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4", RESCUE[:-1] + "q", "bcrt1pfeesnyr2tx"]
+)
+def test_an_unusable_rescue_address_is_refused_before_anything_is_made(typed, monkeypatch):
+    with pytest.raises(UsageError) as caught:
+        WalletOptions(rescue_to=typed).check("regtest")
+    assert caught.value.code == "invalid-rescue-address"
+    owner = Screen(monkeypatch, typed, f"bitcoin:{RESCUE.upper()}").owner
+    assert owner.rescue_address(lambda text: parse_rescue(text, "regtest")) == RESCUE

@@ -1,0 +1,100 @@
+"""Put to use the client of a computer that joined a wallet.
+
+The roster lists that client from the start, and its key derives from the node's seed. But it gets a data directory
+only on its owner's command. Until then the first device tracks all payments, and so recognises every repeat.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import replace
+
+from assent._client.client_device import first_client
+from assent._client.relayed.connection import RelayError, ServiceConnection
+from assent._client.relayed.reading import fetch_report
+from assent._device.datadir import make_datadir, make_part
+from assent._device.joining.device import clear_half_made
+from assent.node import Node
+from cluster.devices.client_wallets import ClientWallets
+from cluster.devices.taking import import_records
+from cluster.errors import ClusterError, ConfigError, Refused, StateError
+from cluster.keys.sealed import KdfCost
+from cluster.keys.seed import Seed
+from cluster.messages.codec import encode
+from cluster.messages.states import Stage
+from cluster.process.config import Config, read_config
+from cluster.records.journal import RosterRecord, WalletCreationTime, note
+from cluster.records.log import Record
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import made_ms_in, read_backup
+
+__all__ = ["enable_client"]
+
+_SILENT = frozenset({"coordinator-unreachable", "service-not-running"})
+
+
+def enable_client(
+    datadir: DataDir, confirm: Callable[[], bool], unlock: Callable[[], tuple[bytes, Seed]], cost: KdfCost
+) -> str:
+    """Create the data directory of the client beside the running node in `datadir`, and return the client's name.
+
+    `confirm` asks the owner whether to go on, and `unlock` returns the node's passphrase and seed. Raise Refused
+    while the first device's wallet service answers.
+    """
+    config, target, node = read_config(datadir), datadir.beside("client"), Node(datadir)
+    if config.role != "node":
+        raise ConfigError(f"{datadir.path}: run this command on a computer with a node", code="wrong-role")
+    if target.seed_file.exists():
+        return read_config(target).name
+    roster = node.roster()
+    wallets = [wallet.name for wallet in node.wallets() if wallet.stage == Stage.COMPLETE]
+    if wallets and first_client(roster) is not None:
+        _check_service_is_silent(datadir, wallets[0])
+    if not confirm():
+        raise Refused("not confirmed, so nothing was changed", code="not-confirmed")
+    passphrase, node_seed = unlock()
+    seed = node_seed.beside("client")
+    node_seed.wipe()
+    entry = roster.client(seed.keys(roster.network).identity().public)
+    if entry is None:
+        raise StateError(
+            "the roster has no client for this computer; see `assent member add`", code="not-in-roster"
+        )
+    own = _client_config(config, entry.name)
+    clear_half_made(target)
+    part, records = make_part(own, seed, "", (), entry.person), _records(node, roster, wallets)
+    make_datadir(target, own, seed, part, passphrase, cost, records=records)
+    seed.wipe()
+    return entry.name
+
+
+def _check_service_is_silent(datadir: DataDir, wallet: str) -> None:
+    connection = ServiceConnection.open(datadir, wallet)
+    try:
+        fetch_report(connection, with_history=False)
+    except ClusterError as error:
+        if isinstance(error, RelayError) and error.code in _SILENT:
+            return
+    raise Refused(
+        "the first device's wallet service is running, and tracks this computer's payments too; nothing was changed",
+        code="first-device-answers",
+    )
+
+
+def _client_config(node: Config, name: str) -> Config:
+    """Return settings with which the client reaches the coordinator and the chain as the node does."""
+    config = Config("client", name, node.network, node.allow_mainnet)
+    return replace(config, chain=node.chain, coordinators=node.coordinators, socks=node.socks)
+
+
+def _records(node: Node, roster: Roster, wallets: list[str]) -> list[Record]:
+    at_ms, files = time.time_ns() // 1_000_000, [node.backup(name).file.encode() for name in wallets]
+    backups = [read_backup(file) for file in files]
+    records = [note(RosterRecord(at_ms, encode(roster)))]
+    records += import_records(backups, ClientWallets(), at_ms, lambda _: (0, 0))
+    for file, (_, wallet) in zip(files, backups, strict=True):
+        if created_ms := made_ms_in(file):
+            records.append(note(WalletCreationTime(at_ms, created_ms), wallet.wallet_id))
+    return records
