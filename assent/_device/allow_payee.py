@@ -37,6 +37,7 @@ __all__ = [
     "PayeeAllowed",
     "ReplacesPendingChange",
     "allow_payee",
+    "own_changes",
     "parse_payee",
     "plan_allow",
 ]
@@ -192,7 +193,7 @@ def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> All
     policy = policy_for(wallet, node.policies())
     if policy is None:
         raise no_policy()
-    texts, pending = Texts(policy.text, policy.base or ""), _own_changes(node.changes(), wallet)
+    texts, pending = Texts(policy.text, policy.base or ""), own_changes(node.changes(), wallet)
     if pending:
         proposed = node.change_texts(pending[0].id)
         texts = Texts(proposed.text, proposed.base)
@@ -213,7 +214,7 @@ def allow_payee(
         result = node.set_policy(plan.texts, signer, wallet=plan.wallet)
         progress(PolicyCompared(result.direction, result.changes))
     consented = _exchange_consents(node, plan, signer, timeout_s, progress)
-    pending = _own_changes(node.changes(), plan.wallet)
+    pending = own_changes(node.changes(), plan.wallet)
     return PayeeAllowed(plan.payee.typed, not pending, pending[0] if pending else None, consented)
 
 
@@ -250,7 +251,8 @@ def _choose_list(payee: Payee, texts: Texts) -> tuple[str, Texts | None]:
     return name, None if is_listed else options[name]
 
 
-def _own_changes(changes: Sequence[ChangeShown], wallet: str) -> list[ChangeShown]:
+def own_changes(changes: Sequence[ChangeShown], wallet: str) -> list[ChangeShown]:
+    """Return this node's pending change to the policy of `wallet`, as a list of at most one."""
     return [change for change in changes if change.own and change.wallet == (wallet or None)]
 
 
@@ -277,7 +279,7 @@ def _exchange_consents(
                 consented.append(one_line(change.node))
                 progress(Consented(consented[-1]))
         missing = [
-            name for change in _own_changes(changes, plan.wallet) for name in change.missing_consents or ()
+            name for change in own_changes(changes, plan.wallet) for name in change.missing_consents or ()
         ]
         if missing:
             last_missing = time.monotonic()

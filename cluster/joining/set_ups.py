@@ -20,6 +20,7 @@ __all__ = [
     "TILL",
     "TREASURER",
     "built_in_name",
+    "is_plain_address",
     "node_policies",
     "policy_names",
     "ready_policy",
@@ -95,13 +96,18 @@ def ready_policy(profile: str, name: str, roster: Roster, rescue: str = "") -> s
     Raises:
         ValueError: `rescue` is not a plain address. Its checksum and network are checked when the policy is parsed.
     """
-    if rescue and not re.fullmatch(_ADDRESS, rescue):
+    if rescue and not is_plain_address(rescue):
         raise ValueError("the rescue address must be a plain Bitcoin address")
     text = with_rescue(profile, rescue).partition("\ntests:\n")[0].rstrip() + "\n"
     text = re.sub(r"^name: .*", f"name: {name}", text, count=1, flags=re.MULTILINE)
     text = re.sub(r"^network: \w+", f"network: {roster.network}", text, count=1, flags=re.MULTILINE)
     others = ", ".join(node.role for node in roster.nodes if node.name != name)
     return re.sub(r"^(change: \{nodes: )\[[^]]*\]", rf"\g<1>[{others}]", text, count=1, flags=re.MULTILINE)
+
+
+def is_plain_address(text: str) -> bool:
+    """Return True if `text` has the form of an address, and so cannot add rules to a policy."""
+    return re.fullmatch(_ADDRESS, text) is not None
 
 
 def with_rescue(profile: str, address: str) -> str:

@@ -140,6 +140,7 @@ class BrowserPhone:
             ),
             "keep": phone.keep,
             "ready": phone.ready,
+            "upgrades": lambda: phone.upgrades(arguments["wallet"]),
             "subscribe": lambda: phone.subscribe(arguments["subscription"]),
             "holdings": lambda: phone.paying.holdings(arguments["wallet"], fresh=arguments["fresh"]),
             "draft": lambda: phone.paying.draft(

@@ -277,6 +277,15 @@ class Phone:
         named = f"network: {self._device().network}"
         return {name: text.replace("network: regtest", named) for name, text in self._ready.items()}
 
+    async def upgrades(self, wallet: str) -> Facts:
+        """Return the newer ready policies that could replace this phone's policy for a wallet."""
+        from cluster.phone.upgrading import offered_upgrades
+
+        running = self._need_running()
+        if not isinstance(running, PhoneNode):
+            return {"upgrades": []}
+        return {"upgrades": offered_upgrades(running.node, wallet, self._ready)}
+
     async def move(self, link: str, secret: bytes) -> Facts:
         """Switch to the coordinator address in `link`. The passkey is required, as backups will be uploaded there."""
         self._unsealed(secret).wipe()

@@ -64,6 +64,7 @@ class Worker:
             "live": lambda **_: {},
             "lock": dict,
             "keep": dict,
+            "upgrades": lambda **_: {"upgrades": []},
             "holdings": lambda **_: {},
             "new-address": lambda **_: {"index": 0, "is_reserved": True},
             **(acts or {}),

@@ -20,8 +20,11 @@ from btclib.tx import Tx
 from handset.browser import Browser
 from handset.standin import MEMBER, Home, Server, Worker
 from handset.viewer import SOLO, Look, Viewer
+from worlds.pairings import READY
 from worlds.spends import STRANGER
 
+from cluster.joining.earlier_policies import EARLIER_POLICIES
+from cluster.phone.upgrading import offered_upgrades
 from cluster.requests.subject import request_number
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
@@ -182,12 +185,27 @@ def test_each_page_behind_the_first(handler: Callable[..., Viewer], looked: Look
         at.phone.sees("Nothing waits for you")
     at.phone.press("What this device agrees to")
     at.phone.press("Change it")
-    at.phone.type("The policy", SOLO.replace("200_000sat", "100_000sat"))
+    at.phone.type("The policy", SOLO.replace("sent_up_to: 200_000sat", "sent_up_to: 100_000sat"))
     at.phone.press("Show what changes")
     at.phone.reads("only tighter")
     looked(at.phone, "change-policy")
     at.phone.press("Activate it")
     at.phone.reads("100 000")
+
+
+def test_the_limits_page_offers_an_upgrade(handler: Callable[..., Viewer], looked: Look) -> None:
+    at = handler(EARLIER_POLICIES["solo"])
+    node = at.world.node("phone")
+    at.worker.acts["upgrades"] = lambda wallet: {"upgrades": offered_upgrades(node, wallet, READY)}
+    at.phone.press("Limits and grants")
+    at.phone.press("Review the upgrade")
+    at.phone.reads("This is looser, so it waits")
+    looked(at.phone, "upgrade-policy")
+    at.phone.press("Activate it")
+    at.phone.sees("Lock now")
+    [change] = node.policies.own.pending.values()
+    assert "max_rate: 2_000sat/vB" in change.texts.text
+    assert offered_upgrades(node, "", READY) == []
 
 
 def test_what_the_page_shows_is_what_is_signed(handler: Callable[..., Viewer]) -> None:

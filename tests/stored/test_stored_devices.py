@@ -106,6 +106,16 @@ def test_the_policy_change_still_waits(stored):
     assert today["wait_ms"] == pytest.approx(change["wait_ms"], abs=HOUR_MS)
 
 
+def test_every_device_is_offered_todays_policy(stored):
+    devices, facts = stored
+    for name, earlier in (("home", "solo"), ("phone", "solo"), ("offline", "drawer")):
+        words = ("--set-up", "solo") if name == "offline" else ()
+        said = devices.told(name, "policy", "upgrade", "--dry-run", *words)
+        assert (said["recognised"], said["dropped"]) == (earlier, [])
+        assert "max_rate: 2_000sat/vB" in said["text"]
+        assert name != "home" or facts["allowed"]["payee"] in said["text"], "its pending change is included"
+
+
 def test_every_device_knows_the_first_address(stored):
     devices, facts = stored
     answers = [devices.told(name, "address", "--index", "0") for name in ONLINE]

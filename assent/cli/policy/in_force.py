@@ -21,6 +21,7 @@ from assent.cli.policy.explain import OWNER_TOOLS, show_budgets
 from assent.cli.policy.lint import TOOLS
 from assent.cli.policy.new import policy_new
 from assent.cli.policy.options import base_option, policy_wallet_option
+from assent.cli.policy.upgrade import policy_upgrade
 from assent.events import Level
 from cluster.admin.pending import Difference
 from cluster.judge.profiles import ProfileComparison
@@ -29,7 +30,7 @@ from policy.comparing.diff import compare
 __all__ = ["policy"]
 
 
-@click.group(commands=[*TOOLS, *OWNER_TOOLS, *CHANGES, policy_allow, policy_new])
+@click.group(commands=[*TOOLS, *OWNER_TOOLS, *CHANGES, policy_allow, policy_new, policy_upgrade])
 def policy() -> None:
     """Show, test and change the rules by which a node signs."""
 

@@ -29,9 +29,22 @@ export async function clock(app, what) {
     notice("wait", `${what} once the other devices, or you, confirm this phone's clock. It says ${moment(Date.now())}.`, button("That is the right time", confirm, "no"));
 }
 
+// There are several if this device's policy does not tell the set-up or the spare.
+function upgrade(app, wallet, upgrades) {
+  const hasSpares = (one) => upgrades.some((other) => other !== one && other.set_up === one.set_up);
+  const label = (one) => (upgrades.length === 1 ? "Review the upgrade" : `Review it for a ${one.set_up} set-up${hasSpares(one) ? ` whose spare is ${one.spare}` : ""}`);
+  const dropped = [...new Set(upgrades.flatMap((one) => one.dropped))];
+  return card(
+    el("h2", {}, "A newer policy is available"),
+    el("p", {}, "It has smaller fee budgets, and asks you in a fee spike instead of refusing. Your payees are kept."),
+    dropped.length > 0 && notice("wait", `It would drop these rules of yours: ${dropped.join("; ")}`),
+    upgrades.map((one) => button(label(one), () => app.go("change", { wallet, text: one.text }), "quiet")));
+}
+
 export async function limits(app, { wallet }) {
   const [{ wallets }, { grants }] = await Promise.all([app.ask({ do: "budgets", wallet }), app.ask({ do: "grants" })]);
   const [found] = wallets;
+  const { upgrades } = await app.phone.act("upgrades", { wallet });
 
   const own = grants.filter((one) => one.wallet === wallet);
   return {
@@ -40,6 +53,7 @@ export async function limits(app, { wallet }) {
     back: app.back,
     body: [
       await clock(app, "The time while this app was closed counts, and invoices are paid,"),
+      upgrades.length > 0 && upgrade(app, wallet, upgrades),
       found.budgets.length > 0 && card(el("ul", { class: "bars" }, found.budgets.map(bar))),
       el("h2", {}, own.length ? "Grants" : "Nothing is granted to anybody"),
       own.map((one) => grant(app, one)),

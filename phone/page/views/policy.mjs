@@ -33,10 +33,11 @@ export async function policy(app, { wallet }) {
   };
 }
 
-export async function change(app, { wallet }) {
+// `text` is a policy to begin with, instead of the active one.
+export async function change(app, { wallet, text }) {
   const { policies } = await app.ask({ do: "policy" });
   const now = policies.find((one) => one.wallet === wallet) ?? policies.find((one) => one.wallet === null);
-  const typed = el("textarea", { id: "text", rows: 14, spellcheck: "false", autocapitalize: "off", autocomplete: "off" }, now?.text ?? "");
+  const typed = el("textarea", { id: "text", rows: 14, spellcheck: "false", autocapitalize: "off", autocomplete: "off" }, text ?? now?.text ?? "");
   const shown = el("div", { role: "status" });
   const request = () => ({ text: typed.value, base: now?.base ?? "", wallet: now?.wallet ?? "" });
   const look = async () => {
@@ -54,13 +55,14 @@ export async function change(app, { wallet }) {
     await app.go(holds && wallet ? "policy" : "home", { wallet }, { replace: true });
   };
   const ready = Object.entries(now ? {} : await app.phone.act("ready"))
-    .map(([name, text]) => button(`Begin with “${name}”`, () => { typed.value = text; shown.replaceChildren(); }, "quiet"));
+    .map(([name, first]) => button(`Begin with “${name}”`, () => { typed.value = first; shown.replaceChildren(); }, "quiet"));
+  if (text) await look();
   typed.addEventListener("input", () => shown.replaceChildren());
   return {
     title: "Change the policy",
     lead: "Edit the text, and see what that changes before anything holds.",
     back: app.back,
-    body: [ready, el("label", { for: "text" }, "The policy"), typed, notice("wait", "What is tighter holds at once. What is looser waits, and others may stop it."), shown],
+    body: [ready, text && shown, el("label", { for: "text" }, "The policy"), typed, notice("wait", "What is tighter holds at once. What is looser waits, and others may stop it."), !text && shown],
     acts: [button("Show what changes", look)],
   };
 }

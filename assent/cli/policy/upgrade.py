@@ -1,0 +1,128 @@
+"""`assent policy upgrade`: move a node to today's version of its ready policy."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from assent._device.policies import change_waits, difference_lines
+from assent._device.policy_upgrade import PolicyUpgrade, plan_upgrade, propose_upgrade, write_upgrade
+from assent.cli.call import Call, common, passphrase_options
+from assent.cli.owner import confirm, owner_signer
+from assent.cli.policy.options import policy_wallet_option
+from assent.events import Level
+from assent.node import Node
+from cluster.errors import StateError, one_line
+from cluster.joining.set_ups import SET_UPS
+from cluster.settings.policy_upgrade import Choices
+
+__all__ = ["policy_upgrade"]
+
+
+@click.command("upgrade", short_help="Move to today's version of the ready policy.")
+@common
+@passphrase_options
+@policy_wallet_option
+@click.option("--dry-run", is_flag=True, help="Only show what would change.")
+@click.option(
+    "--rescue-to",
+    default="",
+    metavar="ADDRESS",
+    help="Address in another wallet of yours, to which `assent rescue` may sweep the funds in an emergency.",
+)
+@click.option(
+    "--set-up",
+    type=click.Choice(list(SET_UPS)),
+    help="The wallet's set-up, if this node's policy does not tell.",
+)
+@click.option("--spare", default="", metavar="NAME", help="The spare node, if the new policy depends on it.")
+@click.option("--force", is_flag=True, help="Go on even if rules of yours would be dropped.")
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Write the new policy to this file instead of proposing it, as for an air-gapped signer.",
+)
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
+def policy_upgrade(
+    call: Call,
+    *,
+    wallet: str,
+    dry_run: bool,
+    rescue_to: str,
+    set_up: str | None,
+    spare: str,
+    force: bool,
+    out: Path | None,
+    yes: bool,
+) -> None:
+    """Propose today's version of the ready policy that an earlier release gave this node.
+
+    Your payees, rescue address and own edits are kept. If something cannot be kept, the command names it and
+    stops. Like any looser policy, the new one waits for consents and a cooldown. Run the command on each node;
+    repeating it is harmless.
+
+    \b
+    Examples:
+      assent policy upgrade --dry-run
+      assent policy upgrade --rescue-to ADDRESS
+      assent policy upgrade --out upgraded.yaml
+    """
+    node = Node(call.locate())
+    plan = plan_upgrade(node.datadir, wallet, Choices(set_up or "", spare, rescue_to))
+    result = plan.upgrade
+    call.output.talk(call.output.amounts("\n".join(_lines(result))))
+    if dry_run or result.state == "current":
+        call.output.give(result, _OUTCOMES[result.state])
+        return
+    plan.check(force=force)
+    if out is not None:
+        result = write_upgrade(plan, out)
+        call.output.talk(
+            f"On an air-gapped signer, propose it with `assent offline sign BUNDLE --policy {out}`."
+        )
+        call.output.give(result, str(out))
+        return
+    if result.state == "available":
+        _require_running(node)
+        if plan.replaces_pending:
+            call.output.talk(
+                "Another change is pending here. The upgrade includes it, and its wait starts again."
+            )
+        confirm(call, "Propose it?", "not upgraded", skip=yes)
+        result = propose_upgrade(node, plan, owner_signer(call, node))
+    if result.change is not None:
+        call.output.give(result, result.change.id)
+        raise change_waits(result.change)
+    call.output.give(result, call.output.styled(_OUTCOMES[result.state], Level.APPROVAL))
+
+
+_OUTCOMES = {
+    "current": "this node's policy is up to date",
+    "available": "an upgrade is available; nothing was changed",
+    "pending": "the new policy is proposed already, and waits",
+    "active": "the new policy is active",
+}
+
+
+def _lines(upgrade: PolicyUpgrade) -> list[str]:
+    lines = [f"ready policy: {upgrade.recognised or 'none, this policy is your own'}"]
+    if upgrade.state != "current":
+        lines += difference_lines(upgrade.direction, upgrade.changes)
+        lines += [f"kept: {one_line(edit)}" for edit in upgrade.kept]
+        lines += [f"DROPPED: {one_line(edit)}" for edit in upgrade.dropped]
+        lines += [f"note: {upgrade.if_lost}"] if upgrade.if_lost else []
+    return (
+        lines
+        if upgrade.has_rescue
+        else [*lines, "note: there is no rescue address; add one with --rescue-to"]
+    )
+
+
+def _require_running(node: Node) -> None:
+    if not node.is_running():
+        raise StateError(
+            "this node must run to time the cooldown; start it with `assent run`, or on an air-gapped signer "
+            "give --out FILE",
+            code="not-running",
+        )

@@ -1,0 +1,101 @@
+"""`assent policy upgrade` proposes today's ready policy as an ordinary change."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from worlds.homely import AT_NODE, PASS, Home
+
+from assent._device.policy_upgrade import UpgradeAvailable, report_upgrade
+from assent.cli.commands import run
+from assent.node import Node
+from cluster.joining.earlier_policies import EARLIER_POLICIES
+from cluster.node.owner_commands import PolicyProposed
+from cluster.settings.payees import with_payee
+
+RESCUE = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
+BOB = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
+SOLO = EARLIER_POLICIES["solo"]
+
+
+@pytest.fixture
+def make(tmp_path, monkeypatch):
+    def made(policy: str) -> Home:
+        monkeypatch.chdir(tmp_path)
+        home = Home.make(tmp_path, policy)
+        home.world.run(ms=10_000)
+        return home
+
+    return made
+
+
+@pytest.fixture
+def upgrade(capsys):
+    def ran(*words: str):
+        capsys.readouterr()
+        code = run(["policy", "upgrade", *words, "--json", *AT_NODE, *PASS])
+        return code, json.loads(capsys.readouterr().out)
+
+    return ran
+
+
+def has_upgrade(home):
+    events = []
+    report_upgrade(Node(home.datadir), events.append)
+    return events == [UpgradeAvailable()]
+
+
+def pending(home):
+    return [*home.world.node("node0").policies.own.pending.values()]
+
+
+def test_it_includes_a_pending_payee_and_a_repeat_does_not_restart_the_wait(make, upgrade):
+    home = make(SOLO)
+    home.world.answer("node0", PolicyProposed(with_payee(SOLO, "friends", BOB)))
+    with home.running():
+        assert has_upgrade(home)
+        code, said = upgrade("--dry-run")
+        assert (code, said["state"], said["recognised"], said["has_rescue"]) == (
+            0,
+            "available",
+            "solo",
+            False,
+        )
+        assert "limits.fee.max_rate" in {change["path"] for change in said["changes"]}
+        assert pending(home)[0].texts.text != said["text"]
+        code, said = upgrade("--rescue-to", RESCUE)
+        [change] = pending(home)
+        assert (code, said["state"], said["text"]) == (5, "pending", change.texts.text)
+        assert BOB in change.texts.text
+        assert RESCUE in change.texts.text
+        for again in (upgrade(), upgrade("--rescue-to", RESCUE)):
+            assert (again[0], again[1]["change"]["id"]) == (5, change.terms.id.hex())
+        assert not has_upgrade(home)
+        assert upgrade("--rescue-to", BOB)[1]["error"]["code"] == "upgrade-drops-rules"
+        for wrong in ("bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq", RESCUE[:-1] + "2", "friends"):
+            assert upgrade("--rescue-to", wrong)[1]["error"]["code"] == "invalid-address"
+        assert upgrade("--set-up", "company", "--force")[1]["error"]["code"] == "wrong-set-up"
+        assert pending(home) == [change]
+        assert upgrade("--rescue-to", BOB, "--force")[1]["change"]["id"] != change.terms.id.hex()
+
+
+def test_a_company_without_treasurers_is_told_how_to_replace_them(make, upgrade, monkeypatch):
+    with monkeypatch.context() as removed_later:
+        removed_later.setattr("cluster.node.policies.impossible_consents", lambda rule, roster: "")
+        home = make(EARLIER_POLICIES["company"])
+    with home.running():
+        error = upgrade()[1]["error"]
+    assert error["code"] == "policy-change-locked"
+    assert "assent member replace NAME --with NEW" in error["text"]
+    assert not pending(home)
+
+
+def test_a_stopped_node_writes_the_policy_to_a_file(make, upgrade):
+    make(EARLIER_POLICIES["drawer"]).lay_down()
+    assert upgrade("--set-up", "solo")[1]["error"]["code"] == "not-running"
+    for _ in range(2):
+        code, said = upgrade("--set-up", "solo", "--out", "new.yaml")
+        assert (code, Path("new.yaml").read_text()) == (0, said["text"])
+    assert run(["policy", "lint", "--offline", "new.yaml"]) == 0
