@@ -89,7 +89,8 @@ A keyword is short for its simplest form: `then: ask` means `then: {ask: owner}`
 `grant`, `ask` and `wait` can be combined in one mapping, and are then all required.
 
 A grant that covers the spend counts as the owner's approval for `ask`.
-It never replaces other approvers, and it does not replace the owner if the tier also has `grant: true`.
+The owner is still asked if the fee is above 100_000sat, 200sat/vB or the amount sent.
+A grant never replaces other approvers, and it does not replace the owner if the tier also has `grant: true`.
 
 The person who requests a spend never counts as one of its approvers, and each approver counts once.
 If `people` names roles, only approvers with those roles count towards `distinct`.

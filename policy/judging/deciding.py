@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from policy.judging import tags
 from policy.judging.facts import Facts
-from policy.judging.granting import Covered, covering
+from policy.judging.granting import Covered, covering, has_ordinary_fee
 from policy.judging.when_people import approvers, missing, unknown
 from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Profile, Tier
@@ -44,7 +44,9 @@ def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
         tag, verb = (tags.FREEZE, "freezes the wallet") if action.freeze else (tags.TIER, "refuses")
         reason = Reason(tag, tier.line, f"tier `{tier.name}` {verb}", Outcome.REFUSE)
         return Decided((reason,), demands, freezes=action.freeze)
-    grant_applies = action.grant or (action.ask is not None and action.ask.owner)
+    grant_applies = action.grant or (
+        action.ask is not None and action.ask.owner and has_ordinary_fee(facts.spend)
+    )
     covered = covering(profile, facts) if grant_applies else Covered()
     if action.grant and covered.grant is None:
         return Decided(

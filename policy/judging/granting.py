@@ -17,8 +17,10 @@ from policy.judging.facts import Facts, WalletFacts
 from policy.judging.grants import Grant
 from policy.judging.velocity import node_part
 from policy.profile.profile import Profile
+from policy.profile.setting import FEE_MAX, FEE_MAX_RATE
 from policy.profile.wording import sats
 from policy.quorum import NO_DEMANDS, Conditions
+from taproot import Spend
 
 _NO_GRANT = (tags.GRANT, "there is no grant for this recipient")
 
@@ -86,6 +88,17 @@ def until(at_ms: int) -> str:
     if (at.hour, at.minute, at.second) == (0, 0, 0):
         return (at - timedelta(days=1)).strftime("%Y-%m-%d")
     return at.strftime("%Y-%m-%d %H:%M UTC")
+
+
+def has_ordinary_fee(spend: Spend) -> bool:
+    """Return True if the fee is at most the amount sent, and within the defaults of `limits.fee`.
+
+    Fees do not count against a grant. So where the owner could be asked, a grant replaces them only for such a fee.
+    """
+    most_sats, most_kvb = FEE_MAX.default, FEE_MAX_RATE.default
+    assert most_sats is not None  # both settings have a default
+    assert most_kvb is not None
+    return spend.fee_sats <= min(most_sats, most_kvb * spend.signed_vsize // 1000, spend.sent_sats)
 
 
 def covering(profile: Profile, facts: Facts) -> Covered:
