@@ -20,10 +20,14 @@ from cluster.process.device_connection import ClientConnection, now
 from cluster.requests.subject import Signed, Subject
 from taproot import SignedTransaction
 
-__all__ = ["SigningResult", "ask", "obtain_signature", "record_if_ended", "submit"]
+__all__ = ["RequestTooShort", "SigningResult", "ask", "obtain_signature", "record_if_ended", "submit"]
 
 _QUIET_S = 5.0
 """Seconds to delay reporting that a node waits for its owner, while the other nodes may still sign without it."""
+
+
+class RequestTooShort(Exception):
+    """The request would expire before a policy's wait ends, so the caller must send one that lives longer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,18 +109,22 @@ def ask(
     *,
     offline: bool = False,
     until: Callable[[SigningView, Verdicts], bool] = lambda view, verdicts: False,
+    is_too_short: Callable[[SigningView], bool] = lambda view: False,
     resume: str = RESUME,
 ) -> tuple[SigningView, Verdicts]:
     """Send a signing request to the nodes, wait for their answers, and store the outcome.
 
     If `earlier` is given, that request is resent instead of a new one. `until` can end the wait early, and `resume`
-    is the last advice in an error. See `obtain_signature` for the other arguments and the errors.
+    is the last advice in an error. If `is_too_short` returns True, RequestTooShort is raised before anybody is told
+    to approve this request. See `obtain_signature` for the other arguments and the errors.
     """
     verdicts, quiet_until = Verdicts(client.party.need_roster()), time.monotonic() + _QUIET_S
     with client.line() as connection:
         view = submit(client.progress, connection, subject, earlier, life_s)
 
         def is_done() -> bool:
+            if view.open and is_too_short(view):
+                raise RequestTooShort
             events = verdicts.events(view, defer_waits=time.monotonic() < quiet_until)
             for event in events if offline else [*events, *verdicts.missing_nodes(view)]:
                 client.progress(event)
@@ -167,6 +175,8 @@ def _round_trip_error(view: SigningView, verdicts: Verdicts) -> Waiting:
     short_id = view.subject.request_id.hex()[:16]
     asking = ", ".join(verdicts.named(Decision.ASK, Decision.WAIT))
     first = f"once enough of {asking} have approved with `assent approve {short_id}`, " if asking else ""
+    if (awaited := verdicts.signers_awaited()) is not None:
+        first = f"{awaited.describe()}; to sign without {' and '.join(awaited.nodes)}, approve it, wait, and then "
     return Waiting(
         f"waiting for the air-gapped signer: {first}run `assent offline export {short_id}` and take the bundle to it",
         code="awaiting-round-trip",

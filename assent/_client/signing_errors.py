@@ -38,6 +38,8 @@ def outcome_error(
         return PeerError(silence, code="coordinator-unreachable")
     asking = [*verdicts.names(Decision.ASK), *verdicts.named(Decision.WAIT)]
     advice = [*verdicts.approval_advice(view), *verdicts.remedies(), *filter(None, [resume])]
+    if (awaited := verdicts.signers_awaited()) is not None:
+        return Waiting("; ".join([awaited.describe(), *advice]), code="awaiting-approval")
     if asking and verdicts.willing() >= view.subject.route.approvals:
         reasons = [count.describe() for count in verdicts.approvals_missing(view)]
         reasons += (

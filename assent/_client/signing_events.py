@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from datetime import datetime
 from typing import ClassVar
 
 from assent.events import Event, Level
 from cluster.errors import one_line
 from cluster.machine.clock_skew import format_skew
+from cluster.requests.age_reports import reason_codes
 from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
@@ -25,7 +27,8 @@ APPROVER_CODES = frozenset({ASK_PEOPLE, ASK_DISTINCT})
 
 def with_codes(text: str, codes: Collection[str]) -> str:
     """Append verdict codes to `text` in parentheses, if there are any."""
-    return f"{text} ({', '.join(codes)})" if codes else text
+    reasons = reason_codes(codes)
+    return f"{text} ({', '.join(reasons)})" if reasons else text
 
 
 def approval_advice(node: str, codes: Collection[str], request_id: bytes) -> str:
@@ -33,7 +36,7 @@ def approval_advice(node: str, codes: Collection[str], request_id: bytes) -> str
     command = f"run `assent approve {_short(request_id)}`"
     if not APPROVER_CODES & set(codes):
         return f"{node}'s owner: {command} on {node}"
-    if set(codes) <= APPROVER_CODES:
+    if set(reason_codes(codes)) <= APPROVER_CODES:
         return f"the approvers in {node}'s policy: {command} on each approver's device"
     return (
         f"{node}'s owner and the approvers in its policy: {command} on {node} and on each approver's device"
@@ -186,6 +189,23 @@ class NodeDelays(Event, frozen=True):
         """Return the node's name and the command that explains the delay."""
         command = f"`assent explain {_short(self.request_id)}`"
         return f"waiting for {with_codes(self.node, self.codes)}: run {command} on {self.node} to see why"
+
+
+class SignersAwaited(Event, frozen=True):
+    """A policy wants `nodes` among the signers until `until_ms`, after which others can sign (`quorum.or_after`)."""
+
+    level: ClassVar[Level] = Level.WARNING
+    nodes: tuple[str, ...]
+    until_ms: int
+
+    def describe(self) -> str:
+        """Return whom the payment waits for, until when, and what happens then."""
+        until = datetime.fromtimestamp(self.until_ms // 1000).astimezone()
+        return (
+            f"waiting for {' and '.join(self.nodes)} until {until:%Y-%m-%d %H:%M}; then other devices can sign "
+            f"instead, unless {' or '.join(self.nodes)} rejects it (a computer counts this time only while it runs, "
+            "so leave on those that will sign)"
+        )
 
 
 class NodeAbsent(Event, frozen=True):

@@ -24,6 +24,7 @@ from assent._client.signing_events import (
     NumberNeeded,
     RemedyKnown,
     RequestIdentified,
+    SignersAwaited,
     with_codes,
 )
 from assent.events import Event, Progress
@@ -32,10 +33,13 @@ from cluster.machine.clock_skew import format_skew
 from cluster.messages.kinds import Decision
 from cluster.messages.states import UNPROVEN
 from cluster.process.device_connection import now
+from cluster.requests.age_reports import reason_codes, wait_in
+from cluster.requests.approvals import VERDICT_LIFE_MS
 from cluster.requests.offers import NONCES_USED
 from cluster.requests.votes import Votes
 from cluster.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER
+from policy.profile.wording import remaining
 
 __all__ = [
     "REMEDIES",
@@ -114,6 +118,7 @@ class Verdicts:
         self._statuses: dict[bytes, str] = {}
         self._held_up: set[str] = set()
         self._reported: set[Event] = set()
+        self._awaited: tuple[str, ...] = ()
 
     def news(self, view: _HasNodes) -> list[str]:
         """Record the nodes' latest answers from `view`, and return a line of text for each node whose status
@@ -143,6 +148,10 @@ class Verdicts:
             after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
         if view.open and self.names(*_HOLDING):
             after[:0] = self.approvals_missing(view)
+        if view.open and self.have_answered() and (awaited := self.signers_awaited()):
+            # Each renewed verdict gives a slightly different time, which is no news.
+            after += [awaited] if awaited.nodes != self._awaited else []
+            self._awaited = awaited.nodes
         return [*self._unreported(before), *events, *self._unreported(after)]
 
     def missing_nodes(self, view: SigningView) -> list[Event]:
@@ -165,6 +174,26 @@ class Verdicts:
         """Return a list with one `ApprovalsMissing` event if too few nodes have approved, and else an empty list."""
         given, needed = len(self.names(Decision.APPROVE)), view.subject.route.approvals
         return [ApprovalsMissing(given, needed)] if given < needed else []
+
+    def have_answered(self) -> bool:
+        """Return True if every reachable node has judged the request."""
+        given = [node.verdict for node in self._nodes.values() if node.reach != "unreachable"]
+        return bool(given) and all(verdict is not None and UNPROVEN not in verdict.codes for verdict in given)
+
+    def signers_awaited(self) -> SignersAwaited | None:
+        """Return the nodes for which a policy still waits, and until when (`quorum.or_after`), or None."""
+        given = {key: node.verdict for key, node in self._nodes.items() if node.verdict is not None}
+        approving = {key: v for key, v in given.items() if v.decision is Decision.APPROVE}
+        ends = [
+            (verdict.expires_at_ms - VERDICT_LIFE_MS + wait.left_ms, verdict.roles)
+            for verdict in (approving or given).values()
+            if (wait := wait_in(verdict.codes)) is not None and wait.left_ms
+        ]
+        until_ms, roles = max(ends, default=(0, ()))
+        named = {node.role: node.name for node in self._roster.nodes}
+        signing = {node.role for node in self._roster.nodes if node.identity in approving}
+        missing = tuple(named.get(role, role) for role in roles if role not in signing)
+        return SignersAwaited(missing, until_ms) if missing else None
 
     def approval_advice(self, view: SigningView) -> list[str]:
         """Return instructions that tell the user on which devices `assent approve` must be run for this
@@ -259,7 +288,7 @@ class Verdicts:
             if off_ms := node.clock_off_ms(now().wall_ms):
                 return ClockWrong(name, off_ms)
             return (NodeIncompatible if node.reach == "version-mismatch" else NodeAbsent)(name, node.reach)
-        decision, codes = node.verdict.decision, tuple(node.verdict.codes)
+        decision, codes = node.verdict.decision, reason_codes(node.verdict.codes)
         if decision is Decision.APPROVE:
             return ApprovalGiven(name) if name in self._held_up else NodeApproved(name)
         if decision is Decision.REFUSE:
@@ -269,7 +298,7 @@ class Verdicts:
 
     def _deciding(self, decisions: Collection[Decision]) -> list[tuple[str, tuple[str, ...]]]:
         return [
-            (self._roster.name_of(key), tuple(node.verdict.codes))
+            (self._roster.name_of(key), reason_codes(node.verdict.codes))
             for key, node in self._nodes.items()
             if node.verdict is not None and node.verdict.decision in decisions
         ]
@@ -302,7 +331,8 @@ def decided(decision: Decision, codes: Collection[str]) -> str:
     """Describe a node's decision in words, such as `approves` or `asks its owner`."""
     if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
         return _DECISIONS[Decision(decision)]
-    return "asks the approvers" if set(codes) <= APPROVER_CODES else "asks its owner and the approvers"
+    is_theirs = set(reason_codes(codes)) <= APPROVER_CODES
+    return "asks the approvers" if is_theirs else "asks its owner and the approvers"
 
 
 def _may_sign_at_once(view: SigningView) -> bool:
@@ -326,3 +356,11 @@ def _status(node: NodeView) -> str:
 def _clock_problem(node: NodeView) -> str:
     off_ms = node.clock_off_ms(now().wall_ms)
     return f"its clock is {format_skew(off_ms)}; correct it on that device" if off_ms else ""
+
+
+def wait_left(codes: Collection[str]) -> str:
+    """Describe how long a verdict with these codes still waits for particular signers, or return ""."""
+    wait = wait_in(codes)
+    if wait is None or not wait.left_ms:
+        return ""
+    return f"signs without the nodes that its policy names in {remaining(wait.left_ms)}, unless one of them rejects it"

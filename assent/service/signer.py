@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from assent._client.closing import record_closed
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payments.drafting import as_usage_error
 from assent._client.payments.requesting import (
+    needs_a_week,
     request_life_s,
     request_to_resume,
     store_verdicts,
@@ -34,6 +35,9 @@ class ServiceSigner:
         ledger = self.wallet.ledger
         request_id = self._request_id(attempt)
         news = self.requests.news(ledger.wallet_id, request_id).get(request_id) if request_id else None
+        if news is not None and news.error is None:
+            codes = (code for said in news.verdicts if said.decision == "ask" for code in said.codes)
+            attempt = replace(attempt, is_delayed=True) if needs_a_week(payment, attempt, codes) else attempt
         if news is None or attempt.needs_longer_request:
             with as_usage_error():
                 subject.tasks(frozenset())  # the second parser must agree before anybody is asked

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from cluster.machine.step import Now
+from cluster.messages.activity import Activity, ActivityEntry
 from cluster.messages.kinds import (
     Decision,
     Final,
@@ -19,6 +20,7 @@ from cluster.messages.kinds import (
     SignerPart,
     Verdict,
 )
+from cluster.requests.age_reports import wait_in
 from cluster.requests.subject import Subject
 from cluster.wallets.routes import Route
 from cluster.wallets.scheme import Signer
@@ -168,6 +170,22 @@ class Job:
             and verdict.decision is Decision.APPROVE
             and not self.stale(node, now)
         ]
+
+    def objections(self, now: Now) -> Activity | None:
+        """Return the verdicts that a signer must see before its wait for other nodes ends (`quorum.or_after`).
+
+        These are refusals, and reports of a wait that still runs. Return None if there are none or no node waits.
+        """
+        waits = {node: wait_in(verdict.codes) for node, (verdict, _) in self.verdicts.items()}
+        objections = tuple(
+            signed
+            for node, (verdict, signed) in self.verdicts.items()
+            if verdict.decision is Decision.REFUSE
+            or ((wait := waits[node]) is not None and wait.left_ms and verdict.expires_at_ms >= now.wall_ms)
+        )
+        if not objections or not any(waits.values()):
+            return None
+        return Activity((ActivityEntry(self.request_id, None, objections, (), None),), more=False)
 
     # Nodes that owe a reply.
 

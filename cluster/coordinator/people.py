@@ -230,8 +230,10 @@ class PeopleHandler:
         self._checked_at_ms = None
 
     def brief(self, job: Job, node: bytes, turn: Turn) -> None:
-        """Send an air-gapped signer a request and all approvers' replies to it."""
+        """Send an air-gapped signer a request, all approvers' replies to it, and other nodes' objections."""
         self._send(Kind.PROPOSE, Propose(job.request), job, node, turn)
+        if (objections := job.objections(turn.now)) is not None:
+            self._send(Kind.ACTIVITY, objections, job, node, turn)
         for reply in self._replies.get(job.request_id, {}).values():
             self._send(Kind.PERSON_RELAY, PersonRelay(reply.letter.signed), job, node, turn)
 
@@ -296,7 +298,12 @@ class PeopleHandler:
         return reply.receipts[node].signed if reply is not None and node in reply.receipts else None
 
     def _send(
-        self, kind: Kind, body: Propose | PersonRelay | Status, job: Job, addressee: bytes, turn: Turn
+        self,
+        kind: Kind,
+        body: Propose | PersonRelay | Status | Activity,
+        job: Job,
+        addressee: bytes,
+        turn: Turn,
     ) -> None:
         turn.send_about(job, kind, addressee, body)
 

@@ -108,6 +108,7 @@ class Sessions:
         job.possible_since_ms = None
         for node in session.members:
             if node not in session.psigs:
+                self._replies.send_objections(job, node, turn)
                 self._replies.resend(
                     Kind.ORDER, node, session.order, job, turn, session_id=session.session_id
                 )

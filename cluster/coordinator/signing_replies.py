@@ -75,6 +75,12 @@ class SigningReplies:
         header = message.header
         turn.send_about(header, Kind.PROPOSE, node, Propose(message.signed), life_ms=NONCE_LIFE_MS)
 
+    def send_objections(self, job: Job, node: bytes, turn: Turn) -> None:
+        """Show a signer the objections to a request ahead of its order, since it may have been offline for them."""
+        objections = job.objections(turn.now)
+        if objections is not None and self._presence.is_revised(node):
+            turn.send_about(job, Kind.ACTIVITY, node, objections)
+
     def reject(self, header: Header, code: str, turn: Turn) -> None:
         """Send a client the rejection of its request, with `code` as the reason."""
         turn.send_about(header, Kind.STATUS, header.sender, Status(StatusState.REJECTED, (code,), ()))

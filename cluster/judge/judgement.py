@@ -27,7 +27,7 @@ from policy.budget.elapsed import Corrections, Moment
 from policy.judging.facts import ChainFacts, Facts
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
-from policy.quorum import NO_DEMANDS, Conditions, Seat
+from policy.quorum import NO_DEMANDS, Conditions, RoleWait, Seat
 
 
 class Judgement(Struct, frozen=True):
@@ -49,6 +49,7 @@ class Judgement(Struct, frozen=True):
         height: the block height known when the request was judged.
         shadow: the decision of a draft policy run beside the active one, if it differs and is not yet recorded.
         chain: the blockchain facts that were used, if the node has a chain backend.
+        role_wait: the wait after which fewer roles must sign (`quorum.or_after`), if the policy has one.
     """
 
     decision: Decision
@@ -68,6 +69,7 @@ class Judgement(Struct, frozen=True):
     height: int | None = None
     shadow: ShadowVerdict | None = None
     chain: ChainFacts | None = None
+    role_wait: RoleWait | None = None
 
     @classmethod
     def nothing_yet(cls) -> Judgement:
@@ -125,12 +127,27 @@ class WaitStart(Struct, frozen=True):
     wall_ms: int
 
 
+class PeerReplies(Struct, frozen=True):
+    """What the other nodes have said about a request, for a policy that waits for some of them.
+
+    `are_known` is True once a coordinator has shown this run of the node their verdicts. `waits` has the waits that
+    their unexpired verdicts report. The roles in `refused` refused this request, and those in `refused_before` any
+    request for the same transaction.
+    """
+
+    are_known: bool = False
+    waits: tuple[RoleWait, ...] = ()
+    refused: frozenset[str] = frozenset()
+    refused_before: frozenset[str] = frozenset()
+
+
 class Replies(Struct, frozen=True):
     """The owner's and approvers' answers about one spend, plus the start of any delay that the policy imposed."""
 
     owner: OwnerReply | None = None
     people: tuple[PersonReply, ...] = ()
     wait: WaitStart | None = None
+    peers: PeerReplies = PeerReplies()
 
 
 NO_REPLIES = Replies()

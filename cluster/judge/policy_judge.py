@@ -42,11 +42,12 @@ from cluster.wallets.wallet import Wallet
 from policy.budget.book import Book
 from policy.budget.clock import NO_HOUR, SLACK_MS, ClockReading, Hour, PolicyClock
 from policy.budget.elapsed import Correction, Corrections, Moment
-from policy.judging.facts import Facts, OwnerSaid, PersonSaid, WalletFacts, WayFacts
+from policy.judging.facts import AgeFacts, Facts, OwnerSaid, PersonSaid, WalletFacts, WayFacts
 from policy.judging.granting import GrantLeft, left_of
 from policy.judging.grants import Grant
 from policy.judging.judge import judge
 from policy.judging.rescuing import is_rescue
+from policy.verdict import Judgement as PolicyJudgement
 from taproot import Network, OutPoint
 
 CLOCK_EVERY_MS = 3_600_000
@@ -230,6 +231,19 @@ class PolicyJudge:
         """Return the wall time from which a request's delay counts."""
         return self.corrections.corrected(wait.moment).policy_ms - self._ahead_ms
 
+    def _age(self, replies: Replies, now: Now) -> AgeFacts:
+        """Return how long a request has waited for other nodes. A node counts by its own clock, and takes no report."""
+        wait, peers = replies.wait, replies.peers
+        age_ms = 0 if wait is None else self.corrections.elapsed_ms(wait.moment, self.budget_time(now))
+        return AgeFacts(age_ms, False, peers.refused, peers.refused_before, may_end=peers.are_known)
+
+    def _judge_again_at_ms(self, result: PolicyJudgement, now: Now) -> int | None:
+        """Return the time on the policy clock at which the next of a judgement's delays ends, or None."""
+        ends = [] if result.wait_until_ms is None else [result.wait_until_ms + self._ahead_ms]
+        if result.role_wait is not None and result.role_wait.left_ms:
+            ends.append(self.budget_time(now) + result.role_wait.left_ms)
+        return min(ends, default=None)
+
     # Judging.
 
     def see_chain(self, news: ChainReport | None) -> None:
@@ -274,7 +288,7 @@ class PolicyJudge:
             asks_owner=result.asks_owner,
             number=result.number,
             unlocked=result.unlocked,
-            wait_until_ms=None if result.wait_until_ms is None else result.wait_until_ms + self._ahead_ms,
+            wait_until_ms=self._judge_again_at_ms(result, now),
             notices=result.notices,
             freezes=result.freezes,
             grant=b"" if booking is None else booking.grant,
@@ -282,6 +296,7 @@ class PolicyJudge:
             height=None if booking is None else booking.height,
             shadow=self.shadow.look(subject.request_id, subject.wallet.wallet_id, decision, facts),
             chain=facts.chain,
+            role_wait=result.role_wait,
         )
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
@@ -321,6 +336,7 @@ class PolicyJudge:
             people=self._approver_replies(replies),
             waiting_since_ms=None if wait is None else self._waiting_since_ms(wait),
             first_delayed_ms=None if wait is None else wait.wall_ms,
+            age=self._age(replies, now),
             frozen=self.frozen(wallet.wallet_id),
             grants=self.grants.of(wallet.wallet_id),
             intent=None if subject.intent is None else intended(subject.intent, self._roster),

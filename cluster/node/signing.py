@@ -26,6 +26,7 @@ from cluster.messages.kinds import (
 from cluster.messages.states import UNPROVEN
 from cluster.node.closing import receive_close
 from cluster.node.orders import Orders
+from cluster.node.peer_refusals import refusing_nodes
 from cluster.node.people import People
 from cluster.node.ticket import State, Ticket
 from cluster.node.tickets import Tickets
@@ -33,7 +34,9 @@ from cluster.node.vault import Vault
 from cluster.node.verdicts import Verdicts
 from cluster.peers.heads import ROLLBACK, HeadHandler
 from cluster.peers.heartbeats import BeatHandler
+from cluster.records.journal import PeerRefusedRecord
 from cluster.records.past import RecordLog
+from cluster.requests.subject import Subject
 from cluster.requests.votes import Votes
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -60,6 +63,7 @@ class SigningHandler:
         chain: RecordLog,
     ) -> None:
         self._roster = roster
+        self._me = me
         self._judge = judge
         self._heads = heads
         self.tickets = Tickets(wallets, judge, chain)
@@ -99,18 +103,39 @@ class SigningHandler:
             case CloseRelay():
                 receive_close(message, self.tickets, self.verdicts, turn)
             case Activity(entries=entries):
-                self._receive_votes(entries, turn)
+                # A node is sent one request at a time, and each costs many signature checks.
+                for entry in entries[:1]:
+                    self.receive_votes(entry, turn)
             case Busy() | Gone():
                 pass
             case _:
                 raise BadMessage("letter-kind", f"a node does not accept {message.header.kind.name} messages")
 
-    def _receive_votes(self, entries: tuple[ActivityEntry, ...], turn: Turn) -> None:
-        for entry in entries[
-            :1
-        ]:  # a node is sent one request at a time, and each costs many signature checks
-            if ticket := self.tickets.whole.get(entry.request_id):
-                ticket.votes.add(entry, ticket.subject, self._roster, turn.now.wall_ms)
+    def receive_votes(self, entry: ActivityEntry, turn: Turn) -> None:
+        """Keep the other nodes' verdicts on a request, and apply them if the policy waits for any of these nodes."""
+        ticket = self.tickets.whole.get(entry.request_id)
+        if ticket is None:
+            return
+        ticket.votes.add(entry, ticket.subject, self._roster, turn.now.wall_ms)
+        profile = self._judge.profiles.profile_for(ticket.wallet_id)
+        if profile is None or not profile.awaited_roles or not ticket.live:
+            return
+        self._store_refusals(entry, ticket.subject, profile.awaited_roles, turn)
+        for other in self.tickets.live():
+            is_held = self._heads.held(other.wallet_id) is not None
+            if other.subject.spend_id == ticket.subject.spend_id and not is_held:
+                self.verdicts.judge_after_votes(other, turn)
+
+    def _store_refusals(
+        self, entry: ActivityEntry, subject: Subject, awaited: frozenset[str], turn: Turn
+    ) -> None:
+        request_id, spend_id = subject.request_id, subject.spend_id
+        for identity in refusing_nodes(entry.verdicts, subject):
+            node = self._roster.node(identity)
+            unrefused = awaited - self.tickets.refusals.roles(spend_id, request_id)
+            if node is not None and identity != self._me and node.role in unrefused:
+                record = PeerRefusedRecord(turn.now.wall_ms, request_id, spend_id, identity, node.role)
+                turn.store(record, subject.wallet.wallet_id)
 
     def votes(self, ticket: Ticket, wall_ms: int) -> Votes:
         """Return the votes on a request that coordinators have shown, with the replies that this node has stored."""

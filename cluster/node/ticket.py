@@ -30,6 +30,7 @@ from cluster.messages.kinds import (
 )
 from cluster.node.vault import Batch
 from cluster.records.journal import JudgedRecord, SignedRecord, WaitRecord
+from cluster.requests.age_reports import age_code
 from cluster.requests.approvals import VERDICT_LIFE_MS
 from cluster.requests.psbt_id import psbt_id
 from cluster.requests.request_store import MAY_BE_SIGNED, Trace, used_up
@@ -56,7 +57,7 @@ class Ticket:
     `judgement` is the current policy result, recomputed after a restart. `judged` is the last result written to
     the log, and `facts_kept` is the blockchain data behind it. `batches` holds each coordinator's unused
     nonces, and `orders` counts the sessions signed for each. A restart loses those two fields, and
-    `votes`, which are only displayed. `closed` is the code with which the request was closed, or "".
+    `votes`, the other nodes' answers. `closed` is the code with which the request was closed, or "".
     `reopened` is True if the owner took back a rejection.
     """
 
@@ -134,9 +135,10 @@ class Ticket:
         if self.state is State.CLOSED:
             judgement = Judgement.refusal((self.closed,), judgement.policy_digest)
         demands = judgement.conditions
+        report = () if judgement.role_wait is None else (age_code(judgement.role_wait),)
         return Verdict(
             decision=judgement.decision,
-            codes=judgement.codes[:MAX_CODES],
+            codes=(*judgement.codes[: MAX_CODES - len(report)], *report),
             spend_id=self.subject.spend_id,
             policy_digest=judgement.policy_digest,
             lineage=turn.lineage,

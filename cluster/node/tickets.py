@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from cluster.judge.judgement import Judge, Judgement, OwnerReply, Replies
+from cluster.judge.judgement import Judge, Judgement, OwnerReply, PeerReplies, Replies
 from cluster.machine.turn import Turn
 from cluster.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN
 from cluster.messages.codec import BadMessage, Message, header_of, stored_message
@@ -27,6 +27,7 @@ from cluster.messages.kinds import (
     Withdraw,
 )
 from cluster.node.commitments import Commitments
+from cluster.node.peer_refusals import PeerRefusals
 from cluster.node.people_replies import PeopleReplies
 from cluster.node.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.node.waits import Waits
@@ -38,6 +39,7 @@ from cluster.records.journal import (
     FinalRecord,
     JudgedRecord,
     NoticeRecord,
+    PeerRefusedRecord,
     RequestRecord,
     SignedRecord,
     UnlockedAnswerRecord,
@@ -91,6 +93,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self._judge = judge
         self._just_parsed: Subject | None = None
         self.people = PeopleReplies()
+        self.refusals = PeerRefusals()
         self.commitments = Commitments()
         self._answers: dict[bytes, StoredOwnerReply] = {}
         self._replied_spends: dict[bytes, bytes] = {}
@@ -154,7 +157,13 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         )
         people = self.people.of(spend_id, psbt_id, wall_ms, begun=begun, freezes=freezes)
         wait = self._waits.start_of(spend_id, ticket)
-        return Replies(reply.word if reply is not None and is_valid else None, people, wait)
+        peers = PeerReplies(
+            ticket.votes.has_verdicts,
+            ticket.votes.waits(wall_ms),
+            self.refusals.roles(spend_id, ticket.request_id),
+            self.refusals.roles(spend_id),
+        )
+        return Replies(reply.word if reply is not None and is_valid else None, people, wait, peers)
 
     def _freeze_count(self, ticket: Ticket) -> int:
         """Return how often the request's wallet has been frozen, since each freeze voids earlier approvals.
@@ -169,7 +178,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
     def starts_waiting(self, ticket: Ticket) -> bool:
         """Return True if the judgement imposes a delay that has not started yet."""
-        waits = ticket.judgement.decision is Decision.WAIT
+        waits = ticket.judgement.decision is Decision.WAIT or ticket.judgement.role_wait is not None
         return waits and self._waits.start_of(ticket.subject.spend_id, ticket) is None
 
     def unsent_notices(self, ticket: Ticket) -> tuple[str, ...]:
@@ -214,6 +223,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 request_id = header_of(word.letter).request_id
             case WaitRecord(spend_id=spend_id):
                 return spend_id in self._waits.spend_ids
+            case PeerRefusedRecord():
+                return self.refusals.is_first(entry) or self.keeps(entry.request_id)
             case SessionRecord() if self.commitments.needs(entry):
                 return True
             case (
@@ -263,14 +274,14 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 self.people.keep(message, entry.policy_ms, until_ms, freezes, ticket.psbt_id)
             case WaitRecord():
                 self._waits.start(entry, self.live())
+            case PeerRefusedRecord():
+                self.refusals.add(entry)
             case NoticeRecord(request_id=request_id, text=text):
                 self._notified[request_id, text] = None
-            case SignedRecord():
-                if (
-                    entry.request_id in self.whole
-                ):  # otherwise it is archived, and the record is retained only for its address indexes
-                    ticket = self.whole[entry.request_id]
-                    ticket.state, ticket.signed[entry.session_id] = State.MAY_BE_SIGNED, entry
+            # The record of an archived request is retained only for its address indexes.
+            case SignedRecord() if entry.request_id in self.whole:
+                ticket = self.whole[entry.request_id]
+                ticket.state, ticket.signed[entry.session_id] = State.MAY_BE_SIGNED, entry
             case SessionRecord():
                 self._add_session(entry, wallet_id)
             case FinalRecord():

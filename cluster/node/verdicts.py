@@ -335,14 +335,13 @@ class Verdicts:
     def _renew(self, ticket: Ticket, turn: Turn) -> list[int]:
         """Resend an expiring approval, or judge a request again after its delay. Return when to check it next."""
         now_ms, until_ms = turn.now.wall_ms, ticket.judgement.wait_until_ms
-        if until_ms is not None:
-            if self._judge.budget_time(turn.now) >= until_ms:
-                self.again(ticket, turn)
-            until_ms = ticket.judgement.wait_until_ms
-        elif ticket.judgement.approves and (
-            ticket.verdict_until_ms - RENEW_BEFORE_MS <= now_ms < ticket.expires_at_ms - RENEW_BEFORE_MS
+        is_over = until_ms is not None and self._judge.budget_time(turn.now) >= until_ms
+        if is_over or (
+            ticket.judgement.approves
+            and ticket.verdict_until_ms - RENEW_BEFORE_MS <= now_ms < ticket.expires_at_ms - RENEW_BEFORE_MS
         ):
             self.again(ticket, turn)
+        until_ms = ticket.judgement.wait_until_ms
         due = [] if until_ms is None else [now_ms + max(1, until_ms - self._judge.budget_time(turn.now))]
         if ticket.judgement.approves:
             due.append(max(now_ms + 1000, ticket.verdict_until_ms - RENEW_BEFORE_MS))
@@ -374,6 +373,14 @@ class Verdicts:
                 quietly and self._is_unchanged(ticket, turn)
             ):
                 self.again(ticket, turn)
+
+    def judge_after_votes(self, ticket: Ticket, turn: Turn) -> None:
+        """Judge a request again after other nodes' verdicts. Only a change is sent, or it would be echoed for ever."""
+        judgement = self._judge.judge(ticket.subject, self._tickets.words(ticket, turn.now.wall_ms), turn.now)
+        if judgement.same_as(ticket.judgement) and judgement.conditions == ticket.judgement.conditions:
+            self.judge_again(ticket, turn)  # for the age that the owner is shown
+        else:
+            self.again(ticket, turn)
 
     def _is_unchanged(self, ticket: Ticket, turn: Turn) -> bool:
         replies = self._tickets.words(ticket, turn.now.wall_ms)

@@ -8,7 +8,7 @@ from cluster.judge.judgement import Replies
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
 from cluster.requests.subject import Subject
-from policy.judging.facts import Facts
+from policy.judging.facts import AgeFacts, Facts
 
 
 class OfflineJudge(PolicyJudge):
@@ -17,3 +17,8 @@ class OfflineJudge(PolicyJudge):
     def facts(self, subject: Subject, words: Replies, now: Now) -> Facts:
         """Return the inputs for policy evaluation, marked as coming from an air-gapped signer."""
         return replace(super().facts(subject, words, now), is_offline=True)
+
+    def _age(self, replies: Replies, now: Now) -> AgeFacts:
+        """Take the lowest age that the bundle reports, since this device has no clock. With no report it is zero."""
+        age_ms = min((wait.age_ms for wait in replies.peers.waits), default=0)
+        return replace(super()._age(replies, now), age_ms=age_ms, is_reported=True)

@@ -7,6 +7,7 @@ from functools import partial
 
 from cluster.errors import NonceError, Refused, one_line
 from cluster.machine.turn import Turn
+from cluster.messages.activity import ActivityEntry
 from cluster.messages.codec import BadMessage
 from cluster.messages.kinds import Decision, Kind, Nonces, PartialSignatures, Verdict
 from cluster.messages.offline import SignedOffline
@@ -19,6 +20,8 @@ from cluster.offline.verified_quorum import VerifiedQuorum, verify_quorums
 from cluster.records.journal import SignedRecord
 from cluster.requests.bundles import seat_of
 from cluster.wallets.scheme import Signer
+from policy.profile.wording import duration, elapsed
+from policy.quorum import RoleWait
 
 _NEW_POOL = "create a new pool (`assent offline export`, then `assent offline sign --pool 256`)"
 
@@ -31,7 +34,13 @@ def sign(run: OfflineRun, owner: Owner) -> None:
         brought.bundle, brought.reserved, ticket.subject, roster, _own_index(run, ticket)
     )
     approving = {roster.name_of(item.identity) for quorum in quorums for item in quorum.approvals}
+    verdicts = tuple(item.entry.verdict for item in brought.reserved.values() if item.entry is not None)
+    run.do(
+        partial(run.node.signing.receive_votes, ActivityEntry(ticket.request_id, None, verdicts, (), None))
+    )
     owner.shown(ticket, sorted(approving))
+    if ticket.judgement.role_wait is not None:
+        owner.tell(_age_text(ticket.judgement.role_wait))
     if ticket.judgement.decision is not Decision.REFUSE or ticket.said_no:
         _ask(run, ticket, owner)
     if ticket.live and ticket.judgement.approves:
@@ -44,6 +53,14 @@ def sign(run: OfflineRun, owner: Owner) -> None:
         for reason in ticket.judgement.reasons or ticket.judgement.codes:
             owner.tell(f"  {one_line(reason)}")
     run.verdict = run.do(lambda turn: turn.write(ticket, Kind.VERDICT, run.maker, ticket.verdict(turn)))
+
+
+def _age_text(wait: RoleWait) -> str:
+    roles = " and ".join(wait.roles)
+    return (
+        f"The other devices report that this has waited {elapsed(wait.age_ms)} of {duration(wait.delay_ms)} for "
+        f"{roles}. This device has no clock to check that. Approve only if you know why {roles} do not sign together."
+    )
 
 
 def _ticket(run: OfflineRun) -> Ticket:

@@ -18,6 +18,7 @@ from cluster.wallets.charter import Charter
 from cluster.wallets.scheme import KeygenError, Known
 from cluster.wallets.wallet import Wallet, read_wallet
 from policy.judging import tags
+from policy.judging.facts import AgeFacts
 
 __all__ = ["AskingJudge", "LentVault", "locked"]
 
@@ -71,6 +72,12 @@ class AskingJudge(PolicyJudge):
         """Count a payment's delay by the phone's confirmed clock, because a phone has hardly any running time."""
         return min(super()._waiting_since_ms(wait), wait.wall_ms)
 
+    def _age(self, replies: Replies, now: Now) -> AgeFacts:
+        """Take the lowest age that a node has counted. With no such node online, go by the phone's date."""
+        own_ms = 0 if replies.wait is None else max(0, now.wall_ms - replies.wait.wall_ms)
+        counted = (wait.age_ms for wait in replies.peers.waits if not wait.is_reported)
+        return replace(super()._age(replies, now), age_ms=min(counted, default=own_ms), is_reported=True)
+
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         """Evaluate the policy, but never approve a request until the owner has approved it and unlocked the share."""
         judgement = super().judge(subject, words, now)
@@ -80,11 +87,12 @@ class AskingJudge(PolicyJudge):
         question = "the policy allows this without approval, but a phone always asks you"
         if is_approved:
             question = "you approved this, but the key share has locked since; approve again to unlock it"
+        waits = () if judgement.role_wait is None else judgement.reasons
         return replace(
             judgement,
             decision=Decision.ASK,
             codes=(tags.ASK,),
-            reasons=(question,),
+            reasons=(question, *waits),
             question=(question,),
             asks_owner=True,
         )

@@ -227,6 +227,15 @@ class UnsureWaitRecord(WaitRecord, frozen=True):
     """A delay that started while peers had not confirmed the clock."""
 
 
+class PeerRefusedRecord(Body, frozen=True):
+    """Another node, for whose `role` the policy waits (`quorum.or_after`), refused a request."""
+
+    request_id: Bytes32
+    spend_id: Bytes32
+    node: Bytes32
+    role: Text
+
+
 class NoticeRecord(Body, frozen=True):
     """The policy notified the owner about a signing request. `text` is the notification."""
 
@@ -365,6 +374,7 @@ KINDS: dict[str, type[Body]] = {
     "person-said": ApproverReplyRecord,
     "wait": WaitRecord,
     "wait-unsure": UnsureWaitRecord,
+    "peer-refused": PeerRefusedRecord,
     "notice": NoticeRecord,
     "frozen": FrozenRecord,
     "thawed": ThawedRecord,

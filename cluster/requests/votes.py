@@ -1,6 +1,6 @@
 """Collects who has approved or refused a request, from the signed messages that coordinators pass on.
 
-Votes are only displayed and affect no decision, so an invalid one is dropped without an error.
+A coordinator could as well withhold a vote, so an invalid one is dropped without an error.
 """
 
 from __future__ import annotations
@@ -11,9 +11,11 @@ from dataclasses import dataclass, field
 from cluster.messages.activity import ActivityEntry
 from cluster.messages.codec import BadMessage
 from cluster.messages.kinds import ApproverReply, Decision, SignedMessage, Verdict
+from cluster.requests.age_reports import wait_in
 from cluster.requests.approvals import check_person_about, read_person, read_verdict
 from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
+from policy.quorum import RoleWait
 
 __all__ = ["Votes"]
 
@@ -32,6 +34,16 @@ class Votes:
             for name, verdict in sorted(self._verdicts.items())
             if verdict.decision is not Decision.APPROVE or verdict.expires_at_ms >= wall_ms
         }
+
+    @property
+    def has_verdicts(self) -> bool:
+        """True once a coordinator has shown a valid verdict."""
+        return bool(self._verdicts)
+
+    def waits(self, wall_ms: int) -> tuple[RoleWait, ...]:
+        """Return the waits (`quorum.or_after`) that unexpired verdicts report."""
+        current = (verdict for verdict in self._verdicts.values() if verdict.expires_at_ms >= wall_ms)
+        return tuple(wait for verdict in current if (wait := wait_in(verdict.codes)) is not None)
 
     def replies(self) -> dict[str, bool]:
         """Return each approver's reply by name: True for an approval and False for a rejection."""

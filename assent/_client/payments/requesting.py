@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from assent._client import signing
 from assent._client.closing import close_requests
@@ -23,11 +23,13 @@ from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
 from cluster.messages.kinds import Decision
 from cluster.messages.states import UNPROVEN, StatusState
 from cluster.records.payments import PaymentKind
+from cluster.requests.age_reports import wait_in
 from cluster.requests.subject import Subject
 
 __all__ = [
     "CommandSigner",
     "collect_signatures",
+    "needs_a_week",
     "open_request",
     "request_life_s",
     "request_to_resume",
@@ -72,8 +74,13 @@ class CommandSigner:
                     request_life_s(self.wallet.ledger, attempt),
                     offline=attempt.record.offline,
                     until=lambda view, verdicts: self._has_waited_enough(payment, attempt, view, verdicts),
+                    is_too_short=lambda view: needs_a_week(payment, attempt, _asking_codes(view)),
                     resume="",
                 )
+        except signing.RequestTooShort:
+            if (due := self._still_due(payment, attempt, catch_up=True)) is not None:
+                self.request(payment, replace(due, is_delayed=True), subject)
+            return
         except ClusterError as error:
             due = self._still_due(payment, attempt, catch_up=True)
             if due is None:
@@ -118,10 +125,26 @@ class CommandSigner:
 
 def _waits_for_people(view: SigningView, verdicts: Verdicts) -> bool:
     """Return True if all reachable nodes have judged the request, and only an approval or a delay is missing."""
-    given = [node.verdict for node in view.nodes.values() if node.reach != "unreachable"]
-    if not given or any(verdict is None or UNPROVEN in verdict.codes for verdict in given):
+    if not verdicts.have_answered():
         return False
-    return len(verdicts.names(Decision.APPROVE)) < view.subject.route.approvals <= verdicts.willing()
+    is_short = len(verdicts.names(Decision.APPROVE)) < view.subject.route.approvals <= verdicts.willing()
+    return is_short or verdicts.signers_awaited() is not None
+
+
+def _asking_codes(view: SigningView) -> Iterable[str]:
+    verdicts = (node.verdict for node in view.nodes.values() if node.verdict is not None)
+    return (code for verdict in verdicts if verdict.decision is Decision.ASK for code in verdict.codes)
+
+
+def needs_a_week(payment: Payment, attempt: Attempt, codes: Iterable[str]) -> bool:
+    """Return True if verdicts with these codes wait for particular signers, and the attempt has the usual deadline.
+
+    An approval expires with its request, so people should be shown only the request that outlives the wait.
+    """
+    can_extend = not (
+        attempt.is_delayed or attempt.record.offline or payment.record.kind is PaymentKind.INVOICE
+    )
+    return can_extend and wait_in(codes) is not None
 
 
 def without_unproven_refusal(error: ClusterError) -> ClusterError:
@@ -135,7 +158,10 @@ def store_verdicts(
     ledger: Ledger, payment: Payment, attempt: Attempt, answers: Sequence[NodeVerdict]
 ) -> None:
     """Store verdicts and replies for `assent payments`. A policy's delay extends any deadline but an invoice's."""
-    is_delayed = any(answer.decision == "wait" and UNPROVEN not in answer.codes for answer in answers)
+    is_delayed = any(
+        (answer.decision == "wait" and UNPROVEN not in answer.codes) or wait_in(answer.codes) is not None
+        for answer in answers
+    )
     if answers:
         is_invoice = payment.record.kind is PaymentKind.INVOICE
         ledger.index.store_verdicts(attempt.txid, answers, is_delayed=is_delayed and not is_invoice)

@@ -20,12 +20,15 @@ from assent._client.signing_events import (
     ApprovalAwaited,
     NodeDelays,
     NodeRefused,
+    NodeReported,
     NumberNeeded,
     RequestIdentified,
 )
+from assent._client.verdicts import wait_left
 from assent.events import Event, Level, Progress
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, error_of, one_line
 from cluster.records.payments import PaymentKind
+from cluster.requests.age_reports import reason_codes
 from cluster.requests.draft_checks import check_cancel, check_fee, check_payees, read_draft
 from cluster.requests.phone_requests import Wanted, Wish, expect
 from cluster.requests.subject import Subject
@@ -213,7 +216,7 @@ class RelayedCommand:
     def _result(self, standing: Standing, late_s: float) -> PaymentResult | None:
         """Return the command's result, or None while it should go on waiting. Raise if the wait ends unpaid."""
         self.payment = payment = standing.payment
-        self._report(*_waits(payment))
+        self._report(*_waits(payment), *_signers_awaited(payment))
         status = Status(payment.status)
         if standing.unsent is None:
             if late_s < 0 and status in HOLDING:
@@ -222,7 +225,7 @@ class RelayedCommand:
             outcome = outcome_of(info_of(payment), was_broadcast=self._was_broadcast)
             return result_of(self.service.wallet.charter.name, standing, outcome)
         needs_people = payment.request_id and any(
-            said.decision in ("ask", "wait") for said in payment.approvals
+            said.decision in ("ask", "wait") or wait_left(said.codes) for said in payment.approvals
         )
         if late_s < (0 if needs_people else _OVERRUN_S):
             return None
@@ -271,10 +274,17 @@ def _waits(payment: PaymentShown) -> Iterator[Event]:
     yield RequestIdentified(request_id)
     for said in held_up:
         if said.decision == "ask":
-            yield ApprovalAwaited(said.node, said.codes, request_id)
+            yield ApprovalAwaited(said.node, reason_codes(said.codes), request_id)
         elif said.decision == "wait":
-            yield NodeDelays(said.node, said.codes, request_id)
+            yield NodeDelays(said.node, reason_codes(said.codes), request_id)
         else:
             yield NodeRefused(said.node, said.codes)
     if payment.number is not None and any(said.decision == "ask" for said in held_up):
         yield NumberNeeded(request_id, is_certain=False)
+
+
+def _signers_awaited(payment: PaymentShown) -> Iterator[Event]:
+    """Yield how long each approving node still waits for the signers that its policy names."""
+    for said in info_of(payment).approvals if payment.request_id is not None else ():
+        if said.decision == "approve" and (wait := wait_left(said.codes)):
+            yield NodeReported(said.node, wait)

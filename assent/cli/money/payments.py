@@ -12,7 +12,7 @@ from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import date_of
 from assent._client.signing_events import with_codes
-from assent._client.verdicts import NodeVerdict, decided
+from assent._client.verdicts import NodeVerdict, decided, wait_left
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import named_wallet
@@ -169,7 +169,8 @@ def _attempt(output: Output, attempt: AttemptInfo) -> str:
 def _verdict(verdict: NodeVerdict) -> str:
     if verdict.decision is None:
         return f"has not answered ({one_line(verdict.reach)})"
-    return with_codes(decided(Decision[verdict.decision.upper()], verdict.codes), verdict.codes)
+    said = with_codes(decided(Decision[verdict.decision.upper()], verdict.codes), verdict.codes)
+    return f"{said}; {wait}" if (wait := wait_left(verdict.codes)) else said
 
 
 def _quoted(text: str) -> str:

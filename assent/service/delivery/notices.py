@@ -15,6 +15,7 @@ from assent._client.verdicts import NodeVerdict
 from cluster.errors import one_line
 from cluster.messages.states import UNPROVEN
 from cluster.records.payments import Role
+from cluster.requests.age_reports import reason_codes
 
 __all__ = ["Notice", "asked_in", "event_notice", "request_notice", "still_asking"]
 
@@ -59,7 +60,7 @@ def request_notice(event: WalletEvent, attempt: Attempt, *, amounts: bool) -> No
     payment, verdicts = event.payment, still_asking(event, attempt)
     assert payment is not None
     assert payment.request_id is not None
-    by_owner = [v.node for v in verdicts if not v.codes or not set(v.codes) <= APPROVER_CODES]
+    by_owner = [v.node for v in verdicts if not v.codes or not set(reason_codes(v.codes)) <= APPROVER_CODES]
     by_approvers = [v.node for v in verdicts if APPROVER_CODES & set(v.codes)]
     groups = {"the owner of": by_owner, "the approvers in the policy of": by_approvers}
     asked = "; ".join(f"{who} {', '.join(nodes)}" for who, nodes in groups.items() if nodes)
