@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from cluster.joining.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
 from cluster.roster.roster import NodeEntry, Roster
+from policy.quorum import MAX_ROLES
 
 __all__ = [
     "COMPANY",
@@ -30,7 +31,7 @@ __all__ = [
 
 SET_UPS: Mapping[str, tuple[str, str]] = {
     "solo": ("solo", "drawer"),
-    "couple": ("couple", "drawer"),
+    "couple": ("couple", "couple-spare"),
     "company": ("company", "company"),
     "shop": ("solo", "drawer"),
 }
@@ -38,6 +39,8 @@ SET_UPS: Mapping[str, tuple[str, str]] = {
 
 SPARE = "drawer"
 """The policy of a device that is air-gapped or usually switched off."""
+
+_COUPLE_SPARE = "couple-spare"
 
 TILL = "shop"
 """The policy of a node that signs nothing."""
@@ -55,6 +58,10 @@ LEAST_TREASURERS = 2
 """The number of treasurers that the company policy requires to approve."""
 
 _ADDRESS = "[0-9A-Za-z]{26,90}"
+_PARTNERS = "[ann, bob]"
+"""Stands for the roles of the partners' devices in a couple's policies."""
+
+_PARTNERS_FILLED_IN = re.compile(r"^change: \{nodes: \[([^]]*)\]", re.MULTILINE)
 _RESCUE_TO = re.compile(rf"^rescue:\n  to: ({_ADDRESS})$", re.MULTILINE)
 _COMMENTED_RESCUE = re.compile(r"^# rescue:\n#   to: ADDRESS\n((?:#   .*\n)+)", re.MULTILINE)
 _DEFAULT_RESCUE = "# rescue:\n#   to: ADDRESS\n#   fee: 5_000_000sat\n#   then: {ask: {match: true}}\n"
@@ -69,7 +76,8 @@ def policy_names(set_up: str, roster: Roster, *, last: str, offline: Sequence[st
     """
     default, for_last = SET_UPS[set_up]
     has_last = len(roster.nodes) > 2 and not offline
-    special = ({last: for_last} if has_last else {}) | dict.fromkeys(offline, SPARE)
+    air_gapped = for_last if for_last == _COUPLE_SPARE else SPARE
+    special = ({last: for_last} if has_last else {}) | dict.fromkeys(offline, air_gapped)
     return tuple(special.get(node.name, default) for node in roster.nodes)
 
 
@@ -84,14 +92,19 @@ def node_policies(
 ) -> tuple[str, ...]:
     """Return each node's policy text, in the roster's order. `rescue` is the rescue address, if there is one."""
     names = policy_names(set_up, roster, last=last, offline=offline)
+    partners = [node.role for name, node in zip(names, roster.nodes, strict=True) if name != _COUPLE_SPARE]
     return tuple(
-        ready_policy(profiles[name], node.name, roster, rescue)
+        ready_policy(profiles[name], node.name, roster, rescue, partners)
         for name, node in zip(names, roster.nodes, strict=True)
     )
 
 
-def ready_policy(profile: str, name: str, roster: Roster, rescue: str = "") -> str:
+def ready_policy(
+    profile: str, name: str, roster: Roster, rescue: str = "", partners: Sequence[str] = ()
+) -> str:
     """Adapt a ready policy to a node: fill in its name, network, peers and rescue address, and drop the tests.
+
+    A couple's policies also get `partners`, the roles of the nodes that are not spares; by default the first two.
 
     Raises:
         ValueError: `rescue` is not a plain address. Its checksum and network are checked when the policy is parsed.
@@ -101,6 +114,9 @@ def ready_policy(profile: str, name: str, roster: Roster, rescue: str = "") -> s
     text = with_rescue(profile, rescue).partition("\ntests:\n")[0].rstrip() + "\n"
     text = re.sub(r"^name: .*", f"name: {name}", text, count=1, flags=re.MULTILINE)
     text = re.sub(r"^network: \w+", f"network: {roster.network}", text, count=1, flags=re.MULTILINE)
+    if _PARTNERS in text:
+        roles = [*dict.fromkeys(partners or (node.role for node in roster.nodes[:2]))][:MAX_ROLES]
+        return text.replace(_PARTNERS, f"[{', '.join(roles)}]")
     others = ", ".join(node.role for node in roster.nodes if node.name != name)
     return re.sub(r"^(change: \{nodes: )\[[^]]*\]", rf"\g<1>[{others}]", text, count=1, flags=re.MULTILINE)
 
@@ -137,7 +153,27 @@ def built_in_name(
     known = [(name, profiles[name]) for name in SET_UPS.get(set_up, ())]
     if not rescue:
         known += [(name, EARLIER_POLICIES[name]) for name in EARLIER_SET_UPS.get(set_up, ())]
-    return next((name for name, ready in known if text == ready_policy(ready, node.name, roster, rescue)), "")
+    partners = _partners_in(text, roster)
+    for name, ready in known:
+        is_placed = _PARTNERS not in ready or _is_placed(name, node, partners, roster)
+        if is_placed and text == ready_policy(ready, node.name, roster, rescue, partners):
+            return name
+    return ""
+
+
+def _partners_in(text: str, roster: Roster) -> list[str]:
+    """Return the roles of the nodes that a policy's `change` names."""
+    match = _PARTNERS_FILLED_IN.search(text)
+    return [node.role for node in roster.nodes if match and node.role in match[1].split(", ")]
+
+
+def _is_placed(name: str, node: NodeEntry, partners: Sequence[str], roster: Roster) -> bool:
+    """Return True if a couple's policy `name` suits `node`, and waits for two partners if the cluster has a third node.
+
+    Otherwise the first device could leave the other partner out of a policy that still counts as ready.
+    """
+    has_enough = len(set(partners)) >= min(2, len(roster.nodes) - 1)
+    return has_enough and (node.role in partners) != (name == _COUPLE_SPARE)
 
 
 def shared_rescue(set_up: str, texts: Sequence[str], roster: Roster, profiles: Mapping[str, str]) -> str:

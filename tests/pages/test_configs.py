@@ -22,13 +22,14 @@ from policy.verdict import Outcome
 BTC = 100_000_000
 NOW_MS = int(datetime(2027, 1, 4, 11, tzinfo=UTC).timestamp()) * 1000
 ANYONE = "a stranger"
-SET_UPS = ("solo", "couple", "company", "drawer")
+SET_UPS = ("solo", "couple", "couple-spare", "company", "drawer")
 """What `assent start` gives the devices."""
 HOWTO = CONFIGS.parent / "docs" / "howto"
 NOTES = {
     "offline limits.velocity": "its owner looks at every single spend",
     "inheritance limits.velocity": "so does this one's",
     "drawer limits.velocity": "and this one's",
+    "couple-spare limits.velocity": "and this one's keeper",
     "enterprise/base deny[0].unless.days": "after a restart it waits for its peers' clocks, as it should",
     "subscription tiers[0].then": "that is what the tier is for",
 }

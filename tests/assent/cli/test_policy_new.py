@@ -14,7 +14,9 @@ FRIEND = "tb1qw508d6qejxtdg4y5r3zarvary0c5xw7kxpjzsx"
 RESCUE = "tb1qrp33g0q5c5txsp9arysrx4k6zdkfs4nce4xj0gdcccefvpysxf3q0sl5k7"
 
 
-@pytest.mark.parametrize("name", ["home", "phone", "offline", "shop", "solo", "couple", "drawer", "company"])
+@pytest.mark.parametrize(
+    "name", ["home", "phone", "offline", "shop", "solo", "couple", "couple-spare", "drawer", "company"]
+)
 def test_a_profile_for_signet(tmp_path: Path, name: str, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / f"{name}.yaml"
     typed = ["policy", "new", name, "--network", "signet", "--friend", FRIEND, "--rescue", RESCUE]
@@ -32,7 +34,7 @@ def test_an_address_of_another_network_is_named(tmp_path: Path, capsys: pytest.C
     assert not file.exists()
 
 
-@pytest.mark.parametrize("name", ["solo", "couple", "drawer", "company"])
+@pytest.mark.parametrize("name", ["solo", "couple", "couple-spare", "drawer", "company"])
 def test_a_profile_of_start_gets_a_rescue_and_no_payee_by_it(tmp_path: Path, name: str) -> None:
     file = tmp_path / "new.yaml"
     assert run(["policy", "new", name, "--network", "signet", "--rescue", RESCUE, "--out", str(file)]) == 0

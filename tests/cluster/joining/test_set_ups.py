@@ -64,3 +64,24 @@ def test_the_policies_of_an_older_first_device_are_recognised(roster, set_up):
         text = ready_policy(EARLIER_POLICIES[name], "home", roster)
         assert built_in_name(set_up, roster.nodes[0], text, roster, READY) == name
         assert not built_in_name(set_up, roster.nodes[0], text, roster, READY, RESCUE)
+
+
+@pytest.mark.parametrize("offline", [(), ("home",)])
+def test_a_couples_policies_name_both_partners_and_never_the_spare(roster, offline):
+    for text in node_policies("couple", roster, READY, last="home", offline=offline):
+        profile = profile_of_text(text)
+        assert profile.awaited_roles == set(profile.change.nodes) == {"phone", "spare"}
+
+
+@pytest.mark.parametrize(
+    ("name", "partners"),
+    [
+        ("couple-spare", ["home"]),
+        ("couple-spare", ["home", "spare"]),
+        ("couple-spare", ["home", "nobody"]),
+        ("couple", ["home", "phone"]),
+    ],
+)
+def test_a_couples_policy_that_leaves_a_partner_out_is_custom(roster, name, partners):
+    text = ready_policy(READY[name], "spare", roster, partners=partners)
+    assert not built_in_name("couple", roster.nodes[2], text, roster, READY)

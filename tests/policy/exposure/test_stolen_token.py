@@ -105,7 +105,7 @@ def in_a_day(profiles: Mapping[str, Profile], requester: Requester | None = None
     ("names", "most"),
     [
         (("solo", "solo", "drawer"), 500_000),
-        (("couple", "couple", "drawer"), 500_000),
+        (("couple", "couple", "couple-spare"), 500_000),
         (("solo",) * 3, 750_000),
     ],
 )
