@@ -112,6 +112,13 @@ class Node(Process):
         """
         return self._call_as_owner(requests.ConfirmClock(), signer)
 
+    def confirm_date(self, shown_ms: int, signer: Signer) -> bool:
+        """Confirm the time `shown_ms`, the `date_to_confirm_ms` of `status`, after the owner has seen it.
+
+        Return False, and change nothing, if it is no longer that time or the other nodes no longer agree.
+        """
+        return self._call_as_owner(requests.ConfirmDate(shown_ms), signer).confirmed
+
     def end_quarantine(self, signer: Signer, *, peer: str = "") -> replies.QuarantineEnd:
         """Let the node sign again after it stopped because its data seemed to be restored from an old copy.
 

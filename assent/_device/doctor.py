@@ -51,6 +51,7 @@ class ProblemCode(StrEnum):
     SERVICE_OUTDATED = "service-restart-needed"
     COORDINATOR_UNREACHABLE = "coordinator-away"
     WRONG_CLOCK = "clock"
+    CLOCK_IN_DOUBT = "clock-in-doubt"
     NO_POLICY = "no-policy"
     NO_BACKUP_ELSEWHERE = "no-copy-outside"
     BACKUP_COPY_OUTDATED = "copy-outdated"
@@ -151,12 +152,23 @@ def _check_node(node: Node, config: Config) -> Iterator[Problem]:
     if status.clock_off_ms:
         fix = "run `sudo timedatectl set-ntp true`, or set the clock by hand"
         yield Problem(ProblemCode.WRONG_CLOCK, f"wrong clock: {status.clocks_say}", fix)
+    elif status.clock_in_doubt:
+        yield _clock_in_doubt(status)
     if not status.policies:
         text = "this node has no active policy, so it refuses every request"
         yield Problem(ProblemCode.NO_POLICY, text, "set one with `assent policy set FILE`")
     yield from _check_backups(node.datadir, status)
     if status.wallets and not config.coordinators:
         yield from _check_separate_machines(node, status.wallets[0].name)
+
+
+def _clock_in_doubt(status: NodeStatus) -> Problem:
+    text = "the clock is in doubt, so budgets and cooldowns count only the time that this node runs"
+    fix = "check the date, and run `assent clock confirm`"
+    if status.clock_missing:
+        text += f"; not confirmed by {', '.join(status.clock_missing)}"
+        fix = f"start or open those devices (an air-gapped signer never confirms), or {fix}"
+    return Problem(ProblemCode.CLOCK_IN_DOUBT, text, fix)
 
 
 def _status_once_connected(node: Node) -> NodeStatus:

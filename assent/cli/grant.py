@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import click
 
 from assent._client.values import payee_of, until_ms
@@ -9,6 +11,7 @@ from assent._device.approvals import hex_prefix
 from assent._device.grants import draft_grant, list_grants, make_grant, revoke_grant, wallet_for_grant
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import Output
+from assent.cli.owner import unlock_node
 from assent.events import Level
 from cluster.admin.replies import GrantShown
 from cluster.inputs.amounts import amount_sats
@@ -79,7 +82,7 @@ def grant_make(
         must_sign=must_sign,
     )
     call.output.talk(f"grant {sats(body.sum_sats)} to {payee}, in up to {payments:_} payments, until {until}")
-    made = make_grant(datadir, body, call.unlock)
+    made = make_grant(datadir, body, partial(unlock_node, call))
     if made.here is not None and not (made.here.sum_sats and made.here.payments):
         call.output.talk(
             "this node's fraction of the grant rounds down to nothing; name a node with --must-sign",

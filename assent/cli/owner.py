@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+import sys
+import time
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
 import click
 
 from assent.cli.call import Call
 from assent.node import Node, Signer
-from cluster.errors import Refused
+from cluster.errors import ClusterError, Refused
 
-__all__ = ["confirm", "owner_signer"]
+if TYPE_CHECKING:
+    from cluster.keys.seed import Seed
+    from cluster.storage.datadir import DataDir
+
+__all__ = ["confirm", "owner_signer", "unlock_node"]
 
 
 def owner_signer(call: Call, node: Node) -> Signer:
@@ -17,10 +26,35 @@ def owner_signer(call: Call, node: Node) -> Signer:
     Raise StateError before prompting if the node is not running.
     """
     node.require_running()
-    seed = call.unlock(node.datadir)
+    seed = unlock_node(call, node.datadir)
     identity = seed.keys(node.datadir.network).identity()
     seed.wipe()
     return identity.sign
+
+
+def unlock_node(call: Call, datadir: DataDir) -> Seed:
+    """Read the passphrase and return the node's seed. A typed passphrase also confirms a date shown above it."""
+    node = Node(datadir)
+    shown_ms = _show_date(call, node)
+    seed = call.unlock(datadir)
+    if shown_ms is not None:
+        with suppress(ClusterError):  # the command itself does not depend on the clock's confirmation
+            node.confirm_date(shown_ms, seed.keys(datadir.network).identity().sign)
+    return seed
+
+
+def _show_date(call: Call, node: Node) -> int | None:
+    """Show and return the time that the node wants confirmed, if it has one and a person is at the terminal."""
+    if not (call.passphrase.asks and sys.stdin.isatty() and sys.stderr.isatty()):
+        return None
+    try:
+        date_ms = node.status().date_to_confirm_ms
+    except ClusterError:
+        return None
+    if date_ms is not None:
+        date = time.strftime("%A, %Y-%m-%d %H:%M %Z", time.localtime(date_ms // 1000))
+        click.echo(f"Your passphrase also confirms that it is {date}. If it is not, press Ctrl-C.", err=True)
+    return date_ms
 
 
 def confirm(call: Call, question: str, outcome: str, *, skip: bool) -> None:

@@ -45,6 +45,7 @@ from cluster.node.owner_commands import (
 )
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.records.log import Record
+from policy.budget.clock import SLACK_MS
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["Handler", "NodeHandler", "proof_of"]
@@ -83,6 +84,7 @@ class NodeHandler:
             requests.Decide: self._decide,
             requests.ConfirmCopy: self._confirm_copy,
             requests.ConfirmClock: self._confirm_clock,
+            requests.ConfirmDate: self._confirm_date,
             requests.FreezeWallet: self._freeze,
             requests.ThawWallet: self._thaw,
             requests.GiveGrant: self._give_grant,
@@ -154,6 +156,12 @@ class NodeHandler:
 
     def _confirm_clock(self, request: requests.ConfirmClock, now: Now, entropy: bytes) -> Result:
         return replies.ClockConfirmation(now.wall_ms), self._run(ClockConfirmed(), now, entropy)
+
+    def _confirm_date(self, request: requests.ConfirmDate, now: Now, entropy: bytes) -> Result:
+        was_shown = abs(now.wall_ms - request.shown_ms) <= SLACK_MS
+        if not was_shown or not self._node.clocks.lacks_one_voucher(now):
+            return replies.DateConfirmation(False), None
+        return replies.DateConfirmation(True), self._run(ClockConfirmed(), now, entropy)
 
     def _freeze(self, request: requests.FreezeWallet, now: Now, entropy: bytes) -> Result:
         """Freeze a wallet. Freezing cannot release funds, so the request needs no signature from the owner."""

@@ -140,6 +140,8 @@ class NodeQueries:
             clocks_say=str(clocks),
             chain=chain_shown(node),
             verdicts=dict(node.signing.verdicts.counts),
+            clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
+            date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
         )
 
     def _wallets(self, now: Now) -> list[replies.NodeWallet]:
@@ -151,9 +153,9 @@ class NodeQueries:
         )
 
     def _pending(self, request: requests.ListPending, now: Now) -> PendingMatters:
-        questions = self._node.questions(now)
+        questions, policy_ms = self._node.questions(now), self._judge.budget_time(now)
         return PendingMatters(
-            [self.matter(question.subject, 0, question.lines, now) for question in questions]
+            [self.matter(question.subject, policy_ms, question.lines, now) for question in questions]
         )
 
     def _open(self, request: requests.ListOpen, now: Now) -> OpenRequests:

@@ -157,22 +157,24 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
         missing.append(
             f"{remaining(standing.wait_ms)} of the cooldown of {duration(standing.rule.cooldown_ms)}"
         )
+    is_asked = handler.asks_again and standing.ripe
+    if is_asked:
+        missing.append(f"your approval: the cooldown is over, according to {handler.age_source(pending)}")
     try:
         diff = handler.diff(pending)
-        lines = [f"{change.direction.value}: {change.text}" for change in diff.changes]
-    except ValueError as error:  # the profile was written for another release
-        diff, lines = None, [f"its text no longer loads here: {error}"]
+    except ValueError:
+        diff = None
     return replace(
         change_facts(
             terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state=ChangeState.PENDING
         ),
         own=True,
-        lines=lines,
+        lines=handler.lines(pending),
         missing_consents=list(standing.missing),
         consents=sorted(node.roster.name_of(who) for who in pending.agreed),
         missing=missing,
         wait_ms=standing.wait_ms,
-        can=["cancel"],
+        can=["consent", "cancel"] if is_asked else ["cancel"],
     )
 
 

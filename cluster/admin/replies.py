@@ -253,6 +253,8 @@ class NodeStatus(Struct, frozen=True):
     chain: ChainShown | None = None
     chain_trouble: str = ""
     verdicts: dict[str, int] = {}  # stored since this start, by decision
+    clock_missing: tuple[str, ...] = ()  # the peers that have not confirmed an untrusted clock
+    date_to_confirm_ms: int | None = None  # the wall time, if it lacks only the owner's confirmation
 
 
 class NodeReach(Struct, frozen=True):
@@ -383,6 +385,12 @@ class SignedSpends(Struct, frozen=True):
     """The spends that a node signed, newest first."""
 
     signed: list[SignedHere]
+
+
+class DateConfirmation(Struct, frozen=True):
+    """Whether the date that the owner saw has confirmed the node's clock."""
+
+    confirmed: bool
 
 
 class ClockConfirmation(Struct, frozen=True):

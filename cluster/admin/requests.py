@@ -173,6 +173,13 @@ class ConfirmClock(Request[replies.ClockConfirmation], frozen=True, tag="confirm
     needs_proof = True
 
 
+class ConfirmDate(Request[replies.DateConfirmation], frozen=True, tag="confirm-date"):
+    """Confirm the clock if it lacks just one peer's confirmation and still agrees with the time shown to the owner."""
+
+    needs_proof = True
+    shown_ms: Millis
+
+
 class EndQuarantine(Request[replies.QuarantineEnd], frozen=True, tag="end-quarantine"):
     """Let a node sign again after its data was restored from an old copy. An empty `peer` means this node."""
 

@@ -8,13 +8,16 @@ from cluster.messages.types import Bytes16, Bytes32, Count, Millis, SignedMessag
 
 
 class ClockAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's request for its peers' current time. Replies repeat `attempt`, so that old replies can be ignored."""
+    """A node's request for its peers' current time. Replies repeat `attempt`, so that old replies can be ignored.
+
+    If the header has a request id, it names a change, and the request is for that change's age instead.
+    """
 
     attempt: Count
 
 
 class ClockReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node's wall-clock time in reply to a ClockAsk. The other fields identify the ClockAsk being answered."""
+    """A node's wall-clock time, or the age of the change in the header. The other fields identify the ClockAsk."""
 
     asker: Bytes32
     asker_boot_id: Bytes16

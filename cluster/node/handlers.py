@@ -88,8 +88,8 @@ class Handlers:
         self._trials = DryRunHandler(roster, self.me, judge, wallets, self.signing.tickets, self.heads)
         self._swaps = SwapHandler(roster, judge, self.signing.tickets)
         self._rescues = RescueGate(roster, judge, self.keygen.wallets, self.signing.tickets)
-        self.policies = PolicyHandler(roster, self.me, judge, self.keygen.wallets)
-        self._clocks = ClockHandler(roster, self.me, boot_id, judge, self.keygen.wallets)
+        self.clocks = ClockHandler(roster, self.me, boot_id, judge, self.keygen.wallets)
+        self.policies = PolicyHandler(roster, self.me, judge, self.keygen.wallets, self.clocks.ages)
         self.freezes = FreezeHandler(roster, self.me, judge, self.keygen.wallets)
         self._holding = HoldingHandler(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
         self.drills = DrillHandler(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
@@ -111,7 +111,7 @@ class Handlers:
         return {
             **dict.fromkeys(range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1), self.keygen),
             **dict.fromkeys(range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1), self.drills),
-            Kind.CLOCK_RELAY: self._clocks,
+            Kind.CLOCK_RELAY: self.clocks,
             Kind.HEAD_RELAY: self.heads,
             Kind.POLICY_RELAY: self.policies,
             Kind.SWAPS_RELAY: self._swaps,

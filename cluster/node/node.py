@@ -96,7 +96,7 @@ class Node(Handlers):
             elif isinstance(answer, SetShadow | AddressesUsed):
                 self._store_setting(answer, turn)
             elif self.policies.knows(answer.subject):
-                self.policies.answer(answer.subject, answer.yes, turn)
+                self._answer_change(answer.subject, answer.yes, turn)
             elif answer.subject in self.keygen.plans:
                 self.keygen.answer(answer.subject, answer.yes, turn)
             elif answer.subject in self.signing.tickets.whole:
@@ -183,7 +183,7 @@ class Node(Handlers):
         return (
             *self.keygen.questions(now.wall_ms),
             *self.signing.verdicts.questions(now.wall_ms),
-            *self.policies.questions(now.wall_ms),
+            *self.policies.questions(now),
         )
 
     def plan(self, subject: bytes) -> WalletProposal | None:
@@ -211,9 +211,13 @@ class Node(Handlers):
             )
         turn.store(command.entry(turn.now.wall_ms), command.wallet_id)
 
+    def _answer_change(self, change_id: bytes, yes: bool, turn: Turn) -> None:
+        if self.policies.answer(change_id, yes, turn):
+            self.signing.verdicts.judge_all(turn)
+
     def _confirm_clock(self, turn: Turn) -> None:
         """Apply the owner's confirmation of the clock without shortening any cooldown or freeze."""
-        gained_ms = self._clocks.confirm(turn, by_peers=False)
+        gained_ms = self.clocks.confirm(turn, by_peers=False)
         self.freezes.clock_set(gained_ms, turn)
         self.signing.verdicts.judge_all(turn)
 
@@ -256,8 +260,8 @@ class Node(Handlers):
         return turn.step(min(when for when in (*wakes, self._hello_at_ms) if when is not None))
 
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
-        if self._clocks.tick(turn):
-            gained_ms = self._clocks.confirm(turn, by_peers=True)
+        if self.clocks.tick(turn):
+            gained_ms = self.clocks.confirm(turn, by_peers=True)
             self.freezes.clock_vouched(gained_ms, turn)
             self.signing.verdicts.judge_all(turn)
         self.freezes.tick(turn)
@@ -268,11 +272,11 @@ class Node(Handlers):
         self.drills.tick(turn)
         if self.chain.tick(turn):
             self.signing.verdicts.judge_all(turn)
-        self._clocks.keep(turn)
+        self.clocks.keep(turn)
         self._holding.tick(turn)
         if self.policies.tick(turn):
             self.signing.verdicts.judge_all(turn)
-        return self.policies.due(turn), self._clocks.due(), self.freezes.due(turn), self.heads.due()
+        return self.policies.due(turn), self.clocks.due(), self.freezes.due(turn), self.heads.due()
 
     def _hello(self, turn: Turn) -> Hello:
         return Hello(

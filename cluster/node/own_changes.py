@@ -13,12 +13,14 @@ from functools import partial
 
 from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Texts, texts_of
+from cluster.machine.step import ApprovalPrompt, Now
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import NO_ID, Kind, PolicyChange, PolicyEnded, PolicyReceipt
 from cluster.messages.offline import ROUND_TRIP_MS
 from cluster.messages.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES
 from cluster.messages.states import ChangeState
+from cluster.peers.ages import Age
 from cluster.records.changes import (
     ChangeDelayed,
     ChangeEnded,
@@ -91,7 +93,9 @@ class Changes:
         self.pending: dict[bytes, Pending] = {}
         self.ended: dict[bytes, PolicyEnded] = {}
         self.is_offline = False
-        """True on an air-gapped signer, whose cooldowns are timed by the other nodes (see `witnessed`)."""
+        self.is_phone = False
+        self.ages: dict[bytes, Age] = {}
+        """On a phone or an air-gapped signer, the age of each pending change as its peers report it."""
         self._proposed_ms: list[int] = []
         self._announced_at_ms: int | None = None
         self._boots: dict[bytes, tuple[bytes, int | None]] = {}
@@ -145,6 +149,11 @@ class Changes:
 
     # Queries.
 
+    @property
+    def asks_again(self) -> bool:
+        """True if this device cannot time a cooldown itself, so its owner must approve a change again at the end."""
+        return self.is_offline or self.is_phone
+
     def find(self, change_id: bytes) -> Pending | None:
         """Return the pending change with this id, or None."""
         return next((pending for pending in self.pending.values() if pending.terms.id == change_id), None)
@@ -154,11 +163,38 @@ class Changes:
         old = self._judge.profiles.profile_for(pending.terms.wallet_id)
         assert old is not None  # a change always loosens an active profile
         rule = rule_of(old)
+        own_ms = self._judge.corrections.elapsed_ms(pending.since, now_ms)
+        age_ms = max(own_ms, self.ages.get(pending.terms.id, Age(0)).ms)
         return ChangeProgress(
             rule,
             tuple(missing_consents(rule, self._roster, pending.agreed)),
-            max(0, rule.cooldown_ms - self._judge.corrections.elapsed_ms(pending.since, now_ms)),
+            max(0, rule.cooldown_ms - age_ms),
         )
+
+    def age_source(self, pending: Pending) -> str:
+        """Say whose clock has timed a change, on a phone or an air-gapped signer."""
+        witnesses = self.ages.get(pending.terms.id, Age(0)).witnesses
+        return " and ".join(sorted(map(self._roster.name_of, witnesses))) or "this device's own clock"
+
+    def questions(self, now: Now) -> tuple[ApprovalPrompt, ...]:
+        """Return a prompt for each change that lacks only its owner's second approval."""
+        pending = self.pending.values() if self.asks_again else ()
+        ripe = (change for change in pending if self.standing(change, self._judge.budget_time(now)).ripe)
+        return tuple(self._question(change, now) for change in ripe)
+
+    def _question(self, pending: Pending, now: Now) -> ApprovalPrompt:
+        headline = (
+            f"the cooldown of your looser policy is over, according to {self.age_source(pending)}; "
+            "approve it only if you proposed it that long ago"
+        )
+        return ApprovalPrompt(pending.terms.id, "", (headline, *self.lines(pending)), now.wall_ms + DAY_MS)
+
+    def lines(self, pending: Pending) -> list[str]:
+        """Describe how a change differs from the active profile."""
+        try:
+            return [f"{change.direction.value}: {change.text}" for change in self.diff(pending).changes]
+        except ValueError as error:  # the profile was written for another release
+            return [f"its text no longer loads here: {error}"]
 
     def diff(self, pending: Pending) -> Diff:
         """Return the difference from the active profile. Raises ValueError if the new text no longer loads."""
@@ -219,6 +255,17 @@ class Changes:
                 f"this node has reached its limit of {MAX_A_DAY} policy changes within a day; try again later"
             )
 
+    def approve(self, change_id: bytes, turn: Turn) -> None:
+        """Activate a change that its owner has approved again. Raises ValueError unless it waits for just that."""
+        pending = self.find(change_id)
+        if pending is None or not self.asks_again:
+            raise ValueError(
+                "this is the node's own change, and proposing it already counts as the owner's consent"
+            )
+        if not self.standing(pending, self._judge.budget_time(turn.now)).ripe:
+            raise ValueError("the change still waits for a consent or its cooldown; approve it after that")
+        self._activate(pending, turn)
+
     def cancel(self, change_id: bytes, turn: Turn) -> None:
         """Cancel a pending change for the owner. Raises ValueError if there is none with this id."""
         pending = self.find(change_id)
@@ -262,15 +309,6 @@ class Changes:
             for coordinator in self._coordinators:
                 turn.send(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
 
-    def witnessed(self, pending: Pending, known_ms: int, turn: Turn) -> None:
-        """On an air-gapped signer, activate a pending policy change once it has its consents and cooldown.
-
-        Other nodes time the cooldown. `known_ms` is how long ago, by their account, they learned of the change.
-        """
-        standing = self.standing(pending, 0)
-        if not standing.missing and known_ms >= standing.rule.cooldown_ms:
-            self._activate(pending, turn)
-
     def greeted(self, coordinator: bytes, boot_id: bytes, turn: Turn) -> None:
         """Announce the pending changes again to a coordinator that has restarted, subject to a rate limit."""
         boot, at_ms = self._boots.get(coordinator, (b"", None))
@@ -288,7 +326,8 @@ class Changes:
             return False
         self._end_overtaken(turn)
         now_ms = self._judge.budget_time(turn.now)
-        ready = [change for change in self.pending.values() if self.standing(change, now_ms).ripe]
+        timed = () if self.asks_again else self.pending.values()
+        ready = [change for change in timed if self.standing(change, now_ms).ripe]
         for pending in ready:
             self._activate(pending, turn)
         last = self._announced_at_ms
@@ -304,7 +343,7 @@ class Changes:
             return None
         now_ms = self._judge.budget_time(turn.now)
         standings = [self.standing(item, now_ms) for item in self.pending.values()]
-        waits = [item.wait_ms for item in standings if not item.missing]
+        waits = [item.wait_ms for item in standings if not item.missing and not self.asks_again]
         last = self._announced_at_ms if self._announced_at_ms is not None else turn.now.monotonic_ms
         return min([last + ANNOUNCE_EVERY_MS, *(turn.now.monotonic_ms + max(1, wait) for wait in waits)])
 

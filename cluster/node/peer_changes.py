@@ -17,7 +17,7 @@ from cluster.messages.codec import BadMessage, Message, stored_message
 from cluster.messages.kinds import Kind, PolicyChange, PolicyConsent, PolicyEnded
 from cluster.messages.offline import ROUND_TRIP_MS
 from cluster.messages.states import ChangeState
-from cluster.records.changes import ChangeAnnounced, ChangeAnswered, ChangeEnded
+from cluster.records.changes import ChangeAnnounced, ChangeAnswered, ChangeDelayed, ChangeEnded
 from cluster.records.log import NO_WALLET, Body
 from cluster.requests.policy_changes import (
     Reading,
@@ -30,6 +30,7 @@ from cluster.requests.policy_changes import (
 )
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
+from policy.budget.elapsed import Moment
 
 MAX_PEER_CHANGES = 16
 """The most changes kept per node, and the most that a node may announce in 24 hours."""
@@ -54,6 +55,8 @@ class PeerChange:
     replaced: bool = False
     reopened_at_ms: int = 0
     """When a new announcement last revived this change after it seemed replaced and could not be cancelled."""
+    since: Moment | None = None
+    """When it arrived or was revived, on the policy clock. Phones and older releases do not store this."""
 
     @property
     def state(self) -> str:
@@ -85,6 +88,7 @@ class PeerChanges:
         self._judge = judge
         self._wallets = wallets
         self.heard: dict[bytes, PeerChange] = {}
+        self.is_phone = False
         self._readings: dict[bytes, Reading] = {}
         self._unreadable: dict[bytes, _Unreadable] = {}
 
@@ -97,6 +101,8 @@ class PeerChanges:
                 self._add(_announcement_of(stored_message(inner), entry.at_ms))
             case ChangeAnswered(change_id=change_id, yes=yes) if change_id in self.heard:
                 self.heard[change_id].answered = yes
+            case ChangeDelayed(change_id=change_id) if change_id in self.heard:
+                self.heard[change_id].since = Moment(entry.since_ms, entry.sure)
             case ChangeEnded(change_id=change_id, code=code) if change_id in self.heard:
                 self.heard[change_id].ended = code
             case _:
@@ -137,7 +143,10 @@ class PeerChanges:
         if known is not None:
             if heard.until_ms > known.until_ms:
                 known.change, known.until_ms = body, heard.until_ms
+                was_replaced = known.replaced
                 self._mark_replaced(known.terms, turn.now.wall_ms)
+                if was_replaced and not known.over:
+                    self._start_timing(known.terms, turn)
             self._repeat(known, turn)
             return
         unreadable = self._unreadable.get(heard.terms.id)
@@ -151,10 +160,18 @@ class PeerChanges:
             self._unreadable[heard.terms.id] = _Unreadable(heard.terms.node, turn.now.wall_ms, bad.code)
             raise
         turn.store(ChangeAnnounced(turn.now.wall_ms, message.signed), heard.terms.wallet_id)
+        self._start_timing(heard.terms, turn)
         self._readings[heard.terms.id] = reading
         turn.notify(Notice(heard.terms.id, self._wallet_name(heard), self._headline(heard)))
         if self.asked(heard):
             turn.ask(self._question(heard))
+
+    def _start_timing(self, terms: Terms, turn: Turn) -> None:
+        if not self.is_phone:
+            since = self._judge.moment(turn.now)
+            turn.store(
+                ChangeDelayed(turn.now.wall_ms, terms.id, since.policy_ms, since.sure), terms.wallet_id
+            )
 
     def _repeat(self, known: PeerChange, turn: Turn) -> None:
         if known.answered is not None and not known.over:
@@ -209,6 +226,15 @@ class PeerChanges:
             turn.send(Kind.POLICY_CONSENT, coordinator, body, wallet_id=heard.terms.wallet_id)
 
     # Queries.
+
+    def age_ms(self, change_id: bytes, turn: Turn) -> int | None:
+        """Return how long this node's owner has been able to cancel a peer's change, or None if it is not open."""
+        heard = self.heard.get(change_id)
+        if heard is None or heard.over:
+            return None
+        if heard.since is None:
+            return max(0, turn.now.wall_ms - max(heard.heard_at_ms, heard.reopened_at_ms))
+        return self._judge.corrections.elapsed_ms(heard.since, self._judge.budget_time(turn.now))
 
     def asked(self, heard: PeerChange) -> bool:
         """Return True if this node's owner may consent to a peer's policy change and has not yet replied."""

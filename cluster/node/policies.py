@@ -6,13 +6,14 @@ from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Profiles, Texts
-from cluster.machine.step import ApprovalPrompt
+from cluster.machine.step import ApprovalPrompt, Now
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind, WalletState
 from cluster.node.own_changes import Changes
 from cluster.node.peer_changes import PeerChanges
 from cluster.node.wallet_proposals import WalletProposal
+from cluster.peers.ages import AgeHandler
 from cluster.records.log import NO_WALLET, Body
 from cluster.requests.approvals import open_relayed
 from cluster.requests.policy_changes import impossible_consents, rule_of
@@ -25,12 +26,21 @@ _RELAYED_KINDS = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY
 class PolicyHandler:
     """Handles policy changes. `own` manages this node's changes, and `heard` those announced by other nodes."""
 
-    def __init__(self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet]) -> None:
+    def __init__(
+        self, roster: Roster, me: bytes, judge: Judge, wallets: Mapping[bytes, Wallet], ages: AgeHandler
+    ) -> None:
         self._roster = roster
         self._judge = judge
         self._wallets = wallets
         self.own = Changes(roster, me, judge)
         self.heard = PeerChanges(roster, me, judge, wallets)
+        self._ages = ages
+        ages.sources.append(self.heard.age_ms)
+
+    def run_on_phone(self) -> None:
+        """Take the age of this node's changes from its online peers, and time no peer's change by running time."""
+        self.own.is_phone = self.heard.is_phone = True
+        self._ages.sources.clear()
 
     @property
     def profiles(self) -> Profiles:
@@ -67,10 +77,10 @@ class PolicyHandler:
         """Return True if `subject` is the id of a known policy change."""
         return self.own.find(subject) is not None or subject in self.own.ended or subject in self.heard.heard
 
-    def answer(self, change_id: bytes, yes: bool, turn: Turn) -> None:
+    def answer(self, change_id: bytes, yes: bool, turn: Turn) -> bool:
         """Apply the owner's consent to, or rejection of, a policy change. Rejecting this node's own change cancels it.
 
-        Raises ValueError if the reply is too late or not allowed.
+        Return True if the policy has changed. Raises ValueError if the reply is too late or not allowed.
         """
         if change_id in self.heard.heard:
             self.heard.answer(change_id, yes, turn)
@@ -79,11 +89,11 @@ class PolicyHandler:
                 f"the change is {self.own.ended[change_id].code}, so it can no longer be approved or cancelled"
             )
         elif yes:
-            raise ValueError(
-                "this is the node's own change, and proposing it already counts as the owner's consent"
-            )
+            self.own.approve(change_id, turn)
+            return True
         else:
             self.own.cancel(change_id, turn)
+        return False
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle a relayed message about a policy change from another node or an approver."""
@@ -101,12 +111,20 @@ class PolicyHandler:
 
     def tick(self, turn: Turn) -> bool:
         """Run the timers of pending changes, and return True if the policy changed."""
+        if self.own.is_phone:
+            pending = self.own.pending.values()
+            self._ages.ask([change.terms.id for change in pending], turn)
+            self.own.ages = {
+                change.terms.id: age
+                for change in pending
+                if (age := self._ages.age_of(change.terms.id, turn.now.wall_ms - change.at_ms)) is not None
+            }
         return self.own.tick(turn)
 
     def due(self, turn: Turn) -> int | None:
         """Return the next deadline on the monotonic clock, or None."""
-        return self.own.due(turn)
+        return min((ms for ms in (self.own.due(turn), self._ages.due()) if ms is not None), default=None)
 
-    def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
-        """Return a prompt for each peer's policy change that awaits the consent of this node's owner."""
-        return self.heard.questions(wall_ms)
+    def questions(self, now: Now) -> tuple[ApprovalPrompt, ...]:
+        """Return a prompt for each policy change that awaits the consent of this node's owner."""
+        return (*self.own.questions(now), *self.heard.questions(now.wall_ms))

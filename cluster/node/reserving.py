@@ -38,7 +38,10 @@ class ReserveHandler:
             raise BadMessage("reserve-stranger", "the bundle is not for another node in the roster")
         furthest = next((item.letter for item in peer.lives.statements), None)
         announced = [item for item in self._changes.heard.values() if item.terms.node == reserve.node]
-        changes = tuple(_seen(item, turn) for item in announced if not item.over)[-MAX_LISTED:]
+        ages = ((item, self._changes.age_ms(item.terms.id, turn)) for item in announced)
+        changes = tuple(_seen(item, age_ms, turn) for item, age_ms in ages if age_ms is not None)[
+            -MAX_LISTED:
+        ]
         turn.reply(
             message, Kind.RESERVED, Reserved(reserve.node, self._entry(message, turn), furthest, changes)
         )
@@ -63,11 +66,9 @@ class ReserveHandler:
         )
 
 
-def _seen(heard: PeerChange, turn: Turn) -> ChangeSeen:
+def _seen(heard: PeerChange, age_ms: int, turn: Turn) -> ChangeSeen:
     terms, consent = heard.terms, None
     if heard.answered is not None:
         reply = PolicyConsent(terms.node, terms.id, heard.answered)
         consent = turn.write(Topic(terms.wallet_id), Kind.POLICY_CONSENT, terms.node, reply)
-    return ChangeSeen(
-        terms.id, max(0, turn.now.wall_ms - max(heard.heard_at_ms, heard.reopened_at_ms)), consent
-    )
+    return ChangeSeen(terms.id, age_ms, consent)

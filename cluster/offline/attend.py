@@ -111,10 +111,11 @@ def _report_stage(plan: WalletProposal, owner: Owner) -> None:
 
 def _advance_policies(run: OfflineRun, owner: Owner) -> None:
     changes.advance_changes(run, owner)
-    for question in run.node.policies.questions(run.now.wall_ms):
+    for question in run.node.policies.questions(run.now):
         approved = owner.consents(question)
         if approved is not None:
             run.apply_owner_command(Answer(question.subject, approved))
+            changes.tell_if_ended(run, question.subject, owner)
 
 
 def _drill(run: OfflineRun, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled:

@@ -1,7 +1,7 @@
 """Handles policy changes on an air-gapped signer.
 
 A tighter policy applies at once. A looser one waits for a cooldown, which the online nodes measure because this
-device has no trusted clock.
+device has no trusted clock. The owner then approves it again, in case those nodes lie.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from cluster.node.own_changes import Pending
 from cluster.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun
+from cluster.peers.ages import witnessed_age
 from policy.profile.wording import remaining
 
 
@@ -24,18 +25,29 @@ def advance_changes(run: OfflineRun, owner: Owner) -> None:
     """Update this air-gapped signer's pending policy changes from the online nodes' reports, and show what remains."""
     changes = run.node.policies.own
     for pending in list(changes.pending.values()):
-        known_ms = run.do(partial(_witnessed, run, pending))
-        name, ended = f"the looser policy {pending.terms.id.hex()[:16]}", changes.ended.get(pending.terms.id)
-        if ended is not None:
-            owner.tell(f"{name} is {ended.code.replace('-', ' ')}")
+        run.do(partial(_read_reports, run, pending))
+        if tell_if_ended(run, pending.terms.id, owner):
             continue
-        standing = changes.standing(pending, 0)
+        standing = changes.standing(pending, run.premises.judge.budget_time(run.now))
         missing = [f"the consent of {who}" for who in standing.missing]
-        if known_ms is None:
-            missing.append("the other nodes to learn of it and be online at the next export")
-        elif known_ms < standing.rule.cooldown_ms:
-            missing.append(f"{remaining(standing.rule.cooldown_ms - known_ms)} of its cooldown")
-        owner.tell(f"{name} waits for {' and '.join(missing)}")
+        if standing.wait_ms and pending.terms.id not in changes.ages:
+            missing.append("another node to learn of it and be online at the next export")
+        elif standing.wait_ms:
+            missing.append(f"{remaining(standing.wait_ms)} of its cooldown")
+        if missing:
+            owner.tell(f"{_name(pending.terms.id)} waits for {' and '.join(missing)}")
+
+
+def tell_if_ended(run: OfflineRun, change_id: bytes, owner: Owner) -> bool:
+    """Show how a change of this device's policy has ended. Return False if it is not such a change."""
+    ended = run.node.policies.own.ended.get(change_id)
+    if ended is not None:
+        owner.tell(f"{_name(change_id)} is {ended.code.replace('-', ' ')}")
+    return ended is not None
+
+
+def _name(change_id: bytes) -> str:
+    return f"the looser policy {change_id.hex()[:16]}"
 
 
 def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
@@ -58,13 +70,8 @@ def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
     )
 
 
-def _witnessed(run: OfflineRun, pending: Pending, turn: Turn) -> int | None:
-    """Return how many ms of a policy change's cooldown have passed, and store that time.
-
-    This air-gapped signer has no trusted clock, so it counts how long other nodes have known of the change. For
-    each t-of-n wallet, min(t, n-1) other members must know of it, as for confirming a clock. Otherwise return
-    None.
-    """
+def _read_reports(run: OfflineRun, pending: Pending, turn: Turn) -> None:
+    """Take a policy change's age and its consents from the online nodes' signed reports."""
     changes, known = run.node.policies.own, {}
     for peer, report in run.brought.reserved.items():
         for seen in (item for item in report.changes if item.change_id == pending.terms.id):
@@ -72,13 +79,6 @@ def _witnessed(run: OfflineRun, pending: Pending, turn: Turn) -> int | None:
             if seen.consent is not None:
                 with suppress(BadMessage):  # one node's invalid consent must not abort the run
                     changes.receive(open_inner(seen.consent, Kind.POLICY_CONSENT), turn)
-    per_wallet = []
-    for charter in (wallet.charter for wallet in run.node.keygen.wallets.values()):
-        times = sorted(known[item.identity] for item in charter.members if item.identity in known)
-        needed = min(charter.t, charter.n - 1)
-        if not 0 < needed <= len(times):
-            return None
-        per_wallet.append(times[-needed])
-    if per_wallet:
-        changes.witnessed(pending, min(per_wallet), turn)
-    return min(per_wallet, default=None)
+    age = witnessed_age(known, run.node.keygen.wallets.values())
+    if age is not None:
+        changes.ages[pending.terms.id] = age

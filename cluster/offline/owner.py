@@ -40,4 +40,4 @@ class Owner(Protocol):
         """Save a new wallet's backup and read it back. Return the check value that shows the node that it is intact."""
 
     def consents(self, question: ApprovalPrompt) -> bool | None:
-        """Ask the owner to consent to another node's looser policy. Return None to postpone the decision."""
+        """Ask the owner to consent to a looser policy, this device's or another's. Return None to postpone that."""

@@ -14,15 +14,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from cluster.judge.judgement import Judge
+from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
-from cluster.messages.kinds import ClockAsk, ClockReply, Kind
+from cluster.messages.kinds import NO_ID, ClockAsk, ClockReply, Kind
+from cluster.peers.ages import AgeHandler
 from cluster.peers.answer_rate import ReplyLimiter
 from cluster.records.clocks import ClockCorrected
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_peer, open_relayed
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
-from policy.budget.clock import peers_agree
+from policy.budget.clock import SLACK_MS, peers_agree
 
 ASK_EVERY_MS = 20_000
 """How often a node with an untrusted clock asks its peers."""
@@ -67,12 +69,15 @@ class ClockHandler:
         self._answering = ReplyLimiter(ANSWER_EVERY_MS)
         self._asked_ms: int | None = None
         self._attempts = 0
+        self.ages = AgeHandler(me, boot_id, wallets)
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle a relayed clock query or reply from another node."""
         inner = open_relayed(message.body, _RELAYED_KINDS, "about a clock")
         check_peer(inner, self._me, self._roster, "clock-stranger")
-        if isinstance(inner.body, ClockAsk):
+        if inner.header.request_id != NO_ID:
+            self.ages.receive(inner, turn)
+        elif isinstance(inner.body, ClockAsk):
             expired = inner.header.expires_at_ms + CLOCK_SKEW_MS < turn.now.wall_ms
             if not expired and self._answering.due(inner, inner.body.attempt, turn.now.monotonic_ms):
                 self._answer(inner, inner.body.attempt, turn)
@@ -87,7 +92,7 @@ class ClockHandler:
     def _receive(self, peer: bytes, reply: ClockReply, turn: Turn) -> None:
         """Save the time that a peer reports, unless it answers an outdated query."""
         asked = (self._me, self._boot_id, self._attempts)
-        if (reply.asker, reply.asker_boot_id, reply.attempt) == asked:
+        if reply.attempt and (reply.asker, reply.asker_boot_id, reply.attempt) == asked:
             self._reports[peer] = _Report(reply.clock_ms, turn.now.monotonic_ms)
 
     def tick(self, turn: Turn) -> bool:
@@ -123,6 +128,24 @@ class ClockHandler:
         self.keep(turn)
         return after_ms - before_ms
 
+    def missing(self, now: Now) -> tuple[bytes, ...]:
+        """Return the peers that could confirm an untrusted clock, but have not reported the same time."""
+        if not self._judge.clock_in_doubt:
+            return ()
+        members = {member for group in self._groups() for member in group.members}
+        missing = members - self._agreeing(now) - {self._me}
+        return tuple(node.identity for node in self._roster.nodes if node.identity in missing)
+
+    def lacks_one_voucher(self, now: Now) -> bool:
+        """Return True if the clock is untrusted, peers agree with it, none disagrees, and one more would do."""
+        groups, agreeing = self._groups(), self._agreeing(now)
+        if not self._judge.clock_in_doubt or not groups or len(agreeing) < len(self._clocks(now)):
+            return False
+        return all(
+            len(agreeing.intersection(group.members)) >= max(1, min(group.t, len(group.members) - 1) - 1)
+            for group in groups
+        )
+
     def keep(self, turn: Turn) -> None:
         """Write the budget clock's state to the log when due, so that the clock survives a restart."""
         while (entry := self._judge.clock_entry(turn.now)) is not None:
@@ -142,15 +165,22 @@ class ClockHandler:
         everyone = tuple(node.identity for node in self._roster.nodes)
         return [_Group(everyone, len(everyone))] if len(everyone) > 1 else []
 
-    def _agreed(self, turn: Turn) -> bool:
-        """Return True if, for every t-of-n wallet, min(t, n-1) other members report the same time as this node."""
-        groups = self._groups()
-        now = turn.now
-        clocks = {
+    def _clocks(self, now: Now) -> dict[bytes, int]:
+        """Return the present time on the clock of each peer that has answered recently."""
+        return {
             peer: report.clock_ms + now.monotonic_ms - report.monotonic_ms
             for peer, report in self._reports.items()
             if now.monotonic_ms - report.monotonic_ms <= FRESH_MS
         }
+
+    def _agreeing(self, now: Now) -> set[bytes]:
+        return {peer for peer, clock in self._clocks(now).items() if abs(clock - now.wall_ms) <= SLACK_MS}
+
+    def _agreed(self, turn: Turn) -> bool:
+        """Return True if, for every t-of-n wallet, min(t, n-1) other members report the same time as this node."""
+        groups = self._groups()
+        now = turn.now
+        clocks = self._clocks(now)
         return bool(groups) and all(
             peers_agree(
                 now.wall_ms,

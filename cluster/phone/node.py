@@ -108,6 +108,7 @@ class PhoneNode:
             records=records,
             anchored=_anchored(journal),
         )
+        self.node.policies.run_on_phone()
         self._handler = NodeHandler(self.node, roster_exact, judge, lambda: journal.records)
         self._journal = journal
         self.running = Running(self.node, roster.coordinators[0].identity, journal, world, self._anchor)

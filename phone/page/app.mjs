@@ -12,7 +12,7 @@ import { devices } from "./views/devices.mjs";
 import { frozen, safety } from "./views/safety.mjs";
 import { home } from "./views/home.mjs";
 import { join } from "./views/join.mjs";
-import { limits } from "./views/limits.mjs";
+import { dateToConfirm, limits } from "./views/limits.mjs";
 import { locked } from "./views/locked.mjs";
 import { money } from "./views/money.mjs";
 import { moved } from "./views/moved.mjs";
@@ -30,6 +30,9 @@ const VIEWS = {
   backup, bring, cancel, carried, change, codes, devices, frozen, home, join, limits, locked, money, moved, outcome,
   pay, payment, policy, progress, proposal, receive, recover, review, safety, signed, whither,
 };
+
+// The views in which the passkey also confirms the date. The node ignores a date that is two minutes old.
+const DATED = new Set(["cancel", "payment", "proposal", "review"]);
 
 class App {
   phone = new Phone();
@@ -55,9 +58,17 @@ class App {
 
   ask = (request) => this.phone.ask(request);
 
+  // Ask for the passkey and return its secret. That also confirms the date, if the view shows one.
+  async passkey() {
+    const shown = document.querySelector("main time[data-confirms]")?.dateTime;
+    const secret = await unlock(this.state.passkey);
+    if (shown) await this.phone.ask({ do: "confirm-date", shown_ms: Date.parse(shown) }, secret.slice());
+    return secret;
+  }
+
   // Send a request that needs the owner's proof. Each call requires a biometric check.
   proven = async (request) => {
-    const reply = await this.phone.ask(request, await unlock(this.state.passkey));
+    const reply = await this.phone.ask(request, await this.passkey());
     this.chores.reset();
     return reply;
   };
@@ -81,6 +92,7 @@ class App {
     const isOld = () => look !== this.#looks;
     try {
       const view = await VIEWS[entry.name](this, entry.args, isOld);
+      if (view?.acts && DATED.has(entry.name)) view.acts.unshift(await dateToConfirm(this));
       if (!view || isOld()) return;
       if (isNews && this.#isBusy()) this.#missed = true;
       else show({ name: entry.name, isNews, ...view });

@@ -47,6 +47,13 @@ def test_a_phone_joins_signs_and_signs_again_after_it_was_closed(tmp_path: Path)
         owner.does(lambda: owner.phone.live(owner.secret))
         assert _paid(devices, owner, public, coin, "second")
 
+        # With the third device off, the phone's clock is in doubt. It proposes a change, and home times it.
+        assert owner.asks({"do": "status"})["clock_missing"] == ("offline",)
+        text = owner.asks({"do": "policy"})["policies"][0]["text"].replace("cooldown: 48h", "cooldown: 1h")
+        owner.asks({"do": "set-policy", "text": text, "base": "", "wallet": ""}, proven=True)
+        [age] = owner.until(lambda: list(owner.phone._running.node.policies.own.ages.values()))
+        assert len(age.witnesses) == 1
+
         # The idle phone sleeps, so only its wall clock advances.
         clock = owner.world.now
         owner.world.now = lambda: Now(clock().wall_ms + OPEN_MS, clock().monotonic_ms)

@@ -73,6 +73,23 @@ def test_a_payment_is_approved_with_a_face_and_with_no_other(
     looked(at.phone, "history")
 
 
+def test_a_face_also_confirms_the_date_that_is_shown(handler: Callable[..., Viewer]) -> None:
+    at = handler()
+
+    def restart_without_the_third_device() -> None:
+        at.world.stop(at.world.node_names[-1])
+        at.world.restart("phone")
+        at.world.run(ms=21_000)
+
+    at.worker.goes_on(restart_without_the_third_device)
+    at.asks()
+    at.phone.reads("Face or finger also confirms that it is")
+    assert at.world.watch.judges["phone"].clock_in_doubt
+    at.phone.press("Approve")
+    at.phone.sees("You approved it")
+    assert not at.world.watch.judges["phone"].clock_in_doubt
+
+
 def test_a_payment_is_refused_for_good(handler: Callable[..., Viewer], looked: Look) -> None:
     at = handler()
     view = at.asks()

@@ -107,7 +107,7 @@ def lasting(node: Node, now_ms: int) -> dict[str, Any]:
         "shadow": (judge.shadow._records, judge.shadow._recorded, judge.shadow._differences),
         "own changes": (policies.own.pending, policies.own.ended),
         "heard changes": {
-            change_id: (one.terms, one.heard_at_ms, one.answered, one.ended)
+            change_id: (one.terms, one.heard_at_ms, one.since, one.answered, one.ended)
             for change_id, one in policies.heard.heard.items()
         },
         "freezes asked": {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import click
@@ -15,6 +16,7 @@ from assent._device.policies import (
 )
 from assent._device.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.owner import unlock_node
 from assent.cli.policy.allow import policy_allow
 from assent.cli.policy.changes import CHANGES
 from assent.cli.policy.explain import OWNER_TOOLS, show_budgets
@@ -55,7 +57,11 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
     """
     datadir = call.locate()
     result = set_policy(
-        datadir, read_profile_files(file, base, datadir.network), wallet, call.unlock, call.output.report
+        datadir,
+        read_profile_files(file, base, datadir.network),
+        wallet,
+        partial(unlock_node, call),
+        call.output.report,
     )
     if result.change is not None:
         call.output.give({"in_force": False, "change": result.change}, result.change.id)

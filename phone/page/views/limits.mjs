@@ -41,6 +41,14 @@ function upgrade(app, wallet, upgrades) {
     upgrades.map((one) => button(label(one), () => app.go("change", { wallet, text: one.text }), "quiet")));
 }
 
+// If just one device's confirmation is missing, show the date that the next face or finger confirms.
+export async function dateToConfirm(app) {
+  const { date_to_confirm_ms: ms } = await app.ask({ do: "status" });
+  if (!ms) return undefined;
+  const date = new Date(ms), text = date.toLocaleString("en-GB", { dateStyle: "full", timeStyle: "short" });
+  return el("p", { class: "soft dated" }, "Face or finger also confirms that it is ", el("time", { datetime: date.toISOString(), "data-confirms": true }, text), ".");
+}
+
 export async function limits(app, { wallet }) {
   const [{ wallets }, { grants }] = await Promise.all([app.ask({ do: "budgets", wallet }), app.ask({ do: "grants" })]);
   const [found] = wallets;

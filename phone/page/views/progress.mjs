@@ -1,6 +1,5 @@
 // One payment as the first device reports it, and its cancellation.
 import { address, amount, button, card, el, facts, notice } from "../dom.mjs";
-import { unlock } from "../passkey.mjs";
 import { length, moment, names, plain, sats, short } from "../words.mjs";
 
 const STATUS = {
@@ -83,7 +82,7 @@ progress.polls = true;
 
 // Confirm a draft, and show its payment. A first device of release 3 names no payment.
 export async function confirm(app, { spend, wallet }) {
-  const { id, payment } = await app.phone.act("pay", { spend, secret: await unlock(app.state.passkey) });
+  const { id, payment } = await app.phone.act("pay", { spend, secret: await app.passkey() });
   known.delete(payment);
   app.chores.reset();
   if (payment) await app.go("progress", { wallet, id: payment }, { replace: true });

@@ -123,6 +123,7 @@ def test_nothing_else_of_the_owners_goes_by_a_token(world: PolicedWorld) -> None
         handler.yes(subject)
     for do, more in {
         "confirm-clock": {},
+        "confirm-date": {"shown_ms": world.now.wall_ms},
         "thaw": {"wallet": "savings"},
         "give-grant": {"grant": "00", "signature": "00"},
         "set-policy": {"text": SMALL, "base": "", "wallet": ""},

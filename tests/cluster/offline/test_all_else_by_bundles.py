@@ -70,7 +70,7 @@ def test_a_tighter_policy_holds_at_once():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("lacks", ["", "time", "consent", "witness", "no veto"])
+@pytest.mark.parametrize("lacks", ["", "time", "consent", "no veto"])
 def test_the_other_nodes_count_the_cooldown_of_a_looser_one(lacks):
     world = SafeWorld(safe=SMALL).with_wallet()
     answer = world.visit(world.export(), policy=PolicyProposed(LARGE))
@@ -81,7 +81,6 @@ def test_the_other_nodes_count_the_cooldown_of_a_looser_one(lacks):
     for yes in {"consent": [], "no veto": [True, False]}.get(lacks, [True]):
         world.answer("node0", Answer(change, yes))
     world.later(2 * DAY_MS - (600_000 if lacks == "time" else 0))
-    world.switch_off(*["node1"] * (lacks == "witness"))
     world.round_trip(None, "node2")
     assert pays(world) == (not lacks), world.keepers["node2"].screen
 

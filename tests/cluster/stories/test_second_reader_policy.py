@@ -72,6 +72,25 @@ def test_hours_that_a_node_was_away_count_for_no_delay_that_begins_before_it_kno
     assert thief.judged("node0", psbt).decision is Decision.APPROVE
 
 
+def test_a_delay_begins_and_ends_while_the_clock_is_in_doubt() -> None:
+    thief = Thief(WAITS)
+    thief.world.restart("node0")
+    psbt = thief.psbt(Payment(FRIEND, 20_000))
+    assert thief.judged("node0", psbt).decision is Decision.WAIT
+    thief.world.advance(20 * MINUTE_MS)
+    assert thief.judged("node0", psbt).decision is Decision.APPROVE
+    assert thief.world.watch.judges["node0"].clock_in_doubt
+
+
+def test_the_owner_shortens_no_delay_by_confirming_a_forged_clock() -> None:
+    thief = Thief(WAITS)
+    psbt = thief.psbt(Payment(FRIEND, 20_000))
+    assert thief.judged("node0", psbt).decision is Decision.WAIT
+    thief.world.now = Now(thief.world.now.wall_ms + 21 * MINUTE_MS, thief.world.now.monotonic_ms)
+    thief.world.answer("node0", ClockConfirmed())
+    assert thief.judged("node0", psbt).decision is Decision.WAIT
+
+
 def test_a_wall_clock_that_stands_still_keeps_no_yes_fresh() -> None:
     """Setting the clock back repeatedly must not stop the policy clock, or a one-hour approval would never expire."""
     thief = Thief(ASKS.replace("then: ask", "then: {ask: {within: 1h}}"))
