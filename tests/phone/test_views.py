@@ -219,7 +219,7 @@ def test_the_limits_page_offers_an_upgrade(handler: Callable[..., Viewer], looke
     at.phone.reads("This is looser, so it waits")
     looked(at.phone, "upgrade-policy")
     at.phone.press("Activate it")
-    at.phone.sees("Lock now")
+    at.phone.sees("Nothing waits for you")
     [change] = node.policies.own.pending.values()
     assert "max_rate: 2_000sat/vB" in change.texts.text
     assert offered_upgrades(node, "", READY) == []
