@@ -90,7 +90,7 @@ class Merge:
         has_other_action = {**old, "when": None} != {**owner, "when": None}
         if has_other_action and old.get("when") != new.get("when"):
             # With the new conditions, a payment with a high fee would skip what the owner demands in this tier.
-            new = old
+            new = new | {"when": old.get("when")}
         tier = section_at(self._value(old or None, owner, new or None, f"tiers.{name}"))
         return (
             _with_fee_limits(tier, fee)

@@ -118,14 +118,12 @@ def possible_upgrades(
         )
     owner = _rules(text)
     targets = list(_targets(node, roster, profiles, choices, _rescue_address(owner, choices)))
-    best = max((_likeness(owner, target) for target in targets), default=0.0)
-    if best < 0.5 and not choices.set_up:
-        return []
+    fitting = _fitting(owner, targets)
+    named = [target for target in targets if choices.set_up and target.earlier == _role(node, choices)]
     by_text: dict[str, Upgrade] = {}
-    for target in targets:
-        if _likeness(owner, target) == best if best >= 0.5 else target.earlier == _role(node, choices):
-            upgrade = _upgrade(text, target, choices.rescue_to, is_recognised=best >= 0.5)
-            by_text.setdefault(upgrade.text, upgrade)
+    for target in fitting or named:
+        upgrade = _upgrade(text, target, choices.rescue_to, is_recognised=bool(fitting))
+        by_text.setdefault(upgrade.text, upgrade)
     return list(by_text.values())
 
 
@@ -169,6 +167,17 @@ def _targets(
                 yield _Target(set_up, spare, earlier, old, texts[names.index(node)])
 
 
+def _fitting(owner: Section, targets: list[_Target]) -> list[_Target]:
+    """Return the targets most like the owner's policy, if they share at least half of its tier names."""
+    best = max([0.5, *(_likeness(owner, target) for target in targets)])
+    alike = [target for target in targets if _likeness(owner, target) == best]
+    return [target for target in alike if _is_upgraded(owner, target)] or alike
+
+
+def _is_upgraded(owner: Section, target: _Target) -> bool:
+    return _distance(owner, read_values(target.text)) < _distance(owner, target.old)
+
+
 def _likeness(owner: Section, target: _Target) -> float:
     """Return the share of tier names that the owner's policy has in common with the target's old or new policy."""
     if "extends" in owner or owner.get("receive_only") is True:
@@ -194,8 +203,8 @@ def _upgrade(text: str, target: _Target, rescue_to: str, *, is_recognised: bool)
         replaced = {key: old[key] for key in ("limits", "tiers", "change")}
         merge.dropped += _own_rules(owner, new)
         owner = owner | replaced | {"lists": section_at(new, "lists") | section_at(owner, "lists") or None}
-    elif _distance(owner, new) < _distance(owner, old):
-        old = new if "rescue" in owner else new | {"rescue": None}  # it was upgraded before
+    elif _is_upgraded(owner, target):
+        old = new if "rescue" in owner else new | {"rescue": None}
     if target.earlier == TILL:
         merge.dropped.append("receive_only: true (the till would sign what its owner approves on it)")
     rescue = section_at(owner, "rescue")

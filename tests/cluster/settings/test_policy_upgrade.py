@@ -44,7 +44,7 @@ def upgraded(text, node="home", roster=ROSTER, **choices):
     """Return the upgrade, after checking that its policy is valid and that a repeat changes nothing."""
     upgrade = upgrade_of(text, node, roster, READY, Choices(**choices))
     profile_of_text(upgrade.text)
-    again = upgrade_of(upgrade.text, node, roster, READY, Choices(**choices))
+    again = upgrade_of(upgrade.text, node, roster, READY, Choices())
     assert (again.text, again.dropped) == (upgrade.text, ())
     assert not is_outdated(upgrade.text, node, roster, READY)
     return upgrade
@@ -60,7 +60,7 @@ def test_an_unedited_policy_becomes_what_a_new_wallet_gets(set_up, rescue):
         text = earlier(old, node=node.name)
         upgrade = upgraded(text, node.name, roster, set_up=set_up, spare="spare", rescue_to=rescue)
         assert (upgrade.recognised, upgrade.text, upgrade.kept, upgrade.dropped) == (old, new, (), ())
-        assert is_outdated(text, node.name, roster, READY) or EARLIER_POLICIES[old] in READY[old]
+        assert is_outdated(text, node.name, roster, READY)
 
 
 def test_payees_are_kept_with_their_comments():
@@ -143,6 +143,28 @@ def test_a_policy_of_the_owners_own_is_replaced_only_when_a_set_up_is_named():
     dropped = {line.partition(":")[0] for line in upgrade.dropped}
     assert dropped >= {"limits.velocity", *(f"tiers.{name}" for name in tiers_of(read_values(text)))}
     assert profile_of_text(upgrade.text).listed_scripts == profile_of_text(text).listed_scripts
+
+
+def test_the_owner_is_asked_for_what_the_policy_does_not_tell():
+    with raises_code(UsageError, "set-up-needed"):
+        upgraded(earlier("drawer", node="spare"), "spare")
+    with raises_code(UsageError, "spare-needed"):
+        upgraded(earlier("couple"))
+    assert read_values(upgraded(earlier("couple"), spare="phone").text)["change"]["nodes"] == [
+        "home",
+        "spare",
+    ]
+
+
+def test_a_tier_that_a_partner_edited_still_waits_for_both():
+    text = earlier("couple", ("0.01btc}}\n    then: approve", "0.01btc}}\n    then: ask"))
+    known = tiers_of(read_values(upgraded(text, spare="spare").text))["known"]
+    assert (known["then"], known["quorum"]["roles"]) == ("ask", ["home", "phone"])
+
+
+def test_an_edit_of_a_tier_that_the_new_policy_lacks_is_reported_as_dropped():
+    text = earlier("drawer", ("sent_up_to: 1btc", "sent_up_to: 0.1btc"), node="spare")
+    assert upgraded(text, "spare", set_up="couple").dropped == ("tiers.seen.when.sent_up_to: 0.1btc",)
 
 
 def test_an_unknown_spare_is_refused():
