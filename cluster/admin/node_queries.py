@@ -82,7 +82,7 @@ class NodeQueries:
             requests.ListSigned: lambda request, _: app_views.signed_spends(node, request, self._records()),
             requests.DescribePolicy: lambda request, _: app_views.describe_policy(node, request),
             requests.WeighPolicy: lambda request, _: app_views.weigh_policy(node, request),
-            requests.GetRoster: lambda _, now: replies.EncodedRoster(encode(node.roster).hex()),
+            requests.GetRoster: lambda _, now: replies.EncodedRoster(encode(node.roster.first).hex()),
             requests.GetBundleJob: lambda request, _: bundles.poll_job(node, request),
             requests.GetPayeeLists: self._policy_query,
             requests.Explain: self._policy_query,

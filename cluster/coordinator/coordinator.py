@@ -6,6 +6,7 @@ It is a state machine without I/O. Its entry points, such as `receive`, `submit`
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Protocol
 
 from cluster.coordinator.activity import ActivityHandler
@@ -31,10 +32,12 @@ from cluster.coordinator.relays import (
 from cluster.coordinator.signing import SigningHandler
 from cluster.coordinator.wallet_relay import WalletForwarder
 from cluster.machine.complaints import Complaints
+from cluster.machine.member_sync import MemberSync
 from cluster.machine.restoring import replaying
 from cluster.machine.scheduler import SIGNING, HandlerScheduler
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
+from cluster.members.board import Board
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
 from cluster.messages.hello import REVISION
 from cluster.messages.kinds import (
@@ -49,6 +52,7 @@ from cluster.messages.kinds import (
     Status,
     StatusQuery,
 )
+from cluster.messages.members import WalletProof
 from cluster.messages.states import StatusState
 from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.records.clocks import BootRecord
@@ -121,6 +125,8 @@ class Coordinator:
         self._carriers |= dict.fromkeys((Kind.CLOSE_REQUEST, Kind.CLOSE_RECEIPT), self._closing)
         self._activity = ActivityHandler(roster, self._presence, self.signing.jobs, self.people)
         self._carriers[Kind.ACTIVITY_QUERY] = self._activity
+        self.board = Board(roster.first, identity.public)
+        self.members = MemberSync(self.board, with_statements=self.board.may_vote)
         self.complaints = Complaints(roster)
         self.head = Head()
         self._rest = HandlerScheduler()
@@ -129,6 +135,12 @@ class Coordinator:
             with replaying(record, head.height - 1):
                 self._apply(read(record), record.wallet_id)
                 self.head = head
+
+    @property
+    def next_roster(self) -> Roster | None:
+        """The roster with which this machine must be rebuilt from its records, or None while its own is current."""
+        roster = self.board.roster
+        return None if roster is self.roster or roster == self.roster else roster
 
     def start(self, now: Now, entropy: bytes) -> Step:
         """Record that the coordinator has started, and resend the messages of open requests and key generations."""
@@ -139,6 +151,8 @@ class Coordinator:
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """Handle a message from the identity key `sender`. An invalid message is recorded as a complaint."""
         turn = self._turn(now, entropy)
+        if self.next_roster is not None:  # the handlers would obey removed parties
+            return self._end(turn)
         try:
             self._receive(sender, message, signature, turn)
         except BadMessage as bad:
@@ -170,7 +184,11 @@ class Coordinator:
                 snapshot_of(
                     self._chain.standing(),
                     turn.head,
-                    lambda entry, _: jobs.needs(entry) and self.policies.needs(entry, now.wall_ms),
+                    lambda entry, _: (
+                        jobs.needs(entry)
+                        and self.policies.needs(entry, now.wall_ms)
+                        and self.board.needs(entry)
+                    ),
                     at_ms=now.wall_ms,
                     ended=jobs.archived_counts(),
                 )
@@ -188,6 +206,7 @@ class Coordinator:
         self.people.apply(entry)
         self.policies.apply(entry)
         self._known.apply(entry, wallet_id)
+        self.board.apply(entry)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         turn = Turn(now, entropy, self.head, self._message_signer, apply=self._apply)
@@ -208,12 +227,22 @@ class Coordinator:
         return turn.step(min(wakes, default=None))
 
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
+        self.members.assemble(self._wallet_proofs, turn)
+        self.members.send(turn, self._older_nodes)
         return (
             self.keygen.tick(turn),
             self._rebuilding.tick(turn),
             self._drills.tick(turn),
             self.heads.tick(turn),
         )
+
+    def _older_nodes(self) -> tuple[bytes, ...]:
+        return tuple(node.identity for node in self.roster.nodes if node.identity in self.members.unable)
+
+    def _wallet_proofs(self) -> Iterator[WalletProof]:
+        for wallet_id in self.keygen.kept.listed(whole=True):
+            shown = self.keygen.kept.shown(wallet_id)
+            yield WalletProof(shown.charter, shown.recovery_data, shown.acks)
 
     def _receive(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
         role = self.roster.role_of(sender)
@@ -235,6 +264,7 @@ class Coordinator:
             self._freezes.greeted(sender, turn)
             self.policies.greeted(sender, turn)
         self._presence.receive_clock(opened, turn.now.wall_ms)
+        self.members.heard(opened.header, turn.now.monotonic_ms)
         self._closing.observe(opened)
         self._activity.observe(opened, turn)
         self._handle(opened, role, turn)
@@ -249,6 +279,8 @@ class Coordinator:
             self._rest.disturb()
         if isinstance(message.body, Hello):
             self._hello(message, message.body, turn)
+        elif kind is Kind.MEMBERS:
+            self.members.receive(message, turn)
         elif kind is Kind.REQUEST:
             self.people.send_replies(message.header.request_id, message.header.sender, turn)
             self.signing.request(message, turn, is_withdrawn=self._closing.is_withdrawn(message))

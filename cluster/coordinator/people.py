@@ -313,4 +313,5 @@ class PeopleHandler:
         """Update the stored replies from one record, either newly written or replayed at start."""
         if isinstance(entry, ApproverReplyRecord):
             message = open_inner(entry.word, Kind.PERSON_SAYS)
-            self._mailbox.put(message, message.header.request_id)
+            if not self._roster.has_left(message.header.sender):
+                self._mailbox.put(message, message.header.request_id)

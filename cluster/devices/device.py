@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
-from typing import ClassVar, TypedDict, Unpack
+from typing import ClassVar, NotRequired, TypedDict, Unpack
 
 from msgspec.structs import replace
 
@@ -16,8 +16,10 @@ from cluster.devices.failover import Failover
 from cluster.devices.greetings import Greetings
 from cluster.errors import one_line
 from cluster.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
+from cluster.machine.member_sync import MemberSync
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
+from cluster.members.board import Board
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
 from cluster.messages.hello import REVISION
 from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, StatusQuery
@@ -32,7 +34,8 @@ REPEAT_MS = 2_000
 class Enrolled(TypedDict):
     """The constructor arguments of a client or approver: its identity and its cluster's roster.
 
-    `coordinators` lists the coordinators' identity keys in the order in which they are tried.
+    `coordinators` lists the coordinators' identity keys in the order in which they are tried. `board` holds the roster
+    changes in the device's records. Without it, the device learns them again.
     """
 
     roster: Roster
@@ -40,6 +43,7 @@ class Enrolled(TypedDict):
     identity: Identity
     boot_id: bytes
     coordinators: Sequence[bytes]
+    board: NotRequired[Board]
 
 
 class Device(ABC):
@@ -60,6 +64,18 @@ class Device(ABC):
         self._verifier = MessageVerifier.of(self.roster.cluster_id, self._message_signer.public)
         self._said_at_ms: int | None = None
         self._greetings = Greetings()
+        me = self._message_signer.public
+        self.board = enrolled.get("board") or Board(self.roster.first, me)
+        is_approver = self.roster.person(me) is not None
+        self.members = MemberSync(self.board, with_statements=lambda coordinator: is_approver)
+
+    @property
+    def next_roster(self) -> Roster | None:
+        """The newer roster that this device has stored, or None. The next command uses it."""
+        roster = self.board.roster
+        return (
+            None if roster is self.roster or roster == self.roster or not self.board.history.links else roster
+        )
 
     @property
     def coordinator(self) -> bytes:
@@ -85,7 +101,11 @@ class Device(ABC):
             has_restarted = self._greetings.heard(opened.header)
             if has_restarted:  # it no longer knows which messages this device reads
                 self._greet(turn, sender)
-            self._handle(opened, turn)
+            self.members.heard(opened.header, now.monotonic_ms)
+            if opened.header.kind is Kind.MEMBERS:
+                self.members.receive(opened, turn)
+            else:
+                self._handle(opened, turn)
             self._turning.heard(sender, now.monotonic_ms)
         except BadMessage as bad:
             self.trouble = one_line(str(bad))
@@ -130,7 +150,11 @@ class Device(ABC):
     # Shared helpers.
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
-        return Turn(now, entropy, Head(), self._message_signer, apply=self._apply)
+        return Turn(now, entropy, Head(), self._message_signer, apply=self._apply_everywhere)
+
+    def _apply_everywhere(self, entry: Body, wallet_id: bytes) -> None:
+        self.board.apply(entry)
+        self._apply(entry, wallet_id)
 
     def _greet(self, turn: Turn, coordinator: bytes | None = None) -> None:
         hello = Hello(PROTOCOL_VERSION, SCHEMES, self._roster_digest, 0, NO_ID, turn.now.wall_ms, ())
@@ -150,6 +174,7 @@ class Device(ABC):
         now_ms = turn.now.monotonic_ms
         if self._turning.turns(now_ms, stalls=self._stalls()):
             self._turn_away(turn)
+        self.members.send(turn)
         again: tuple[Outgoing, ...] = ()
         if self._said_at_ms is None or now_ms - self._said_at_ms >= REPEAT_MS:
             self._said_at_ms = now_ms

@@ -19,6 +19,8 @@ from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
+from cluster.members.proposing import answer, propose
+from cluster.members.statements import Edits
 from cluster.messages.activity import Activity
 from cluster.messages.codec import (
     BadMessage,
@@ -72,6 +74,7 @@ class Person(Device):
         """Create an approver. `book` holds the wallets and past decisions loaded from the approver's record log."""
         super().__init__(**enrolled)
         self.book = book
+        self._identity = enrolled["identity"]
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
         self._asked_ms: dict[tuple[str, bytes, bytes], int] = {}
         self.listed: tuple[OpenRequest, ...] | None = None
@@ -135,6 +138,21 @@ class Person(Device):
         """Consent to or cancel a fetched policy change. Raise ValueError if that is not allowed or is too late."""
         turn = self._turn(now, entropy)
         self.changes.says(change_id, yes, turn)
+        return self._end(turn)
+
+    def propose_members(self, edits: Edits, now: Now, entropy: bytes) -> Step:
+        """Propose a change of the roster, and approve it. Raise ValueError if it cannot be made."""
+        turn = self._turn(now, entropy)
+        # Only a node knows whether a suspension has ended, so a new proposal simply replaces one to end it.
+        waiting = (change for change in self.board.open.values() if not change.body.edits.resumed)
+        proposal_id = propose(self.board, edits, waiting, self._identity, now.wall_ms, turn.store)
+        answer(self.board, proposal_id, True, self._identity, now.wall_ms, turn.store)
+        return self._end(turn)
+
+    def answer_members(self, proposal_id: bytes, yes: bool, now: Now, entropy: bytes) -> Step:
+        """Approve or refuse a change of the roster, or withdraw one's own. Raise ValueError if it is not open."""
+        turn = self._turn(now, entropy)
+        answer(self.board, proposal_id, yes, self._identity, now.wall_ms, turn.store)
         return self._end(turn)
 
     def freeze(self, wallet: Wallet, wanted_ms: int, now: Now, entropy: bytes) -> tuple[FreezeView, Step]:

@@ -130,7 +130,7 @@ class WalletSearch:
             self._used[node.node] = {wallet.wallet_id: wallet for wallet in held.wallets}
 
     def _validated(self, shown: list[Shown], known: Mapping[bytes, Wallet]) -> list[tuple[Backup, Wallet]]:
-        encoded_roster, wallets, valid = encode(self.roster), dict(known), []
+        encoded_roster, wallets, valid = encode(self.roster.first), dict(known), []
         for charter, entry in in_order(shown, lambda entry: entry[0]):
             others = others_of(charter, wallets)
             backup = Backup(VERSION, encoded_roster, entry.charter, entry.recovery_data, entry.acks, others)

@@ -15,6 +15,7 @@ from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.profiles import Profiles
 from cluster.judge.shadow import ShadowVerdict
+from cluster.judge.suspensions import Suspensions
 from cluster.judge.swaps import NodeSwaps
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
@@ -179,6 +180,10 @@ class Judge(Protocol):
 
     def budget_time(self, now: Now) -> int:
         """Return the current time in ms on the policy clock, the tamper-resistant clock that budgets use."""
+
+    @property
+    def suspensions(self) -> Suspensions:
+        """Whose requests and approvals are void at this node."""
 
     @property
     def corrections(self) -> Corrections:

@@ -6,7 +6,7 @@ one, and a node without any profile refuses everything.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -18,6 +18,7 @@ from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Replies, 
 from cluster.judge.listed import ShiftedDates
 from cluster.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.judge.shadow import Shadow
+from cluster.judge.suspensions import VOID_REQUESTS, Suspensions
 from cluster.judge.swaps import NodeSwaps
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
@@ -36,7 +37,7 @@ from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import UnrequestedSpend
 from cluster.requests.intents import intended
 from cluster.requests.subject import Subject
-from cluster.roster.roster import Roster
+from cluster.roster.roster import PersonEntry, Roster
 from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 from policy.budget.book import Book
@@ -45,6 +46,7 @@ from policy.budget.elapsed import Correction, Corrections, Moment
 from policy.judging.facts import AgeFacts, Facts, OwnerSaid, PersonSaid, WalletFacts, WayFacts
 from policy.judging.granting import GrantLeft, left_of
 from policy.judging.grants import Grant
+from policy.judging.intents import Intended
 from policy.judging.judge import judge
 from policy.judging.rescuing import is_rescue
 from policy.verdict import Judgement as PolicyJudgement
@@ -76,6 +78,7 @@ class PolicyJudge:
         self.grants = Grants(me)
         self.shadow = Shadow(lambda *texts: self.profiles.read_whole(Texts(*texts)))
         self.holds = Holds(roster)
+        self.suspensions = Suspensions(roster)
         self.corrections = Corrections()
         self._exhausted_ms: int | None = None
         self._rebuilt_at_ms = 0
@@ -95,6 +98,7 @@ class PolicyJudge:
         """Update the judge's state from one log record, live or during replay."""
         self.shadow.apply(entry, wallet_id)
         self.holds.apply(entry, wallet_id)
+        self.suspensions.apply(entry)
         self.swaps.apply(entry, wallet_id)
         self._apply_to_clock(entry)
         match entry:
@@ -271,6 +275,9 @@ class PolicyJudge:
                 NO_ID,
                 ("this node has no policy; run `assent policy set FILE`",),
             )
+        if fault := self.suspensions.fault(subject.client, subject.wallet.wallet_id):
+            text = f"{fault}: {self._roster.name_of(subject.client)} {VOID_REQUESTS[fault]}"
+            return Judgement(Decision.REFUSE, (fault,), profile.digest, (text,))
         if self._roster.client(subject.client) is None and not is_rescue(profile, subject.spend):
             # A node may request only a rescue, and the policy may have changed since it did.
             text = f"{NO_RESCUE}: a node may request only a spend that the active policy defines as a rescue"
@@ -333,13 +340,13 @@ class PolicyJudge:
             if news is None
             else facts_for(news, wallet.wallet_id, subject.spend, subject.spend_id, book),
             owner_said=_owner_reply(replies.owner, ahead_ms),
-            people=self._approver_replies(replies),
+            people=tuple(self._approver_replies(subject, replies)),
             waiting_since_ms=None if wait is None else self._waiting_since_ms(wait),
             first_delayed_ms=None if wait is None else wait.wall_ms,
             age=self._age(replies, now),
             frozen=self.frozen(wallet.wallet_id),
             grants=self.grants.of(wallet.wallet_id),
-            intent=None if subject.intent is None else intended(subject.intent, self._roster),
+            intent=self._intent(subject),
             listed_since_ms=self._listed_since(wallet.wallet_id),
             lockups=self.swaps.lockups_for(subject.spend),
             open_swaps=self.swaps.open_of(wallet.wallet_id),
@@ -354,14 +361,28 @@ class PolicyJudge:
         listed, ahead_ms = self.profiles.listed_since(wallet_id), self._ahead_ms
         return ShiftedDates(listed, ahead_ms) if ahead_ms else listed
 
-    def _approver_replies(self, replies: Replies) -> tuple[PersonSaid, ...]:
-        """Return the approvers' replies with their names and roles, omitting anyone who is not in the roster."""
-        known = [(self._roster.person(reply.identity), reply) for reply in replies.people]
-        return tuple(
-            PersonSaid(person.name, person.roles, reply.yes, reply.at_ms - self._ahead_ms)
-            for person, reply in known
-            if person is not None
-        )
+    def _intent(self, subject: Subject) -> Intended | None:
+        if subject.intent is None:
+            return None
+        intent = intended(subject.intent, self._roster)
+        is_void = self.suspensions.fault(subject.intent.device, subject.wallet.wallet_id)
+        return replace(intent, device="") if is_void else intent
+
+    def _approver_replies(self, subject: Subject, replies: Replies) -> Iterator[PersonSaid]:
+        """Yield the approvers' replies that count, with their names and roles.
+
+        Suspending or removing an approver voids their approvals. Their rejections stand, except of a rescue.
+        """
+        wallet_id = subject.wallet.wallet_id
+        for reply in replies.people:
+            entries = (*self._roster.people, *self._roster.former)
+            person = next((entry for entry in entries if entry.identity == reply.identity), None)
+            if self.suspensions.fault(reply.identity, wallet_id):
+                profile = self.profiles.profile_for(wallet_id)
+                if reply.yes or (profile is not None and is_rescue(profile, subject.spend)):
+                    continue
+            if isinstance(person, PersonEntry):
+                yield PersonSaid(person.name, person.roles, reply.yes, reply.at_ms - self._ahead_ms)
 
     def wallet_facts(self, wallet: Wallet) -> WalletFacts:
         """Return the facts about a wallet that the policy uses."""

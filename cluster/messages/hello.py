@@ -39,11 +39,16 @@ class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 RESTART_EVERY_MS = 1_000
 """A peer's restarts are acted on at most once in this interval, because each one causes all state to be resent."""
 
-REVISION = (1).to_bytes(32, "big")
-"""The session id in a Hello's header, where releases 1 to 3 put zeros. They would record a complaint about the
-kinds from 120 on, so those go only to a peer that has announced revision 1 or higher."""
+REVISION = (2).to_bytes(32, "big")
+"""The session id in a Hello's header, where releases 1 to 3 put zeros. A machine records a complaint about a kind
+that it does not know, so the kinds from 120 on need revision 1, and those from 200 on revision 2."""
 
 
 def is_revised(session_id: bytes) -> bool:
     """Return True if the sender of a Hello with this session id reads the message kinds from 120 on."""
-    return session_id >= REVISION
+    return any(session_id)
+
+
+def reads_members(session_id: bytes) -> bool:
+    """Return True if the sender of a Hello with this session id reads the message kinds from 200 on."""
+    return int.from_bytes(session_id, "big") >= 2

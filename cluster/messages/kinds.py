@@ -51,6 +51,7 @@ from cluster.messages.keygen import (
     KeygenStart,
     RecoveryAck,
 )
+from cluster.messages.members import Members
 from cluster.messages.offline import Bundle, BundleAnswer, BundleAsk, BundleReply, Pool, Reserve, Reserved
 from cluster.messages.people import (
     ApproverReply,
@@ -226,6 +227,7 @@ class Kind(IntEnum):
     ACTIVITY = 125
     WALLET_RELAY = 130
     WALLET_RELAY_REPLY = 131
+    MEMBERS = 200
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -259,7 +261,7 @@ Body = (
     | Heartbeat | Beats | HeadAsk | HeadReply | HeadRelay
     | DrillRequest | DrillPropose | DrillNonces | DrillOrder | DrillPsigs | DrillFinal
     | DryRunRelay | DryRunReply | WalletRelay | WalletRelayReply
-    | SwapsAsk | SwapsRelay | SwapsReply
+    | SwapsAsk | SwapsRelay | SwapsReply | Members
     | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool
 )  # fmt: skip
 """The body of any message."""
@@ -286,7 +288,10 @@ def _rule(body: type[Body], cap: int, senders: str, durable: str, repeat: str) -
 _SMALL, _MEDIUM, _LARGE = 4 * 1024, 64 * 1024, 1000 * 1024
 
 KINDS: dict[Kind, KindRule] = {
-    Kind.HELLO: _rule(Hello, 16 * 1024, "node coordinator client person", "nothing", "is processed again"),
+    Kind.HELLO: _rule(
+        Hello, 16 * 1024, "node coordinator client person viewer", "nothing", "is processed again"
+    ),
+    Kind.MEMBERS: _rule(Members, _LARGE, "node coordinator client person viewer", "every item", "is ignored"),
     Kind.REQUEST: _rule(Request, 536 * 1024, "client", "nothing", "the stored state of that request"),
     Kind.INTENT: _rule(Intent, 16 * 1024, "", "nothing", "is rejected: valid only inside a request"),
     Kind.INSTRUCTION: _rule(Instruction, 1024, "", "nothing", "is rejected: it is never sent"),

@@ -128,6 +128,8 @@ class DrillHandler:
         inner = open_inner(body.request, Kind.DRILL_REQUEST)
         if self._roster.client(inner.header.sender) is None:
             raise BadMessage("drill-stranger", "the drill is not from an enrolled client")
+        if self._judge.suspensions.fault(inner.header.sender, inner.header.wallet_id):
+            return
         request = read_request(inner, self._roster.cluster_id, turn.now.wall_ms)
         if message.header.request_id != inner.header.request_id or body.round >= MAX_ROUNDS:
             raise BadMessage(

@@ -47,6 +47,8 @@ class DryRunHandler:
         header = inner.header
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
             raise BadMessage("request-stranger", "the dry run is not from an enrolled client")
+        if self._judge.suspensions.fault(header.sender, header.wallet_id):
+            return
         wallet = self._wallets.get(header.wallet_id)
         if wallet is None or not wallet.may_sign or header.expires_at_ms < turn.now.wall_ms:
             return

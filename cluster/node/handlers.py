@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Protocol
 
 from cluster.judge.judgement import Judge
@@ -14,12 +14,14 @@ from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Identity, Message, MessageSigner, MessageVerifier
 from cluster.messages.kinds import Kind
+from cluster.messages.members import WalletProof
 from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.node.chain import ChainHandler
 from cluster.node.drills import DrillHandler
 from cluster.node.dry_runs import DryRunHandler
 from cluster.node.freezes import FreezeHandler
 from cluster.node.keygen import KeygenHandler
+from cluster.node.members import MemberHandler
 from cluster.node.policies import PolicyHandler
 from cluster.node.rebuilding import HoldingHandler
 from cluster.node.rescue_gate import RescueGate
@@ -94,6 +96,7 @@ class Handlers:
         self._holding = HoldingHandler(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
         self.drills = DrillHandler(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
         self._reserving = ReserveHandler(self.signing, self.beats, self.policies.heard)
+        self.members = MemberHandler(roster, identity, judge, self.beats, self._wallet_proofs)
         self.courier = Courier()
         self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""
@@ -106,6 +109,28 @@ class Handlers:
         self._last: Now | None = None
         self._rest = HandlerScheduler()
         self._replay()
+
+    @property
+    def next_roster(self) -> Roster | None:
+        """The roster with which this node must be rebuilt from its records, or None while its own is current."""
+        roster = self.members.board.roster
+        return None if roster is self.roster or roster == self.roster else roster
+
+    def _wallet_proofs(self) -> Iterator[WalletProof]:
+        for plan in self.keygen.plans.values():
+            if plan.acks:
+                yield WalletProof(
+                    plan.exact, self.keygen.wallets[plan.charter.wallet_id].recovery_data, plan.acks
+                )
+
+    def _is_rescue_only(self, coordinator: bytes) -> bool:
+        """Return True for a rescuer, and for a suspended coordinator unless all others are suspended too."""
+        suspended = self._judge.suspensions.keys
+        if coordinator in suspended and any(
+            entry.identity not in suspended for entry in self.roster.coordinators
+        ):
+            return True
+        return coordinator in self._rescuers
 
     def _by_kind(self) -> dict[int, _Handler]:
         return {
@@ -136,7 +161,7 @@ class Handlers:
             case SignedRecord() if self._judge.needs(entry, wallet_id):
                 return True
             case _:
-                return self.signing.tickets.needs(entry)
+                return self.signing.tickets.needs(entry) and self.members.needs(entry)
 
     def _replay(self) -> None:
         """Rebuild the node's in-memory state from its stored log records."""
@@ -165,3 +190,4 @@ class Handlers:
         self.heads.apply(entry)
         self.drills.apply(entry, wallet_id)
         self.chain.apply(entry)
+        self.members.apply(entry)

@@ -31,6 +31,7 @@ from cluster.node.owner_commands import (
     Freeze,
     GrantEnded,
     GrantGiven,
+    MemberCommand,
     NothingToAnswer,
     OwnerCommand,
     PolicyProposed,
@@ -67,6 +68,8 @@ class Node(Handlers):
     def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
         """Handle a network message. An invalid message raises nothing, but is counted as a fault of `sender`."""
         turn = self._turn(now, entropy)
+        if self.next_roster is not None:  # the handlers would obey removed parties
+            return self._step(turn)
         try:
             self.handle(sender, message, signature, turn)
         except BadMessage as bad:
@@ -92,6 +95,9 @@ class Node(Handlers):
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, GrantGiven | GrantEnded):
                 apply_grant_command(answer, self._judge.grants, self.keygen, turn)
+                self.signing.verdicts.judge_all(turn)
+            elif isinstance(answer, MemberCommand):
+                self.members.obey(answer, turn)
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, SetShadow | AddressesUsed):
                 self._store_setting(answer, turn)
@@ -274,9 +280,17 @@ class Node(Handlers):
             self.signing.verdicts.judge_all(turn)
         self.clocks.keep(turn)
         self._holding.tick(turn)
+        members_due = self.members.tick(turn)
+        self.members.sync.send(turn)
         if self.policies.tick(turn):
             self.signing.verdicts.judge_all(turn)
-        return self.policies.due(turn), self.clocks.due(), self.freezes.due(turn), self.heads.due()
+        return (
+            self.policies.due(turn),
+            self.clocks.due(),
+            self.freezes.due(turn),
+            self.heads.due(),
+            members_due,
+        )
 
     def _hello(self, turn: Turn) -> Hello:
         return Hello(
@@ -299,7 +313,8 @@ class Node(Handlers):
         if isinstance(opened.body, Hello):
             self.beats.clocks.receive(sender, opened.body.clock_ms, turn.now)
         self._verifier.check(opened.header, turn.now.wall_ms)
-        if sender in self._rescuers:
+        self.members.sync.heard(opened.header, turn.now.monotonic_ms)
+        if self._is_rescue_only(sender):
             self._rescues.check(opened)
         else:
             self._holding.heard(opened, turn)
@@ -320,6 +335,8 @@ class Node(Handlers):
             self.policies.greeted(message, turn)
         elif kind in self._handlers:
             self._handlers[kind].receive(message, turn)
+        elif kind is Kind.MEMBERS:
+            self.members.sync.receive(message, turn)
         elif kind is Kind.FREEZE_RELAY:
             if self.freezes.receive(message, turn):
                 self.signing.verdicts.judge_all(turn)

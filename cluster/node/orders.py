@@ -40,7 +40,7 @@ from policy.judging import tags
 from policy.quorum import Seat
 
 SIGNER_DOUBTED = "signer-doubted"
-"""The refusal code for a signing session that includes a cloned or rolled-back node. Another quorum may sign."""
+"""The refusal code for a signing session that includes a cloned, rolled-back or suspended node."""
 
 
 class Orders:
@@ -91,6 +91,9 @@ class Orders:
             return
         offline = {a.identity for a in approvals if a.signed != NO_ID and holder != message.header.sender}
         doubted = self._beats.approved((a.verdict_message for a in approvals), turn, offline)
+        doubted = doubted or next(
+            (a.identity for a in approvals if self._judge.suspensions.fault(a.identity)), b""
+        )
         if doubted:
             # These nonces have appeared in an order, so its coordinator gets fresh ones.
             self._verdicts.drop_nonces(ticket, message.header.sender)

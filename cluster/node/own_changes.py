@@ -163,11 +163,12 @@ class Changes:
         old = self._judge.profiles.profile_for(pending.terms.wallet_id)
         assert old is not None  # a change always loosens an active profile
         rule = rule_of(old)
+        agreed = self._judge.suspensions.counted(pending.agreed, pending.terms.wallet_id)
         own_ms = self._judge.corrections.elapsed_ms(pending.since, now_ms)
         age_ms = max(own_ms, self.ages.get(pending.terms.id, Age(0)).ms)
         return ChangeProgress(
             rule,
-            tuple(missing_consents(rule, self._roster, pending.agreed)),
+            tuple(missing_consents(rule, self._roster, agreed)),
             max(0, rule.cooldown_ms - age_ms),
         )
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.judge.shadow import SetShadow
+from cluster.members.statements import Edits
 from cluster.records.log import NO_WALLET
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 
@@ -19,10 +20,14 @@ __all__ = [
     "Freeze",
     "GrantEnded",
     "GrantGiven",
+    "MemberCommand",
+    "MembersAnswered",
+    "MembersProposed",
     "NothingToAnswer",
     "OwnerCommand",
     "PolicyProposed",
     "QuarantineEnded",
+    "Suspend",
     "Thaw",
 ]
 
@@ -124,6 +129,30 @@ class QuarantineEnded:
     peer: bytes = NO_WALLET
 
 
+@dataclass(frozen=True, slots=True)
+class MembersProposed:
+    """A command to propose a change of the roster, which also approves it."""
+
+    edits: Edits
+
+
+@dataclass(frozen=True, slots=True)
+class MembersAnswered:
+    """The owner's approval or refusal of a change of the roster. Refusing the node's own proposal withdraws it."""
+
+    proposal_id: bytes
+    yes: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Suspend:
+    """A command to void a member's requests and approvals at this node, at once."""
+
+    member: bytes
+
+
+MemberCommand = MembersProposed | MembersAnswered | Suspend
+
 OwnerCommand = (
     Answer
     | BackupShown
@@ -136,5 +165,6 @@ OwnerCommand = (
     | GrantEnded
     | AddressesUsed
     | SetShadow
+    | MemberCommand
 )
 """Any owner command."""

@@ -66,7 +66,9 @@ class PolicyHandler:
         if wallet_id != NO_WALLET and wallet_id not in self._wallets:
             raise ValueError("this node has no such wallet")
         missing = impossible_consents(rule_of(self.profiles.read(texts)), self._roster)
-        if missing:
+        old = self.profiles.profile_for(wallet_id)
+        # A role that has become vacant must not keep the owner from tightening the policy.
+        if missing and (old is None or missing != impossible_consents(rule_of(old), self._roster)):
             raise ValueError(
                 f"this profile could never be loosened again, because the roster lacks {missing}; "
                 "use roles from the roster under `change:`"

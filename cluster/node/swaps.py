@@ -37,6 +37,8 @@ class SwapHandler:
         assert isinstance(query, SwapsAsk)
         if self._roster.client(header.sender) is None or header.cluster_id != self._roster.cluster_id:
             raise BadMessage("request-stranger", "the query is not from an enrolled client")
+        if self._judge.suspensions.fault(header.sender, header.wallet_id):
+            return
         if header.expires_at_ms < turn.now.wall_ms or not self._tries.try_acquire(
             header.sender, turn.now.wall_ms
         ):

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge, Judgement
+from cluster.judge.suspensions import NOT_A_MEMBER
 from cluster.machine.step import ApprovalPrompt, Notice
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message, open_inner
@@ -84,6 +85,9 @@ class Verdicts:
         """
         inner = open_inner(request, Kind.REQUEST)
         coordinator = message.header.sender
+        if self._roster.has_left(inner.header.sender):  # the coordinator may not know that yet
+            self._send_refusal(inner, coordinator, (NOT_A_MEMBER,), turn)
+            return
         check_asker(self._roster, inner)
         wallet = self._wallets.get(inner.header.wallet_id)
         if wallet is None:

@@ -127,7 +127,8 @@ class OfflineRun:
         A restore is detected by the anchor file or by the other nodes, which both remember the newest record.
         """
         node = self.node
-        node.policies.own.is_offline = True
+        node.policies.own.is_offline = node.members.is_offline = True
+        node.members.counts_delays = False
         self._apply_step(node.start(self.now, self.premises.entropy()))
 
         def compare(turn: Turn) -> None:

@@ -259,12 +259,17 @@ def _enrolled(party: Party, keys: ConnectionKeys, entries: Sequence[CoordinatorE
         identity=keys.identity(),
         boot_id=os.urandom(16),
         coordinators=[entry.identity for entry in entries],
+        board=party.need_board(),
     )
 
 
 def _coordinators(party: Party, name: str) -> list[CoordinatorEntry]:
     """Return the roster's coordinators in order, with the one called `name` first."""
     entries = party.coordinators
+    if not entries:  # rival changes have each removed one
+        raise PeerError(
+            "the roster has no coordinator left; add one with `assent member add`", code="unknown-coordinator"
+        )
     if name and name not in {entry.name for entry in entries}:
         raise PeerError(f"no coordinator {name} in the roster", code="unknown-coordinator")
     return sorted(entries, key=lambda entry: entry.name != name)

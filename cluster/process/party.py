@@ -13,10 +13,11 @@ from msgspec.structs import replace
 from cluster.errors import ConfigError, StateError, WrongPassphrase
 from cluster.keys.sealed import NONCE_BYTES, SALT_BYTES, KdfCost, seal, unseal
 from cluster.keys.seed import Keys, Seed
-from cluster.messages.codec import decode
+from cluster.members.board import Board
+from cluster.messages.codec import encode
 from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config, read_config
-from cluster.records.journal import PolicyRecord, RosterRecord, note, read
+from cluster.records.journal import PolicyRecord, note, read
 from cluster.records.log import NO_WALLET, Body, Head, Record
 from cluster.records.snapshots import EVERY
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part
@@ -88,6 +89,8 @@ class Party:
     lock: DataDirLock | None = None
     left: Head | None = None
     """The log head at which `leave` released the lock, or None while the lock is held."""
+    board: Board | None = None
+    """The roster changes in the records. `roster` is the one that they lead to, and `roster_exact` the first."""
 
     @property
     def records(self) -> Iterator[Record]:
@@ -105,7 +108,7 @@ class Party:
 
     @property
     def roster_digest(self) -> bytes:
-        """The hash that identifies this party's roster in messages."""
+        """The hash of the first roster, which identifies the cluster in greetings."""
         return digest(self.roster_exact)
 
     def need_roster(self) -> Roster:
@@ -116,14 +119,34 @@ class Party:
             )
         return self.roster
 
+    def need_board(self) -> Board:
+        """Return the roster changes that were stored when the roster was last loaded. Raises like `need_roster`."""
+        if self.board is None:
+            self.board = Board(self.need_roster().first, self.part.identity)
+        return self.board
+
+    def load_roster(self) -> None:
+        """Read the first roster and its links from the records. Raise StateError if they are invalid."""
+        try:
+            self.board = Board.of(self.standing, self.part.identity)
+            if self.board is not None:
+                check_roster(self.board.history.first)
+                self.roster, self.roster_exact = self.board.roster, encode(self.board.history.first)
+                own_entry(self.roster, self.part)
+        except (RosterError, ValueError) as error:
+            raise StateError(
+                f"{self.datadir.database}: the stored roster is invalid ({error})", code="invalid-roster"
+            ) from None
+
     @property
     def coordinators(self) -> tuple[CoordinatorEntry, ...]:
         """The roster's coordinators, each at its address from config.yaml if that file gives one.
 
         Raises ConfigError if config.yaml names a coordinator that is not in the roster.
         """
-        entries, moved = self.need_roster().coordinators, self.config.coordinators
-        unknown = moved.keys() - {entry.name for entry in entries}
+        roster = self.need_roster()
+        entries, moved = roster.coordinators, self.config.coordinators
+        unknown = moved.keys() - {entry.name for entry in (*entries, *roster.former)}
         if unknown:
             raise ConfigError(
                 f"{self.datadir.config_file}: coordinators: {min(unknown)} is not a coordinator in the roster "
@@ -214,7 +237,7 @@ def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
         part = read_own_part(datadir, config)
         party = Party(datadir, config, part, Store.open(datadir.database), lock=lock)
         try:
-            _find_roster(party)
+            party.load_roster()
             yield party
             party.leave()
         finally:
@@ -254,20 +277,3 @@ def active_policies(party: Party) -> dict[bytes, PolicyRecord]:
             assert isinstance(entry, PolicyRecord)
             policies[record.wallet_id or NO_ID] = entry
     return policies
-
-
-def _find_roster(party: Party) -> None:
-    roster_records = [record for record in party.standing if record.kind == "roster"]
-    if not roster_records:
-        return
-    try:
-        entry = read(roster_records[-1])
-        assert isinstance(entry, RosterRecord)
-        party.roster_exact = entry.roster
-        party.roster = decode(entry.roster, Roster)
-        check_roster(party.roster)
-        own_entry(party.roster, party.part)
-    except (RosterError, ValueError) as error:
-        raise StateError(
-            f"{party.datadir.database}: the stored roster is invalid ({error})", code="invalid-roster"
-        ) from None

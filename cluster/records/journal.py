@@ -50,6 +50,15 @@ from cluster.records.freezes import FreezeDelayed, FreezeIssued, FreezeMoved, Fr
 from cluster.records.heads import LineageRecord, PeerDoubted, PeerHeads, PeerTrusted, QuarantineRecord
 from cluster.records.held import SessionRecord, WalletHeld
 from cluster.records.log import NO_WALLET, Body, Record
+from cluster.records.members import (
+    LinkRecord,
+    LinkSigned,
+    ProposalAnswered,
+    ProposalSeen,
+    Resumed,
+    StatementRecord,
+    Suspended,
+)
 from cluster.records.offline import (
     KeygenDealt,
     OfflineAnswerReceived,
@@ -344,6 +353,13 @@ class UsedRecord(Body, frozen=True):
 
 KINDS: dict[str, type[Body]] = {
     "roster": RosterRecord,
+    "roster-link": LinkRecord,
+    "member-statement": StatementRecord,
+    "proposal-seen": ProposalSeen,
+    "proposal-answered": ProposalAnswered,
+    "link-signed": LinkSigned,
+    "suspended": Suspended,
+    "resumed": Resumed,
     "policy": PolicyRecord,
     "policy-lists": PolicyListsRecord,
     "change-proposed": ChangeProposed,

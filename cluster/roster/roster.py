@@ -15,7 +15,7 @@ from mnemonic import Mnemonic
 from msgspec import Meta, Struct
 from nacl.pwhash import argon2id
 
-from cluster.messages.kinds import MAX_NODES, Bytes32, Bytes33, Count
+from cluster.messages.kinds import MAX_NODES, NO_ID, Bytes32, Bytes33, Count
 from cluster.messages.types import LISTED_KEYS
 from curve import Point, lone_child, tagged_hash
 
@@ -125,18 +125,41 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     def name_of(self, identity: bytes) -> str:
         """Return the name of an identity key's holder, or a short hex label if the key is not in the roster."""
-        entry = _find_entry(self.everyone, identity)
+        entry = _find_entry((*self.everyone, *self.former), identity)
         return f"unknown peer {identity.hex()[:8]}" if entry is None else entry.name
 
     @property
+    def first(self) -> Roster:
+        """The roster of the first epoch. Only that one is ever encoded, in records, backups and greetings."""
+        return self
+
+    @property
+    def viewers(self) -> tuple[Reachable, ...]:
+        """The parties that may read balance and history, and do nothing else."""
+        return ()
+
+    @property
+    def former(self) -> tuple[Entry, ...]:
+        """The parties that have been removed. An approver's entry is a `PersonEntry`."""
+        return ()
+
+    def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
+        """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""
+        return bool(self.role_of(identity))
+
+    def has_left(self, identity: bytes) -> bool:
+        """Return True if a party was removed, and no wallet of this device still keeps it."""
+        return _find_entry(self.former, identity) is not None and not self.role_of(identity)
+
+    @property
     def everyone(self) -> tuple[Entry, ...]:
-        """All entries: nodes, coordinators, clients, then approvers."""
-        return (*self.nodes, *self.coordinators, *self.clients, *self.people)
+        """All entries: nodes, coordinators, clients, approvers, then viewers."""
+        return self.reachable
 
     @property
     def reachable(self) -> tuple[Reachable, ...]:
         """All entries that have a transport key."""
-        return (*self.nodes, *self.coordinators, *self.clients, *self.people)
+        return (*self.nodes, *self.coordinators, *self.clients, *self.people, *self.viewers)
 
     def node(self, identity: bytes) -> NodeEntry | None:
         """Return the node with this identity key, or None."""
@@ -161,17 +184,36 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return _find_entry(self.coordinators, identity)
 
     def role_of(self, identity: bytes) -> str:
-        """Return the role of an identity key: `node`, `coordinator`, `client`, `person`, or "" if it is unknown."""
+        """Return the role of an identity key: `node`, `coordinator`, `client`, `person`, `viewer`, or "" if none."""
         if self.node(identity):
             return "node"
         if self.coordinator(identity):
             return "coordinator"
         if self.client(identity):
             return "client"
-        return "person" if self.person(identity) else ""
+        if self.person(identity):
+            return "person"
+        return "viewer" if _find_entry(self.viewers, identity) else ""
 
 
-def check_roster(roster: Roster) -> None:
+class LaterRoster(Roster, frozen=True):
+    """The roster that one device obeys after roster links (`cluster.members.effective`).
+
+    `excluded` has a (wallet id, identity key) for each party that is listed, but is no member for that wallet.
+    """
+
+    first: Roster
+    viewers: tuple[Reachable, ...]
+    former: tuple[Entry, ...]
+    excluded: frozenset[tuple[bytes, bytes]]
+
+    def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
+        """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""
+        is_excluded = any(key == identity and wallet_id in {wallet, NO_ID} for wallet, key in self.excluded)
+        return bool(self.role_of(identity)) and not is_excluded
+
+
+def check_roster(roster: Roster, *, is_nodes_checked: bool = False) -> None:
     """Raise RosterError unless the version is supported, names and keys are unique, and all entries are consistent."""
     if roster.version != ROSTER_VERSION:
         raise RosterError(
@@ -181,7 +223,7 @@ def check_roster(roster: Roster) -> None:
     distinct("identity key", (entry.identity for entry in roster.everyone))
     distinct("transport key", (entry.transport for entry in roster.reachable))
     distinct("host key or signing key", (key for node in roster.nodes for key in _keys(node)))
-    for node in roster.nodes:
+    for node in () if is_nodes_checked else roster.nodes:
         if len(node.host_pubkeys) != len(node.signing_pubkeys):
             raise RosterError(f"{node.name} must have the same number of signing keys and host keys")
         for key in _keys(node):
@@ -227,7 +269,7 @@ def match_words(purpose: str, exact: bytes) -> tuple[str, ...]:
     """Return the fingerprint: twelve BIP 39 words from 128 bits of Argon2id (256 MiB, t=3). Takes about a second.
 
     Args:
-        purpose: `roster`, `charter` or `wallet`, for domain separation.
+        purpose: `roster`, `charter`, `wallet` or `member`, for domain separation.
         exact: the canonical bytes.
     """
     salt = tagged_hash("assent/match-words", purpose.encode())[:16]

@@ -11,8 +11,8 @@ from policy.profile.actions import Action, plain_conditions
 from policy.profile.cases import Case
 from policy.profile.setting import SETTINGS, Setting
 from policy.profile.swap_limits import SwapLimits
-from policy.profile.values import NOBODY, CoinSet, Destinations, People, Plain, Value, encode, plain
-from policy.profile.windows import Velocity, Window, Zone
+from policy.profile.values import NOBODY, CoinSet, Destinations, People, Plain, Value, Words, encode, plain
+from policy.profile.windows import Per, Velocity, Window, Zone
 from policy.quorum import Conditions
 from taproot import Network
 
@@ -292,6 +292,21 @@ class Profile:
         yield from (rule.window for rule in (*(self.velocity or ()), *counted) if isinstance(rule, Velocity))
         if self.base is not None:
             yield from self.base.windows
+
+    @property
+    def client_names(self) -> frozenset[str]:
+        """The names of the clients that this profile or its base refers to."""
+        asking = (clause.value for clause in self._clauses if clause.key == "asked_by")
+        names = frozenset(name for value in asking if isinstance(value, Words) for name in value.words)
+        names |= frozenset() if self.intents is None else self.intents.devices
+        return names if self.base is None else names | self.base.client_names
+
+    @property
+    def has_client_budgets(self) -> bool:
+        """True if this profile or its base has a limit per requesting client, which a new client starts afresh."""
+        rules = (*(self.velocity or ()), *(clause.value for clause in self._clauses))
+        has_own = any(isinstance(rule, Velocity) and rule.per is Per.INITIATOR for rule in rules)
+        return has_own or (self.base is not None and self.base.has_client_budgets)
 
     @property
     def _clauses(self) -> list[Clause]:

@@ -73,6 +73,10 @@ class WatchedJudge:
         return self.inner.frozen(wallet_id)
 
     @property
+    def suspensions(self):
+        return self.inner.suspensions
+
+    @property
     def holds(self) -> Holds:
         return self.inner.holds
 

@@ -11,6 +11,7 @@ import heapq
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from random import Random
+from types import SimpleNamespace
 from typing import TypedDict
 
 from msgspec.structs import replace
@@ -160,6 +161,10 @@ class ScriptedJudge:
 
     def frozen(self, wallet_id: bytes) -> str:
         return ""
+
+    suspensions = SimpleNamespace(
+        keys=frozenset(), fault=lambda *party: "", counted=lambda keys, *_: frozenset(keys)
+    )
 
     @property
     def holds(self) -> Holds:

@@ -1,0 +1,115 @@
+"""Keeps a machine's board of roster changes level with those of its peers, by exchanging inventories.
+
+Nothing is sent while no change has ever been proposed, or to a peer whose release cannot read the message.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from cluster.machine.turn import Turn
+from cluster.members.board import Board
+from cluster.members.exchange import Item, Offer, accept, assembled, catalogue, held_statement, lacking
+from cluster.messages.codec import Message
+from cluster.messages.hello import reads_members
+from cluster.messages.kinds import Header, Kind
+from cluster.messages.members import Held, Members, WalletProof
+from cluster.records.members import LinkRecord
+
+RETRY_MS = 4_000
+"""How long to wait before repeating a message although nothing has changed on either side."""
+
+SILENT_AFTER_MS = 15_000
+"""Nothing is sent to a peer that has been silent for this long."""
+
+
+@dataclass(slots=True)
+class _Peer:
+    boot_id: bytes
+    heard_at_ms: int
+    inventory: frozenset[Held] | None = None
+    wants_reply: bool = False
+    sent: tuple[int, frozenset[Held] | None] | None = None
+    """The board's version and the peer's inventory when the last message was sent."""
+    sent_at_ms: int = 0
+
+
+class MemberSync:
+    """Exchanges links, proposals and votes with the peers that have greeted this machine."""
+
+    def __init__(self, board: Board, *, with_statements: Callable[[bytes], bool]) -> None:
+        """`with_statements(peer)` says whether proposals and votes are exchanged with a peer, or only links."""
+        self.board = board
+        self.older: dict[bytes, tuple[bytes, ...]] = {}
+        """The nodes of an older release, as each coordinator lists them."""
+        self.unable: set[bytes] = set()
+        """The peers whose `Hello` showed that they cannot read roster changes."""
+        self._with_statements = with_statements
+        self._peers: dict[bytes, _Peer] = {}
+        self._catalogues: dict[bool, tuple[int, dict[Held, Item], frozenset[Held]]] = {}
+        self._assembled_version = -1
+
+    def heard(self, header: Header, now_ms: int) -> None:
+        """Note the header of any verified message from a peer."""
+        peer = self._peers.get(header.sender)
+        if header.kind is Kind.HELLO and not reads_members(header.session_id):
+            self._peers.pop(header.sender, None)
+            self.unable.add(header.sender)
+        elif header.kind in {Kind.HELLO, Kind.MEMBERS} and (peer is None or peer.boot_id != header.boot_id):
+            self._peers[header.sender] = _Peer(header.boot_id, now_ms)
+            self.unable.discard(header.sender)
+        elif peer is not None:
+            peer.heard_at_ms = now_ms
+
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Store what is new and valid in a peer's message. Call `heard` first."""
+        body, sender = message.body, message.header.sender
+        assert isinstance(body, Members)
+        statements = body.statements if self._with_statements(sender) else ()
+        accept(self.board, Offer(body.links, statements), turn.now.wall_ms, turn.store)
+        peer = self._peers[sender]
+        peer.inventory, peer.wants_reply = frozenset(body.inventory), body.wants_reply
+        self.older[sender] = body.older
+
+    def assemble(self, proofs: Callable[[], Iterable[WalletProof]], turn: Turn) -> None:
+        """Store the links that the nodes' votes complete. `proofs` lists the finished wallets."""
+        if self._assembled_version != self.board.version:
+            for link in assembled(self.board, proofs):
+                turn.store(LinkRecord(turn.now.wall_ms, link))
+            self._assembled_version = self.board.version
+
+    def send(self, turn: Turn, older: Callable[[], tuple[bytes, ...]] = tuple) -> None:
+        """Send each peer what it lacks, or this machine's inventory if the two differ or the peer asked."""
+        now_ms = turn.now.monotonic_ms
+        for key, peer in self._peers.items():
+            if now_ms - peer.heard_at_ms > SILENT_AFTER_MS or (
+                peer.inventory is None and self.board.is_empty
+            ):
+                continue
+            items, inventory = self._catalogue(key)
+            differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)
+            if (differs or peer.wants_reply) and (state != peer.sent or now_ms - peer.sent_at_ms >= RETRY_MS):
+                offer = Offer() if peer.inventory is None else lacking(items, peer.inventory)
+                turn.send(
+                    Kind.MEMBERS, key, Members(tuple(items), offer.links, offer.statements, differs, older())
+                )
+                peer.wants_reply, peer.sent, peer.sent_at_ms = False, state, now_ms
+
+    def is_level(self, key: bytes) -> bool:
+        """Return True if a peer is known to hold the same links and statements as this machine."""
+        peer = self._peers.get(key)
+        return peer is not None and (peer.inventory or frozenset()) == self._catalogue(key)[1]
+
+    def has_left(self, proposal_id: bytes) -> bool:
+        """Return True unless this machine has a vote on the proposal that no peer is known to have stored."""
+        vote = self.board.votes(proposal_id).get(self.board.me)
+        return vote is None or any(held_statement(vote) in (p.inventory or ()) for p in self._peers.values())
+
+    def _catalogue(self, key: bytes) -> tuple[dict[Held, Item], frozenset[Held]]:
+        with_statements = self._with_statements(key)
+        cached = self._catalogues.get(with_statements)
+        if cached is None or cached[0] != self.board.version:
+            items = catalogue(self.board, with_statements=with_statements)
+            cached = self._catalogues[with_statements] = (self.board.version, items, frozenset(items))
+        return cached[1], cached[2]

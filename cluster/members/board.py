@@ -1,0 +1,214 @@
+"""A device's copy of everything about roster changes: the links, the open proposals and the votes on them.
+
+Copies converge in any order. Each proposer has one proposal and each voter one vote on it, the newest of each
+wins, and a link only gains signatures.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Generic, TypeVar
+
+from cluster.members.effective import effective_roster, missing_signatures
+from cluster.members.history import History
+from cluster.members.statements import Edits, Proposal, Vote, read_statement, statement_id
+from cluster.messages.codec import decode, encode
+from cluster.messages.members import Statement
+from cluster.records.held import WalletHeld
+from cluster.records.journal import RosterRecord, WalletRecord, read
+from cluster.records.log import Body, Record
+from cluster.records.members import LinkRecord, StatementRecord
+from cluster.roster.roster import Roster, RosterError, digest
+from cluster.wallets.charter import Charter
+
+RECORD_KINDS = frozenset({"roster", "roster-link", "member-statement", "wallet", "wallet-held"})
+"""The kinds of record from which a board is rebuilt."""
+
+MAX_VERSIONS = 16
+PROPOSAL_WINDOW_MS = 86_400_000
+VOTE_WINDOW_MS = 3_600_000
+"""At most MAX_VERSIONS proposals of one author are stored a day, and as many versions of one vote an hour."""
+
+S = TypeVar("S", bound=Proposal | Vote, covariant=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Signed(Generic[S]):
+    """A verified statement with its decoded body. `stored_ms` has the times at which its last versions arrived."""
+
+    id: bytes
+    statement: Statement
+    body: S
+    stored_ms: tuple[int, ...] = ()
+
+    @property
+    def author(self) -> bytes:
+        """The identity key that signed it."""
+        return self.statement.author
+
+    @property
+    def rank(self) -> tuple[int, bytes]:
+        """The order of versions: the one with the highest rank counts."""
+        return self.body.serial, self.id
+
+    def is_crowded(self, wall_ms: int) -> bool:
+        """Return True if so many versions have arrived lately that no other is stored for now."""
+        window_ms = PROPOSAL_WINDOW_MS if isinstance(self.body, Proposal) else VOTE_WINDOW_MS
+        return len(self.stored_ms) >= MAX_VERSIONS and abs(wall_ms - self.stored_ms[0]) < window_ms
+
+
+Change = Signed[Proposal]
+
+
+class Board:
+    """The links, proposals and votes known to the device with the identity key `me`. Only records change it."""
+
+    def __init__(self, first: Roster, me: bytes) -> None:
+        self.me = me
+        self.history = History(first, digest(encode(first)))
+        self.charters: dict[bytes, Charter] = {}
+        self.proposals: dict[bytes, Change] = {}
+        """The newest proposal of each author, whether open or not."""
+        self.version = 0
+        """A counter that rises with every change of the board."""
+        self._votes: dict[bytes, dict[bytes, Signed[Vote]]] = {}
+        self._roster: Roster | None = None
+        self._open: dict[bytes, Change] | None = None
+
+    @classmethod
+    def of(cls, records: Iterable[Record], me: bytes) -> Board | None:
+        """Rebuild a board from a device's records, or return None if they have no roster. Raises ValueError."""
+        entries = [read(record) for record in records if record.kind in RECORD_KINDS]
+        rosters = [entry.roster for entry in entries if isinstance(entry, RosterRecord)]
+        if not rosters:
+            return None
+        board = cls(decode(rosters[-1], Roster), me)
+        for entry in entries:
+            board.apply(entry)
+        return board
+
+    # Records.
+
+    def apply(self, entry: Body) -> None:
+        """Update the board from a new or replayed record."""
+        if isinstance(entry, StatementRecord):
+            self._add_statement(entry)
+        elif isinstance(entry, LinkRecord):
+            self.history.add(entry.link)
+            self._roster = self._open = None
+        elif isinstance(entry, WalletRecord | WalletHeld):
+            charter = decode(entry.charter, Charter)
+            self.charters[charter.wallet_id] = charter
+            self._roster = self._open = None
+        else:
+            return
+        self.version += 1
+
+    def _add_statement(self, entry: StatementRecord) -> None:
+        statement, body = entry.statement, read_statement(entry.statement)
+        key, old = statement_id(statement), self.replaced_by(statement, body)
+        if old is not None and old.rank >= (body.serial, key):
+            return  # another process of this device stored a newer one
+        stored_ms = (*(() if old is None else old.stored_ms), entry.at_ms)[-MAX_VERSIONS:]
+        if isinstance(body, Vote):
+            self._votes.setdefault(body.proposal_id, {})[statement.author] = Signed(
+                key, statement, body, stored_ms
+            )
+            return
+        self.proposals[statement.author] = Signed(key, statement, body, stored_ms)
+        self._open = None
+        if old is not None and not self.history.signers(old.id):
+            self._votes.pop(old.id, None)
+
+    def needs(self, entry: Body) -> bool:
+        """Return False for a record that later ones have made needless, and True for any other."""
+        if not isinstance(entry, StatementRecord):
+            return True
+        body = read_statement(entry.statement)
+        if isinstance(body, Vote) and body.proposal_id not in self.open:
+            return False
+        newest = self.replaced_by(entry.statement, body)
+        return newest is not None and newest.statement == entry.statement
+
+    # Queries.
+
+    @property
+    def roster(self) -> Roster:
+        """The roster that this device must obey."""
+        if self._roster is None:
+            self._roster = effective_roster(self.history, self.charters.values(), self.me)
+        return self._roster
+
+    @property
+    def is_empty(self) -> bool:
+        """True if nobody is known to have proposed a change."""
+        return not self.proposals and not self.history.links
+
+    @property
+    def open(self) -> Mapping[bytes, Change]:
+        """The proposals that can still be voted on, by id. That includes links that a wallet lacks signatures for."""
+        if self._open is None:
+            waiting = (change for change in self.proposals.values() if not self.obstacle(change))
+            self._open = {change.id: change for change in (*waiting, *self._unfinished())}
+        return self._open
+
+    def votes(self, proposal_id: bytes) -> Mapping[bytes, Signed[Vote]]:
+        """Return the newest votes on a proposal, by author."""
+        return self._votes.get(proposal_id, {})
+
+    def replaced_by(self, statement: Statement, body: Proposal | Vote) -> Signed[Proposal | Vote] | None:
+        """Return the stored statement of which this one is another version, or None."""
+        if isinstance(body, Proposal):
+            return self.proposals.get(statement.author)
+        return self.votes(body.proposal_id).get(statement.author)
+
+    def linked(self, proposal_id: bytes) -> bytes | None:
+        """Return the id of the link by which a proposal became part of the current epoch, or None."""
+        return next((e.id for e in self.history.current.line() if e.proposal_id == proposal_id), None)
+
+    def may_vote(self, identity: bytes) -> bool:
+        """Return True if this key may propose changes and vote on them."""
+        return self.roster.role_of(identity) in {"node", "person"}
+
+    def obstacle(self, change: Change) -> str:
+        """Return why a proposal cannot lead to a new epoch or end a suspension now, or "" if it can."""
+        current = self.history.current
+        if change.body.edits == Edits():
+            return "the change was withdrawn"
+        if self.linked(change.id):
+            return "the change has been made"
+        if change.author not in current.members and current.first.node(change.author) is None:
+            return "its proposer has left the roster"
+        try:
+            self.check(change.body.edits)
+        except RosterError as error:
+            return str(error)
+        return ""
+
+    def check(self, edits: Edits) -> None:
+        """Raise RosterError, with the reason, unless these edits can be made in the current epoch."""
+        current = self.history.current
+        if any(current.first.node(key) is None for key in edits.spares):
+            raise RosterError("only a node can be a spare")
+        if any(member.identity in self.history.removed for member in edits.added):
+            raise RosterError("a removed key cannot come back; use a new seed phrase")
+        if not edits.resumed or edits.added or edits.removed:
+            current.after(b"", edits)
+        elif any(key not in current.members and current.first.node(key) is None for key in edits.resumed):
+            raise RosterError("the suspended party has left the roster")
+
+    def short_wallets(self, change: Change) -> dict[str, int]:
+        """Return how many more nodes must sign a change before it applies to each wallet, by the wallet's name."""
+        signers = self.history.signers(change.id)
+        missing = {c.name: missing_signatures(change.body.edits, signers, c) for c in self.charters.values()}
+        return {name: count for name, count in missing.items() if count}
+
+    def _unfinished(self) -> Iterator[Change]:
+        for epoch in self.history.current.line():
+            if link := self.history.links.get(epoch.id):
+                body = read_statement(link.proposal)
+                assert isinstance(body, Proposal)  # checked when the link was added
+                change = Signed(epoch.proposal_id, link.proposal, body)
+                if self.short_wallets(change):
+                    yield change

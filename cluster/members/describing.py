@@ -1,0 +1,46 @@
+"""Describes a proposal to change the roster in words, for the people who must approve it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.members.board import Board, Change
+from cluster.members.statements import Edits, Member
+from cluster.roster.roster import match_words
+
+
+def fingerprint(proposal_id: bytes, origin: bytes) -> tuple[str, ...]:
+    """Return the twelve words that an approver compares with the newcomer's screen. Takes about a second.
+
+    `origin` is the digest of the cluster's first roster.
+    """
+    return match_words("member", origin + proposal_id)
+
+
+def summary(change: Change, board: Board) -> str:
+    """Return all of a proposal's edits in one line."""
+    return "; ".join(lines(change.body.edits, board))
+
+
+def lines(edits: Edits, board: Board) -> Iterator[str]:
+    """Yield one line for each edit."""
+    name_of = board.roster.name_of
+    for member in edits.added:
+        if member.replaces is None:
+            yield f"add {_described(member)}"
+        else:
+            yield f"replace {name_of(member.replaces)} with a new {_described(member)}"
+    replaced = {member.replaces for member in edits.added}
+    yield from (f"remove {name_of(key)}" for key in edits.removed if key not in replaced)
+    yield from (f"end the suspension of {name_of(key)}" for key in edits.resumed)
+    if edits.spares:
+        yield f"do not wait for {' or '.join(map(name_of, edits.spares))} to hear of it (spare)"
+
+
+def _described(member: Member) -> str:
+    details = (
+        f" ({', '.join(member.roles)})" if member.roles else "",
+        f" of {member.person}" if member.person else "",
+        f" at {member.endpoint}" if member.endpoint else "",
+    )
+    return f"{member.kind} {member.name}{''.join(details)}"

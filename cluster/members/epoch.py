@@ -1,0 +1,169 @@
+"""One epoch of the roster, and the rules by which a proposal's edits lead to the next."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from cluster.members.statements import Edits, Member, link_id
+from cluster.messages.codec import decode, encode
+from cluster.roster.roster import (
+    ClientEntry,
+    CoordinatorEntry,
+    PersonEntry,
+    Roster,
+    RosterError,
+    check_roster,
+    distinct,
+)
+
+MAX_VIEWERS = 64
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Epoch:
+    """The parties without a share after a line of changes, by identity key. The nodes are those of `first`.
+
+    `former` has every party that this line has removed. `proposal_id` and `edits` led here from `parent`.
+    """
+
+    id: bytes
+    number: int
+    first: Roster
+    members: Mapping[bytes, Member]
+    former: Mapping[bytes, Member] = field(default_factory=dict)
+    parent: Epoch | None = None
+    proposal_id: bytes = b""
+    edits: Edits = Edits()
+
+    @classmethod
+    def of_first(cls, roster: Roster, roster_digest: bytes) -> Epoch:
+        """Return the epoch that the owners accepted at set-up."""
+        members = (
+            *(Member("coordinator", e.name, e.identity, e.transport, endpoint=e.endpoint) for e in roster.coordinators),
+            *(Member("client", e.name, e.identity, e.transport, person=e.person) for e in roster.clients),
+            *(Member("person", e.name, e.identity, e.transport, e.roles) for e in roster.people),
+        )  # fmt: skip
+        return cls(roster_digest, roster.epoch, roster, {member.identity: member for member in members})
+
+    @property
+    def rank(self) -> tuple[int, bytes]:
+        """The order of rival epochs: the one with the highest rank counts."""
+        return self.number, self.id
+
+    def line(self) -> Iterator[Epoch]:
+        """Yield this epoch and its ancestors, newest first."""
+        epoch: Epoch | None = self
+        while epoch is not None:
+            yield epoch
+            epoch = epoch.parent
+
+    def follows(self, other: Epoch) -> bool:
+        """Return True if this epoch is `other` or one of its successors."""
+        return any(epoch.id == other.id for epoch in self.line())
+
+    def after(self, proposal_id: bytes, edits: Edits) -> Epoch:
+        """Return the epoch that these edits lead to. Raise RosterError, with the reason, if they cannot be made."""
+        self._check_removed(edits)
+        members = {key: member for key, member in self.members.items() if key not in edits.removed}
+        former = {**self.former, **{key: self.members[key] for key in edits.removed if key in self.members}}
+        for newcomer in edits.added:
+            self._check_newcomer(newcomer, edits, members, former)
+            members[newcomer.identity] = newcomer
+        self._check_result(members.values())
+        number = self.number + 1
+        next_id = link_id(self.id, number, proposal_id)
+        return Epoch(next_id, number, self.first, members, former, self, proposal_id, edits)
+
+    def _check_removed(self, edits: Edits) -> None:
+        if edits.resumed:
+            raise RosterError("the end of a suspension cannot be part of a change of the roster")
+        for key in edits.removed:
+            if node := self.first.node(key):
+                raise RosterError(
+                    f"{node.name} holds a share, so it can be suspended but not removed or replaced"
+                )
+            if key not in self.members and key not in self.former:
+                raise RosterError("the change removes a party that was never in the roster")
+        if not edits.added and not any(key in self.members for key in edits.removed):
+            raise RosterError("the change would leave the roster as it is")
+
+    def _check_newcomer(
+        self, newcomer: Member, edits: Edits, members: Mapping[bytes, Member], former: Mapping[bytes, Member]
+    ) -> None:
+        _check_fields(newcomer)
+        everyone = (*members.values(), *former.values())
+        keys = {key for party in (*everyone, *self.first.nodes) for key in (party.identity, party.transport)}
+        if {newcomer.identity, newcomer.transport} & keys:
+            raise RosterError(f"the keys of {newcomer.name} are or were in the roster; use a new seed phrase")
+        predecessor = None
+        if newcomer.replaces is not None:
+            if newcomer.replaces not in edits.removed:
+                raise RosterError(f"{newcomer.name} replaces a party that the change does not remove")
+            predecessor = former[newcomer.replaces]
+            if any(other.replaces == predecessor.identity for other in everyone):
+                raise RosterError(f"{predecessor.name} has already been replaced")
+            _check_successor(newcomer, predecessor)
+        is_inherited = predecessor is not None and predecessor.name == newcomer.name
+        if not is_inherited and any(p.name == newcomer.name for p in (*everyone, *self.first.nodes)):
+            # Policies and budgets refer to names.
+            raise RosterError(f"the name {newcomer.name} is or was in the roster; choose another")
+
+    def _check_result(self, members: Iterable[Member]) -> None:
+        members = tuple(members)
+        roster = with_members(self.first, members)
+        if not roster.coordinators:
+            raise RosterError("the change would leave no coordinator; replace the last one instead")
+        if not roster.clients and any(member.kind == "client" for member in self.members.values()):
+            raise RosterError("the change would leave no client to pay from; replace the last one instead")
+        if sum(member.kind == "viewer" for member in members) > MAX_VIEWERS:
+            raise RosterError(f"a roster has at most {MAX_VIEWERS} viewers")
+        try:
+            decode(encode(roster), Roster)
+        except ValueError:
+            raise RosterError(
+                "a roster has at most 8 coordinators, each at tcp://HOST:PORT, 64 clients and 64 people"
+            ) from None
+        distinct("name", (party.name for party in (*members, *roster.nodes)))
+        check_roster(roster, is_nodes_checked=True)
+
+
+def _check_fields(member: Member) -> None:
+    owners = {"person": member.roles, "client": member.person, "coordinator": member.endpoint}
+    if any(value and kind != member.kind for kind, value in owners.items()):
+        raise RosterError(f"{member.name} has a field that a {member.kind} cannot have")
+
+
+def _check_successor(successor: Member, predecessor: Member) -> None:
+    if (successor.kind, successor.roles) != (predecessor.kind, predecessor.roles):
+        raise RosterError(
+            f"the successor of {predecessor.name} must be a {predecessor.kind} with the same roles"
+        )
+    if successor.kind == "client" and (successor.name, successor.person) != (
+        predecessor.name,
+        predecessor.person,
+    ):
+        raise RosterError(
+            f"the successor of client {predecessor.name} keeps its name and owner, which policies use"
+        )
+
+
+def with_members(first: Roster, members: Iterable[Member]) -> Roster:
+    """Return the first roster with other coordinators, clients and people. Viewers are left out."""
+    members = tuple(members)
+    return replace(
+        first,
+        coordinators=tuple(
+            CoordinatorEntry(m.name, m.identity, m.transport, m.endpoint)
+            for m in members
+            if m.kind == "coordinator"
+        ),
+        clients=tuple(
+            ClientEntry(m.name, m.identity, m.transport, m.person) for m in members if m.kind == "client"
+        ),
+        people=tuple(
+            PersonEntry(m.name, m.identity, m.transport, m.roles) for m in members if m.kind == "person"
+        ),
+    )

@@ -1,0 +1,202 @@
+"""Brings two boards level: what one lists, what it offers the other, and what it accepts.
+
+The result of accepting is records, which the caller stores and applies one by one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+
+from cluster.members.board import Board, Signed
+from cluster.members.history import id_of, majority, quorum_of
+from cluster.members.statements import (
+    LINK,
+    MAX_SERIAL,
+    Proposal,
+    Vote,
+    read_statement,
+    statement_id,
+)
+from cluster.messages.codec import Identity, decode, encode
+from cluster.messages.members import (
+    MAX_INVENTORY,
+    MAX_SENT_LINKS,
+    MAX_SENT_STATEMENTS,
+    Held,
+    Link,
+    NodeSignature,
+    Statement,
+    WalletProof,
+)
+from cluster.records.log import Body
+from cluster.records.members import LinkRecord, StatementRecord
+from cluster.roster.roster import RosterError
+from cluster.wallets.charter import Charter
+from curve import tagged_hash
+
+MAX_SENT_BYTES = 200 * 1024
+"""The most bytes of links in one message, and of statements. One item is always sent."""
+
+Store = Callable[[Body], None]
+"""Stores a record and applies it to the board at once."""
+
+Item = Link | Statement
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """Links, parents first, and statements, proposals first."""
+
+    links: tuple[Link, ...] = ()
+    statements: tuple[Statement, ...] = ()
+
+
+def catalogue(board: Board, *, with_statements: bool) -> dict[Held, Item]:
+    """Return what a board can offer, in the order in which it must be sent. Clients and viewers get only links."""
+    items: dict[Held, Item] = {_held_link(key, link): link for key, link in board.history.links.items()}
+    if with_statements:
+        votes = (vote for proposal_id in board.open for vote in board.votes(proposal_id).values())
+        statements: tuple[Signed[Proposal | Vote], ...] = (*board.proposals.values(), *votes)
+        items |= {held_statement(s): s.statement for s in statements if board.may_vote(s.author)}
+    return dict(list(items.items())[:MAX_INVENTORY])
+
+
+def _held_link(key: bytes, link: Link) -> Held:
+    signers = b"".join(signed.node for signed in link.signatures)
+    entered = b"".join(signed.node for signed in link.acknowledgements)
+    return Held(
+        key[:16], len(link.acknowledgements), tagged_hash("assent/members/held", signers, entered)[:16]
+    )
+
+
+def held_statement(signed: Signed[Proposal | Vote]) -> Held:
+    """Return the inventory entry of a proposal or vote."""
+    about = signed.body.proposal_id if isinstance(signed.body, Vote) else b""
+    return Held(
+        tagged_hash("assent/members/slot", signed.author, about)[:16], signed.body.serial, signed.id[:16]
+    )
+
+
+def lacking(items: dict[Held, Item], inventory: Iterable[Held]) -> Offer:
+    """Return as many as fit in one message of the items that a peer with this inventory lacks."""
+    theirs = {held.key: held for held in inventory}
+    links, statements = [], []
+    for held, item in items.items():
+        other = theirs.get(held.key)
+        if isinstance(item, Link) and other != held:
+            links.append(item)
+        elif isinstance(item, Statement) and (
+            not other or (other.serial, other.version) < (held.serial, held.version)
+        ):
+            statements.append(item)
+    return Offer(
+        tuple(links[: _fitting(links[:MAX_SENT_LINKS])]),
+        tuple(statements[: _fitting(statements[:MAX_SENT_STATEMENTS])]),
+    )
+
+
+def _fitting(items: Iterable[Item]) -> int:
+    count = size = 0
+    for item in items:
+        size += len(encode(item))
+        if count and size > MAX_SENT_BYTES:
+            break
+        count += 1
+    return count
+
+
+def everything(board: Board, *, with_statements: bool = True) -> Offer:
+    """Return all that a board can offer, for a file or a newcomer."""
+    items = catalogue(board, with_statements=with_statements).values()
+    return Offer(
+        tuple(item for item in items if isinstance(item, Link)),
+        tuple(item for item in items if isinstance(item, Statement)),
+    )
+
+
+def accept(board: Board, offer: Offer, wall_ms: int, store: Store) -> tuple[str, ...]:
+    """Verify and store what is new in an offer. Return why any link was left out.
+
+    An honest peer may offer what this device cannot use, such as a vote on a proposal that has been replaced.
+    """
+    faults = []
+    for offered in offer.links:
+        try:
+            link = board.history.verified(offered)
+        except RosterError as error:
+            faults.append(str(error))
+            continue
+        if link is not None:
+            store(LinkRecord(wall_ms, link))
+    for statement in offer.statements:
+        if _is_news(board, statement, wall_ms):
+            store(StatementRecord(wall_ms, statement))
+    return tuple(faults)
+
+
+def _is_news(board: Board, statement: Statement, wall_ms: int) -> bool:
+    if not board.may_vote(statement.author):
+        return False
+    try:
+        body = read_statement(statement)
+    except ValueError:
+        return False
+    if isinstance(body, Vote) and body.proposal_id not in board.open:
+        return False
+    old = board.replaced_by(statement, body)
+    if old is not None and (old.rank >= (body.serial, statement_id(statement)) or old.is_crowded(wall_ms)):
+        return False
+    return board.history.signatures.is_authentic(statement)
+
+
+def next_serial(old: Signed[Proposal | Vote] | None, wall_ms: int) -> int:
+    """Return the serial number of the statement that replaces `old`. Raise ValueError if peers would not store it."""
+    if old is None:
+        return 1
+    if old.body.serial == MAX_SERIAL:
+        raise ValueError("this device's key was misused to end its say in this matter; use another device")
+    if old.is_crowded(wall_ms):
+        raise ValueError("this device has changed its mind too often; try again later, or use another device")
+    return old.body.serial + 1
+
+
+def publish(board: Board, body: Proposal | Vote, identity: Identity, wall_ms: int, store: Store) -> bytes:
+    """Sign and store this device's own proposal or vote, and return its id."""
+    statement = board.history.signatures.statement(body, identity)
+    store(StatementRecord(wall_ms, statement))
+    return statement_id(statement)
+
+
+def assembled(board: Board, proofs: Callable[[], Iterable[WalletProof]]) -> Iterator[Link]:
+    """Yield the links that the signatures in votes complete or add to. `proofs` lists the finished wallets."""
+    history = board.history
+    for change in list(board.open.values()):
+        by_parent: dict[bytes, list[NodeSignature]] = {}
+        for author, vote in board.votes(change.id).items():
+            if (endorsement := vote.body.endorsement) and history.first.node(author):
+                by_parent.setdefault(endorsement.parent, []).append(
+                    NodeSignature(author, endorsement.signature)
+                )
+        for parent in by_parent.keys() & history.epochs.keys():
+            link = Link(parent, history.epochs[parent].number + 1, change.statement, ())
+            if complete := _completed(board, link, by_parent[parent], proofs):
+                yield complete
+
+
+def _completed(
+    board: Board, link: Link, offered: list[NodeSignature], proofs: Callable[[], Iterable[WalletProof]]
+) -> Link | None:
+    history, key = board.history, id_of(link)
+    known = history.links.get(key)
+    fresh = [signed for signed in offered if known is None or signed not in known.signatures]
+    valid = tuple(signed for signed in fresh if history.signatures.verifies(LINK, key, signed))
+    proof = None
+    if known is None and len(valid) < majority(history.first):
+        fitting = (p for p in proofs() if quorum_of(decode(p.charter, Charter), history.first) <= len(valid))
+        if (proof := next(fitting, None)) is None:
+            return None
+    try:
+        return history.verified(Link(link.parent, link.number, link.proposal, valid, (), proof))
+    except RosterError:
+        return None

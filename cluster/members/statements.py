@@ -1,0 +1,153 @@
+"""Proposals to change the roster and votes on them, and how they and roster links are signed.
+
+Every signature covers the digest of the first roster, so it is useless in another cluster.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import Meta, Struct
+from nacl.bindings import crypto_sign_open
+from nacl.exceptions import BadSignatureError
+
+from cluster.messages.codec import Identity, encode
+from cluster.messages.members import NodeSignature, Statement
+from cluster.messages.types import MAX_NODES, Bytes32, Bytes64, Count, Millis
+from cluster.roster.roster import MAX_ROLES, Name, NameOrNone
+from curve import tagged_hash
+
+MAX_EDITS = 16
+"""The most parties that one proposal may add, remove or resume, each."""
+
+MAX_SERIAL = 2**31 - 1
+
+STATEMENT = b"assent/members/statement/v1\x00"
+LINK = b"assent/members/link/v1\x00"
+ACKNOWLEDGEMENT = b"assent/members/acknowledgement/v1\x00"
+"""The prefixes of signed bytes. They differ from a message's, so an unlocked terminal cannot sign these."""
+
+MemberKind = Literal["person", "client", "viewer", "coordinator"]
+
+Keys = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_EDITS)]
+
+
+class Member(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A party that holds no share. Only a person has `roles`, a client a `person`, and a coordinator an `endpoint`.
+
+    `replaces` is the identity key of the party whose place it takes, or None.
+    """
+
+    kind: MemberKind
+    name: Name
+    identity: Bytes32
+    transport: Bytes32
+    roles: Annotated[tuple[Name, ...], Meta(max_length=MAX_ROLES)] = ()
+    person: NameOrNone = ""
+    endpoint: Annotated[str, Meta(max_length=255)] = ""
+    replaces: Bytes32 | None = None
+
+
+class Edits(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """What a proposal changes. A replaced party is also listed in `removed`.
+
+    `resumed` ends suspensions, and goes with no other edit. `spares` names the nodes that are said to be switched
+    off or air-gapped, so that the short delay does not wait for their receipts.
+    """
+
+    added: Annotated[tuple[Member, ...], Meta(max_length=MAX_EDITS)] = ()
+    removed: Keys = ()
+    resumed: Keys = ()
+    spares: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)] = ()
+
+
+class Proposal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=1):
+    """A node's or approver's one open change. A higher `serial` replaces it, and empty `edits` withdraw it.
+
+    It names no epoch, so other changes neither stop nor restart it.
+    """
+
+    serial: Count
+    edits: Edits
+
+
+class Answer(IntEnum):
+    """What a node's owner or an approver says about a proposal."""
+
+    NONE = 0
+    YES = 1
+    NO = 2
+
+
+class Endorsement(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A node's signature on the link that applies a proposal to the epoch `parent`."""
+
+    parent: Bytes32
+    signature: Bytes64
+
+
+class Vote(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=2):
+    """A node's or approver's position on a proposal. A higher `serial` replaces it.
+
+    A node's vote is also its receipt, and `age_ms` is how long it has known the proposal.
+    """
+
+    serial: Count
+    proposal_id: Bytes32
+    answer: Answer
+    age_ms: Millis = 0
+    endorsement: Endorsement | None = None
+
+
+_decoder: msgspec.msgpack.Decoder[Proposal | Vote] = msgspec.msgpack.Decoder(Proposal | Vote)
+
+
+def read_statement(statement: Statement) -> Proposal | Vote:
+    """Decode a statement without checking its signature. Raise ValueError unless it is canonically encoded."""
+    try:
+        body = _decoder.decode(statement.body)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, OverflowError):
+        raise ValueError("not a valid proposal or vote") from None
+    if encode(body) != statement.body:
+        raise ValueError("not the canonical encoding of a proposal or vote")
+    return body
+
+
+def statement_id(statement: Statement) -> bytes:
+    """Return the 32-byte id of a proposal or vote."""
+    return tagged_hash("assent/members/statement", statement.author, statement.body)
+
+
+def link_id(parent: bytes, number: int, proposal_id: bytes) -> bytes:
+    """Return the 32-byte id of a link, which is also the id of the epoch that it begins."""
+    return tagged_hash("assent/members/link", parent, number.to_bytes(4, "big"), proposal_id)
+
+
+class Signatures:
+    """Makes and verifies the signatures of one cluster. `origin` is the digest of its first roster."""
+
+    def __init__(self, origin: bytes) -> None:
+        self._origin = origin
+
+    def statement(self, body: Proposal | Vote, identity: Identity) -> Statement:
+        """Encode and sign a proposal or vote."""
+        exact = encode(body)
+        return Statement(identity.public, exact, self.sign(STATEMENT, exact, identity).signature)
+
+    def is_authentic(self, statement: Statement) -> bool:
+        """Return True if the statement's author signed it."""
+        return self.verifies(STATEMENT, statement.body, NodeSignature(statement.author, statement.signature))
+
+    def sign(self, purpose: bytes, data: bytes, identity: Identity) -> NodeSignature:
+        """Sign `data` for one of the purposes above."""
+        return NodeSignature(identity.public, identity.sign(purpose + self._origin + data))
+
+    def verifies(self, purpose: bytes, data: bytes, signed: NodeSignature) -> bool:
+        """Return True if `signed` is a valid signature of `data` for this purpose."""
+        try:
+            crypto_sign_open(signed.signature + purpose + self._origin + data, signed.node)
+        except (BadSignatureError, ValueError):
+            return False
+        return True

@@ -1,0 +1,55 @@
+"""Records about changes of the roster."""
+
+from __future__ import annotations
+
+from cluster.messages.members import Link, Statement
+from cluster.messages.types import Bytes32, Count, Millis
+from cluster.records.log import Body
+
+
+class LinkRecord(Body, frozen=True):
+    """A verified roster link. A later record of the same link has more signatures or acknowledgements."""
+
+    link: Link
+
+
+class StatementRecord(Body, frozen=True):
+    """A verified proposal to change the roster, or a vote on one."""
+
+    statement: Statement
+
+
+class ProposalSeen(Body, frozen=True):
+    """This node's delay for a proposal begins, at `policy_ms` on the policy clock (`policy.budget.elapsed`)."""
+
+    proposal_id: Bytes32
+    policy_ms: Millis
+    sure: bool
+
+
+class ProposalAnswered(Body, frozen=True):
+    """The owner approved or refused a proposal. `is_after_delay` is True if the delay had already passed."""
+
+    proposal_id: Bytes32
+    yes: bool
+    is_after_delay: bool
+
+
+class LinkSigned(Body, frozen=True):
+    """This node signed the link that applies a proposal to the epoch `parent`."""
+
+    proposal_id: Bytes32
+    parent: Bytes32
+    number: Count
+
+
+class Suspended(Body, frozen=True):
+    """This node no longer accepts requests or approvals from `member`."""
+
+    member: Bytes32
+
+
+class Resumed(Body, frozen=True):
+    """The suspension of `member` at this node ended."""
+
+    member: Bytes32
