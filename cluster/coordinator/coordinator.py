@@ -127,6 +127,7 @@ class Coordinator:
         self._carriers[Kind.ACTIVITY_QUERY] = self._activity
         self.board = Board(roster.first, identity.public)
         self.members = MemberSync(self.board, with_statements=self.board.may_vote)
+        self._carriers[Kind.MEMBERS] = self.members
         self.complaints = Complaints(roster)
         self.head = Head()
         self._rest = HandlerScheduler()
@@ -279,8 +280,6 @@ class Coordinator:
             self._rest.disturb()
         if isinstance(message.body, Hello):
             self._hello(message, message.body, turn)
-        elif kind is Kind.MEMBERS:
-            self.members.receive(message, turn)
         elif kind is Kind.REQUEST:
             self.people.send_replies(message.header.request_id, message.header.sender, turn)
             self.signing.request(message, turn, is_withdrawn=self._closing.is_withdrawn(message))

@@ -103,7 +103,7 @@ class Device(ABC):
                 self._greet(turn, sender)
             self.members.heard(opened.header, now.monotonic_ms)
             if opened.header.kind is Kind.MEMBERS:
-                self.members.receive(opened, turn)
+                self.members.carry(opened, turn)
             else:
                 self._handle(opened, turn)
             self._turning.heard(sender, now.monotonic_ms)

@@ -6,6 +6,7 @@ one, and a node without any profile refuses everything.
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
@@ -46,7 +47,7 @@ from policy.budget.elapsed import Correction, Corrections, Moment
 from policy.judging.facts import AgeFacts, Facts, OwnerSaid, PersonSaid, WalletFacts, WayFacts
 from policy.judging.granting import GrantLeft, left_of
 from policy.judging.grants import Grant
-from policy.judging.intents import Intended
+from policy.judging.intents import Intent
 from policy.judging.judge import judge
 from policy.judging.rescuing import is_rescue
 from policy.verdict import Judgement as PolicyJudgement
@@ -361,12 +362,12 @@ class PolicyJudge:
         listed, ahead_ms = self.profiles.listed_since(wallet_id), self._ahead_ms
         return ShiftedDates(listed, ahead_ms) if ahead_ms else listed
 
-    def _intent(self, subject: Subject) -> Intended | None:
+    def _intent(self, subject: Subject) -> Intent | None:
         if subject.intent is None:
             return None
         intent = intended(subject.intent, self._roster)
         is_void = self.suspensions.fault(subject.intent.device, subject.wallet.wallet_id)
-        return replace(intent, device="") if is_void else intent
+        return dataclasses.replace(intent, device="") if is_void else intent
 
     def _approver_replies(self, subject: Subject, replies: Replies) -> Iterator[PersonSaid]:
         """Yield the approvers' replies that count, with their names and roles.

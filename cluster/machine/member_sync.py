@@ -62,7 +62,7 @@ class MemberSync:
         elif peer is not None:
             peer.heard_at_ms = now_ms
 
-    def receive(self, message: Message, turn: Turn) -> None:
+    def carry(self, message: Message, turn: Turn) -> None:
         """Store what is new and valid in a peer's message. Call `heard` first."""
         body, sender = message.body, message.header.sender
         assert isinstance(body, Members)

@@ -12,7 +12,7 @@ from typing import Generic, TypeVar
 
 from cluster.members.effective import effective_roster, missing_signatures
 from cluster.members.history import History
-from cluster.members.statements import Edits, Proposal, Vote, read_statement, statement_id
+from cluster.members.statements import NO_EDITS, Edits, Proposal, Vote, read_statement, statement_id
 from cluster.messages.codec import decode, encode
 from cluster.messages.members import Statement
 from cluster.records.held import WalletHeld
@@ -30,16 +30,16 @@ PROPOSAL_WINDOW_MS = 86_400_000
 VOTE_WINDOW_MS = 3_600_000
 """At most MAX_VERSIONS proposals of one author are stored a day, and as many versions of one vote an hour."""
 
-S = TypeVar("S", bound=Proposal | Vote, covariant=True)
+S_co = TypeVar("S_co", bound=Proposal | Vote, covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
-class Signed(Generic[S]):
+class Signed(Generic[S_co]):
     """A verified statement with its decoded body. `stored_ms` has the times at which its last versions arrived."""
 
     id: bytes
     statement: Statement
-    body: S
+    body: S_co
     stored_ms: tuple[int, ...] = ()
 
     @property
@@ -174,7 +174,7 @@ class Board:
     def obstacle(self, change: Change) -> str:
         """Return why a proposal cannot lead to a new epoch or end a suspension now, or "" if it can."""
         current = self.history.current
-        if change.body.edits == Edits():
+        if change.body.edits == NO_EDITS:
             return "the change was withdrawn"
         if self.linked(change.id):
             return "the change has been made"

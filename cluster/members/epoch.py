@@ -7,11 +7,12 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.members.statements import Edits, Member, link_id
+from cluster.members.statements import NO_EDITS, Edits, Member, link_id
 from cluster.messages.codec import decode, encode
 from cluster.roster.roster import (
     ClientEntry,
     CoordinatorEntry,
+    NodeEntry,
     PersonEntry,
     Roster,
     RosterError,
@@ -36,7 +37,7 @@ class Epoch:
     former: Mapping[bytes, Member] = field(default_factory=dict)
     parent: Epoch | None = None
     proposal_id: bytes = b""
-    edits: Edits = Edits()
+    edits: Edits = NO_EDITS
 
     @classmethod
     def of_first(cls, roster: Roster, roster_digest: bytes) -> Epoch:
@@ -95,7 +96,8 @@ class Epoch:
     ) -> None:
         _check_fields(newcomer)
         everyone = (*members.values(), *former.values())
-        keys = {key for party in (*everyone, *self.first.nodes) for key in (party.identity, party.transport)}
+        parties: tuple[Member | NodeEntry, ...] = (*everyone, *self.first.nodes)
+        keys = {key for party in parties for key in (party.identity, party.transport)}
         if {newcomer.identity, newcomer.transport} & keys:
             raise RosterError(f"the keys of {newcomer.name} are or were in the roster; use a new seed phrase")
         predecessor = None
@@ -107,7 +109,7 @@ class Epoch:
                 raise RosterError(f"{predecessor.name} has already been replaced")
             _check_successor(newcomer, predecessor)
         is_inherited = predecessor is not None and predecessor.name == newcomer.name
-        if not is_inherited and any(p.name == newcomer.name for p in (*everyone, *self.first.nodes)):
+        if not is_inherited and any(p.name == newcomer.name for p in parties):
             # Policies and budgets refer to names.
             raise RosterError(f"the name {newcomer.name} is or was in the roster; choose another")
 
@@ -126,7 +128,7 @@ class Epoch:
             raise RosterError(
                 "a roster has at most 8 coordinators, each at tcp://HOST:PORT, 64 clients and 64 people"
             ) from None
-        distinct("name", (party.name for party in (*members, *roster.nodes)))
+        distinct("name", (member.name for member in members))
         check_roster(roster, is_nodes_checked=True)
 
 

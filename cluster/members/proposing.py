@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from cluster.members.board import Board, Change
 from cluster.members.exchange import Store, next_serial, publish
-from cluster.members.statements import Answer, Edits, Proposal, Vote
+from cluster.members.statements import NO_EDITS, Answer, Edits, Proposal, Vote
 from cluster.messages.codec import Identity, decode, encode
 from cluster.messages.members import MAX_LINKS
 
@@ -47,7 +47,7 @@ def check_free(board: Board, waiting: Iterable[Change]) -> None:
 def withdraw(board: Board, identity: Identity, wall_ms: int, store: Store) -> None:
     """Withdraw this device's proposal. Signatures that nodes have already given stay valid."""
     serial = next_serial(board.proposals.get(board.me), wall_ms)
-    publish(board, Proposal(serial, Edits()), identity, wall_ms, store)
+    publish(board, Proposal(serial, NO_EDITS), identity, wall_ms, store)
 
 
 def answer(

@@ -63,6 +63,9 @@ class Edits(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     spares: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)] = ()
 
 
+NO_EDITS = Edits()
+
+
 class Proposal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=1):
     """A node's or approver's one open change. A higher `serial` replaces it, and empty `edits` withdraw it.
 

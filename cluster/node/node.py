@@ -26,6 +26,7 @@ from cluster.node.granting import apply_grant_command
 from cluster.node.handlers import Handlers
 from cluster.node.owner_commands import (
     AddressesUsed,
+    Answer,
     BackupShown,
     ClockConfirmed,
     Freeze,
@@ -101,16 +102,8 @@ class Node(Handlers):
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, SetShadow | AddressesUsed):
                 self._store_setting(answer, turn)
-            elif self.policies.knows(answer.subject):
-                self._answer_change(answer.subject, answer.yes, turn)
-            elif answer.subject in self.keygen.plans:
-                self.keygen.answer(answer.subject, answer.yes, turn)
-            elif answer.subject in self.signing.tickets.whole:
-                self.signing.verdicts.answer(answer, turn)
-            elif (ended := self.signing.tickets.trace(answer.subject)) is not None:
-                raise ValueError(f"the request is {ended.state}, so it can no longer be approved or rejected")
             else:
-                raise ValueError("this node has no request, proposed wallet or policy change with that id")
+                self._reply(answer, turn)
         except ValueError as error:
             raise NothingToAnswer(str(error)) from None
         return self._end(turn)
@@ -201,6 +194,19 @@ class Node(Handlers):
         return self.signing.tickets.whole.get(subject)
 
     # Internals.
+
+    def _reply(self, answer: Answer, turn: Turn) -> None:
+        """Apply the owner's approval or rejection to the policy change, proposed wallet or request that it names."""
+        if self.policies.knows(answer.subject):
+            self._answer_change(answer.subject, answer.yes, turn)
+        elif answer.subject in self.keygen.plans:
+            self.keygen.answer(answer.subject, answer.yes, turn)
+        elif answer.subject in self.signing.tickets.whole:
+            self.signing.verdicts.answer(answer, turn)
+        elif (ended := self.signing.tickets.trace(answer.subject)) is not None:
+            raise ValueError(f"the request is {ended.state}, so it can no longer be approved or rejected")
+        else:
+            raise ValueError("this node has no request, proposed wallet or policy change with that id")
 
     def _store_setting(self, command: SetShadow | AddressesUsed, turn: Turn) -> None:
         """Set or remove the draft (shadow) policy, or mark addresses as used. Neither changes a verdict."""
@@ -336,7 +342,7 @@ class Node(Handlers):
         elif kind in self._handlers:
             self._handlers[kind].receive(message, turn)
         elif kind is Kind.MEMBERS:
-            self.members.sync.receive(message, turn)
+            self.members.sync.carry(message, turn)
         elif kind is Kind.FREEZE_RELAY:
             if self.freezes.receive(message, turn):
                 self.signing.verdicts.judge_all(turn)

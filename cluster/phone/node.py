@@ -109,6 +109,7 @@ class PhoneNode:
             anchored=_anchored(journal),
         )
         self.node.policies.run_on_phone()
+        self.node.members.counts_delays = False
         self._handler = NodeHandler(self.node, roster_exact, judge, lambda: journal.records)
         self._journal = journal
         self.running = Running(self.node, roster.coordinators[0].identity, journal, world, self._anchor)

@@ -5,10 +5,12 @@ from __future__ import annotations
 import gc
 import os
 import signal
+import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
+from types import FrameType
 from typing import TYPE_CHECKING
 
 from msgspec import to_builtins
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
     from cluster.admin.node_handler import Handler
 
 __all__ = [
+    "Assembled",
     "Ready",
     "Serving",
     "answers",
@@ -41,6 +44,9 @@ __all__ = [
 
 ADDRESSES_AT_ONCE = 20
 """The number of addresses derived between two polls of the connections, about a millisecond of work."""
+
+LAST_MESSAGES_S = 0.1
+"""How long connections stay open after a change of the roster, since closing them drops unsent messages."""
 
 GC_THRESHOLD = 20_000
 """The number of net allocations that triggers a garbage collection of the youngest generation."""
@@ -69,16 +75,45 @@ def check_backend() -> None:
         raise ConfigError(str(missing)) from None
 
 
-def run_until_stopped(driver: Driver, control: ControlServer, on_ready: Callable[[], None]) -> int:
-    """Report readiness, then serve peers and the control socket until stopped. Return the signal number, or 0."""
-    signal.signal(signal.SIGTERM, driver.on_signal)  # SIGTERM may arrive as soon as readiness is reported
-    with closing(control):
-        on_ready()
+@dataclass(frozen=True, slots=True)
+class Assembled:
+    """A node or coordinator that is ready to run with one roster. `is_outdated()` turns True when that changes."""
+
+    driver: Driver
+    handler: Callable[[Mapping[str, object]], Reply]
+    ready: Ready
+    is_outdated: Callable[[], bool]
+
+
+def run_until_stopped(party: Party, assemble: Callable[[ExitStack], Assembled], on_ready: Serving) -> int:
+    """Report readiness, then serve peers and the control socket until stopped. Return the signal number, or 0.
+
+    After a change of the roster, the machine and all its connections are closed and assembled again from the
+    records, so that nothing of a removed party remains. Only the control socket stays open.
+    """
+    with ExitStack() as outer:
+        stack = outer.enter_context(ExitStack())
+        running = assemble(stack)
+        signals: list[int] = []
+
+        def on_signal(number: int, frame: FrameType | None) -> None:
+            signals.append(number)
+
+        signal.signal(signal.SIGTERM, on_signal)  # SIGTERM may arrive as soon as readiness is reported
+        control = ControlServer(party.datadir.control_socket, lambda request: running.handler(request))  # noqa: PLW0108
+        outer.callback(control.close)
+        on_ready(running.ready)
         _tune_gc()
-        number = driver.run(control)
-        # Both `assent stop` and `assent run` send SIGTERM, and the second must not interrupt the shutdown.
-        signal.signal(signal.SIGTERM, signal.SIG_IGN)
-        return number
+        while True:
+            number = running.driver.run(control, lambda: bool(signals) or running.is_outdated())  # noqa: B023
+            if number or signals or not running.is_outdated():
+                # Both `assent stop` and `assent run` send SIGTERM, and the second must not interrupt the shutdown.
+                signal.signal(signal.SIGTERM, signal.SIG_IGN)
+                return number or next(iter(signals), 0)
+            time.sleep(LAST_MESSAGES_S)
+            stack.close()
+            party.load_roster()
+            running = assemble(stack)
 
 
 def answers(

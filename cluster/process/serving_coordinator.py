@@ -16,11 +16,11 @@ from cluster.errors import StateError
 from cluster.keys.seed import Keys
 from cluster.messages.kinds import NO_ID, SignedMessage
 from cluster.process.committing import CommitPipeline
-from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver, system_clock
 from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.party import Party
 from cluster.process.serving import (
+    Assembled,
     Ready,
     Serving,
     address_lookahead,
@@ -90,11 +90,11 @@ def serve_coordinator(
     from cluster.admin.coordinator_handler import CoordinatorHandler
     from cluster.process.service_calls import ServiceCalls, call_service
 
-    roster = party.need_roster()
-    entry = roster.coordinator(party.part.identity)
-    assert entry is not None  # own_entry() checked this when the roster was accepted
-    peers = {peer.identity: peer for peer in (*roster.nodes, *roster.clients, *roster.people)}
-    with ExitStack() as stack:
+    def assemble(stack: ExitStack) -> Assembled:
+        roster = party.need_roster()
+        entry = roster.coordinator(party.part.identity)
+        assert entry is not None  # own_entry() checked this when the roster was loaded
+        peers = {peer.identity: peer for peer in roster.reachable if peer not in roster.coordinators}
         archive = stack.enter_context(closing(Archive(party.store)))
         coordinator = _coordinator(party, keys, archive)
         set_quota(coordinator.signing.jobs, party)
@@ -104,7 +104,7 @@ def serve_coordinator(
             keys.transport().secret,
             {peer.transport: peer.name for peer in peers.values()},
             endpoint=entry.endpoint,
-            shared=[client.transport for client in roster.clients],
+            shared=[client.transport for client in (*roster.clients, *roster.viewers)],
         )
         stack.callback(endpoint.close)
         links: Links = CoordinatorLinks(
@@ -151,9 +151,9 @@ def serve_coordinator(
         handler = answers(driver, admin, counters, others)
         where = (endpoint.address, *(() if gateway is None else (gateway.where,)))
         started = Ready("coordinator", party.config.name, roster.network, where)
-        return run_until_stopped(
-            driver, ControlServer(party.datadir.control_socket, handler), lambda: ready(started)
-        )
+        return Assembled(driver, handler, started, lambda: coordinator.next_roster is not None)
+
+    return run_until_stopped(party, assemble, ready)
 
 
 def _notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], None]:

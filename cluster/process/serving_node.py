@@ -13,12 +13,12 @@ from cluster.keys.seed import Keys
 from cluster.machine.step import ApprovalPrompt, Notice, Now, Step
 from cluster.messages.kinds import NO_ID
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
-from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.machine_copies import CopyWatch
 from cluster.process.party import Party, active_policies
 from cluster.process.serving import (
+    Assembled,
     Ready,
     Serving,
     address_lookahead,
@@ -92,9 +92,11 @@ def serve_node(
     from cluster.process.lending import lending, terminals
 
     blind(os.urandom(32))
-    roster = party.need_roster()
+    party.need_roster()
     anchor = anchor_of(party, keys)
-    with ExitStack() as stack:
+
+    def assemble(stack: ExitStack) -> Assembled:
+        roster = party.need_roster()
         archive = stack.enter_context(closing(Archive(party.store)))
         judge = judge_of(roster, party.part.identity, archive)
         node = node_of(party, keys, judge, rescuers, anchor, archive)
@@ -150,9 +152,9 @@ def serve_node(
         handler = answers(driver, admin, connections, others)
         where = (*(entry.endpoint for entry in party.coordinators), *rescuers.values())
         started = Ready("node", party.config.name, roster.network, where, bool(active_policies(party)))
-        return run_until_stopped(
-            driver, ControlServer(party.datadir.control_socket, handler), lambda: ready(started)
-        )
+        return Assembled(driver, handler, started, lambda: node.next_roster is not None)
+
+    return run_until_stopped(party, assemble, ready)
 
 
 def _polling_watches(

@@ -59,7 +59,10 @@ class PolicedWorld(World):
 
     def judge(self, name: str) -> Judge:
         return PolicyJudge(
-            self.roster, self.seats[name].identity.public, profile_of_texts, self.seats[name].chain
+            self.board_on_disk(name).roster,
+            self.seats[name].identity.public,
+            profile_of_texts,
+            self.seats[name].chain,
         )
 
     def adopt(self, name: str, policy: str) -> None:

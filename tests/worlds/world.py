@@ -32,13 +32,14 @@ from cluster.judge.profiles import Profiles
 from cluster.judge.swaps import NodeSwaps
 from cluster.keys.seed import Secrets
 from cluster.machine.step import Notice, Now, Outgoing, Step
+from cluster.members.board import RECORD_KINDS, Board
 from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision, SignedMessage
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, BackupShown, OwnerCommand
 from cluster.node.vault import Vault
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import SignedRecord
+from cluster.records.journal import SignedRecord, read
 from cluster.records.listed import MemoryLog
 from cluster.records.log import Anchored, Body, Record
 from cluster.records.past import RecordLog
@@ -364,10 +365,13 @@ class World:
         seat.boots += 1
         seat.chain = self.chain(name)
         boot_id = tagged_hash("test/boot", name.encode(), seat.boots.to_bytes(4, "big"))[:16]
+        board = self.board_on_disk(name)
         common = Common(
-            roster=self.roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=boot_id
+            roster=board.roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=boot_id
         )
         connected = [self.seats[one].identity.public for one in self.coordinator_names]
+        if board.history.links:
+            connected = [entry.identity for entry in board.roster.coordinators]
         if name in self.node_names:
             seat.vault = Vault(
                 lambda index: self._secrets(name, index), tagged_hash("test/seal", name.encode())
@@ -385,11 +389,24 @@ class World:
                 book=ApproverRecords.of(seat.disk),
                 coordinators=connected,
                 read_texts=profile_of_texts,
+                board=board,
                 **common,
             )
         else:
-            seat.machine = Client(book=ClientWallets.of(seat.disk), coordinators=connected, **common)
+            seat.machine = Client(
+                book=ClientWallets.of(seat.disk), coordinators=connected, board=board, **common
+            )
         self.perform(name, seat.machine.start(self.clock(name), self.entropy()))
+
+    def board_on_disk(self, name: str) -> Board:
+        """Return the roster changes in a machine's records."""
+        seat = self.seats[name]
+        board = Board(self.roster, seat.identity.public)
+        if any(record.kind in {"roster-link", "member-statement"} for record in seat.disk):
+            for record in seat.disk:
+                if record.kind in RECORD_KINDS:
+                    board.apply(read(record))
+        return board
 
     def snapshot(self, name: str, kept_ms: int = 0) -> None:
         """Make a machine take a snapshot that archives the requests which ended more than `kept_ms` ago."""
@@ -423,6 +440,8 @@ class World:
                 self.send(name, outgoing)
         if dies:
             self.stop(name)
+        elif step.store and getattr(seat.machine, "next_roster", None) is not None:
+            self.restart(name)  # as the driver does after a change of the roster
 
     def send(self, name: str, outgoing: Outgoing) -> None:
         """Pass a message through the hook and queue the results for delivery."""

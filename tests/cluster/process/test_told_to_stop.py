@@ -10,10 +10,10 @@ pytestmark = pytest.mark.slow
 SERVES = """
 import atexit, os, signal, sys
 from pathlib import Path
+from types import SimpleNamespace
 from cluster.machine.step import Step
-from cluster.process.control_socket import ControlServer
 from cluster.process.driver import Driver
-from cluster.process.serving import run_until_stopped
+from cluster.process.serving import Assembled, run_until_stopped
 from cluster.transport import NodeLinks
 
 def tell(moment):
@@ -26,8 +26,9 @@ class Idle:
         return Step()
 
 atexit.register(tell, "leaving")
-control = ControlServer(Path("control").absolute(), lambda request: {})
-assert run_until_stopped(Driver(Idle(), [], NodeLinks({})), control, lambda: tell("ready")) == signal.SIGTERM
+party = SimpleNamespace(datadir=SimpleNamespace(control_socket=Path("control").absolute()))
+assembled = Assembled(Driver(Idle(), [], NodeLinks({})), lambda request: {}, None, lambda: False)
+assert run_until_stopped(party, lambda stack: assembled, lambda ready: tell("ready")) == signal.SIGTERM
 """
 
 
