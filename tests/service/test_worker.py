@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable
 from itertools import pairwise
@@ -100,6 +101,31 @@ def test_a_payment_goes_out_when_a_delay_of_six_days_ends(make: MakePocket, star
     with pocket.serving():
         pocket.serve(3)
         pocket.skip(hours=6 * 24 - 25.1)
+        assert not pocket.serve(3, lambda: paid_sats(pocket))
+        pocket.skip(hours=0.1)
+        assert pocket.serve(30, lambda: paid_sats(pocket))
+    assert (paid_sats(pocket), pocket.count_requests(), pocket.troubles()) == ([30_000], 2, [])
+
+
+@pytest.mark.parametrize("starter", ["command", "service"])
+def test_a_payment_goes_out_when_the_wait_for_a_partner_ends(make: MakePocket, starter: str) -> None:
+    pocket = make(POLICY.replace("then: approve", "then: ask, quorum: {roles: [node0, role2], or_after: 3d}"))
+    if starter == "command":
+        order = ("pay", MINER, "30000sat", "--fee", "2sat/vB", "--wait", "0s", "--datadir", "client", *PASS)
+        assert run([*order, "--yes"]) == 5
+        said = "".join(pocket.capsys.readouterr())
+        assert re.search(r"waiting for node0 and node2 until \d{4}-", said), said
+        latest = pocket.world.node("node0").questions(pocket.world.now)[-1].subject
+        assert set(re.findall(r"assent approve (\w{16})", said)) == {latest.hex()[:16]}
+    else:
+        pocket.world.stop("coord")
+        pay(pocket, 30_000, fails=7)
+        pocket.world.restart("coord")
+        with pocket.serving():
+            pocket.serve(20)
+    approve(pocket)
+    with pocket.serving():
+        pocket.skip(hours=71.9)
         assert not pocket.serve(3, lambda: paid_sats(pocket))
         pocket.skip(hours=0.1)
         assert pocket.serve(30, lambda: paid_sats(pocket))
