@@ -7,9 +7,10 @@ from typing import TypeVar
 
 from msgspec import Struct
 
-from cluster.admin import requests
+from cluster.admin import member_requests, requests
+from cluster.admin.member_replies import BoardCopy, MembersShown
 from cluster.admin.replies import BackupFile, EvidenceFile, EvidenceShown
-from cluster.errors import ConfigError, StateError
+from cluster.errors import ConfigError, StateError, UsageError
 from cluster.process.config import read_config
 from cluster.process.control_socket import control_call
 from cluster.storage.datadir import DataDir
@@ -47,6 +48,25 @@ class Process:
     def evidence_file(self, prefix: str) -> EvidenceFile:
         """Return the evidence whose id starts with `prefix`. Raise UsageError unless exactly one matches."""
         return self._call(requests.GetEvidence(prefix))
+
+    def members(self) -> MembersShown:
+        """Return the cluster's members and the open changes to them."""
+        return self._call_if_known(member_requests.ListMembers())
+
+    def export_members(self) -> BoardCopy:
+        """Return every link, proposal and vote. The field `file` is the text of a members file."""
+        return self._call_if_known(member_requests.ExportMembers())
+
+    def _call_if_known(self, request: requests.Request[R]) -> R:
+        """Send a request without fields. Only an older release calls that a usage error, and not all give a code."""
+        try:
+            return self._call(request)
+        except UsageError:
+            raise StateError(
+                f"the process of {self.datadir.path} still runs an older release, which knows no changes of "
+                "members; restart it (`assent stop`, then `assent run`)",
+                code="process-too-old",
+            ) from None
 
     def _call(self, request: requests.Request[R], timeout_s: float = 30.0) -> R:
         return request.parse_reply(self._send(request.to_json(), timeout_s))

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec import Struct
 
 from assent._control import Process, Signer
-from cluster.admin import replies, reports, requests
+from cluster.admin import member_requests, replies, reports, requests
+from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.pending import ChangeShown, DecisionResult, Matter, PolicySet, PolicyWeighed, RequestShown
 from cluster.admin.request_fields import id_of
 from cluster.errors import ConfigError, StateError
@@ -25,6 +26,7 @@ from cluster.storage.datadir import DataDir
 
 if TYPE_CHECKING:
     from cluster.judge.profiles import Texts
+    from cluster.members.statements import Edits
     from cluster.messages.offline import BundleAsk
     from cluster.roster.roster import Roster
     from policy.profile.payee_lists import PayeeLists
@@ -241,6 +243,30 @@ class Node(Process):
         active policy.
         """
         return self._call(requests.GetShadowReport()).drafts
+
+    # Members.
+
+    def propose_members(self, edits: Edits, signer: Signer) -> MembersProposal:
+        """Propose and approve a change of members. This does not check that the wallets can still pay after it."""
+        from cluster.messages.codec import encode
+
+        return self._call_as_owner(member_requests.ProposeMembers(encode(edits)), signer)
+
+    def approve_members(self, change_id: str, signer: Signer) -> MembersShown:
+        """Approve a change of members. The parties that it removes are suspended at this node at once."""
+        return self._call_as_owner(member_requests.AnswerMembers(_id(change_id), True), signer)
+
+    def refuse_members(self, change_id: str) -> MembersShown:
+        """Refuse a change of members, or withdraw this node's own."""
+        return self._call(member_requests.AnswerMembers(_id(change_id), False))
+
+    def suspend_member(self, identity: str) -> MembersShown:
+        """Void the requests and approvals of the party with this identity key, at this node."""
+        return self._call(member_requests.SuspendMember(_id(identity)))
+
+    def import_members(self, file: str) -> MembersShown:
+        """Verify and store the links, proposals and votes in the text of a members file."""
+        return self._call(member_requests.ImportMembers(file))
 
     # Bundles for air-gapped signers.
 

@@ -63,6 +63,7 @@ GROUPS = {
         "requests": Entry("people:requests", "List the open signing requests (on an approver's device)."),
         "grant": Entry("grant:grant", "Pre-approve payments to a payee, up to a limit and date."),
         "intent": Entry("intent:intent", "Sign a payment's details in advance, if a policy requires it."),
+        "member": Entry("member.commands:member", "List, add, remove or suspend the cluster's members."),
         "token": Entry("token:token", "Create, list or revoke the tokens of the HTTP API."),
     },
     "Wallets": {

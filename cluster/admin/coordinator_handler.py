@@ -5,6 +5,9 @@ from __future__ import annotations
 from msgspec import Struct
 
 from cluster.admin.facts import called, complaints_shown
+from cluster.admin.member_files import board_copy
+from cluster.admin.member_requests import ExportMembers, ListMembers
+from cluster.admin.member_views import members_shown
 from cluster.admin.replies import BackupFile, CoordinatorStatus, CoordinatorWallets, NodeReach, WalletMade
 from cluster.admin.request_fields import Json
 from cluster.admin.requests import GetBackup, GetCoordinatorStatus, ListCoordinatorWallets, by_verb
@@ -17,7 +20,9 @@ from cluster.wallets.backup import backup_of, write_backup
 
 __all__ = ["COORDINATOR_VERBS", "CoordinatorHandler"]
 
-COORDINATOR_VERBS = by_verb(GetCoordinatorStatus, ListCoordinatorWallets, GetBackup)
+COORDINATOR_VERBS = by_verb(
+    GetCoordinatorStatus, ListCoordinatorWallets, GetBackup, ListMembers, ExportMembers
+)
 STATES = ("open", "final", "refused", "expired", "closed")
 
 
@@ -39,6 +44,10 @@ class CoordinatorHandler:
                 return self._wallets(), None
             case GetBackup(wallet):
                 return self._backup(wallet), None
+            case ListMembers():
+                return members_shown(self._coordinator.board, self._coordinator.members), None
+            case ExportMembers():
+                return board_copy(self._coordinator.board), None
             case _:
                 raise UsageError(
                     "a coordinator does not support this command; run it on a node", code="unknown-verb"

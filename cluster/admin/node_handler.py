@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from cluster.admin import bundles, replies, requests
 from cluster.admin.facts import address_window, called
+from cluster.admin.member_requests import MEMBER_REQUESTS, AnswerMembers
 from cluster.admin.node_facts import grants_facts, wallet_of_node
 from cluster.admin.node_queries import NodeQueries, Query
 from cluster.admin.pending import DecisionResult, PolicySet
@@ -94,6 +95,7 @@ class NodeHandler:
             requests.EndQuarantine: self._end_quarantine,
             requests.UseAddresses: self._use_addresses,
             requests.StartBundleJob: lambda *args: bundles.start_job(node, *args),
+            **dict.fromkeys(MEMBER_REQUESTS, self._members),
         }
         self.verbs = requests.by_verb(
             *self._queries, *self._commands, requests.StartWalletCall, requests.GetWalletCall
@@ -112,6 +114,8 @@ class NodeHandler:
         parsed = request_type.from_json(request)
         if isinstance(parsed, requests.Decide) and parsed.yes:
             self._authenticate_approval(parsed, request, now)
+        if isinstance(parsed, AnswerMembers) and parsed.yes:
+            self._challenges.check(request, now)
         if isinstance(parsed, requests.StartWalletCall | requests.GetWalletCall):
             return self._wallet_call(parsed, request, now, entropy)
         if request_type in self._queries:
@@ -140,6 +144,12 @@ class NodeHandler:
         else:
             authenticate = partial(self._sessions.check_token, call.token, now)
         return wallet_relay.start_call(self._node, call, authenticate, now, entropy)
+
+    def _members(self, request: requests.Request[Any], now: Now, entropy: bytes) -> Result:
+        from cluster.admin.member_verbs import answer_request  # imported late, like the relay above
+
+        run = partial(self._run, now=now, entropy=entropy)
+        return answer_request(self._node, self._judge, request, now, run)
 
     def _challenge(self, request: requests.GetChallenge, now: Now, entropy: bytes) -> Result:
         return replies.Challenge(self._challenges.fresh(now, entropy)), None

@@ -96,6 +96,10 @@ class MemberSync:
                 )
                 peer.wants_reply, peer.sent, peer.sent_at_ms = False, state, now_ms
 
+    def has_greeted(self, key: bytes) -> bool:
+        """Return True if a peer has been heard that reads roster changes."""
+        return key in self._peers
+
     def is_level(self, key: bytes) -> bool:
         """Return True if a peer is known to hold the same links and statements as this machine."""
         peer = self._peers.get(key)

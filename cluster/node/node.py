@@ -17,6 +17,7 @@ from cluster.machine.complaints import proof_in
 from cluster.machine.scheduler import SIGNING
 from cluster.machine.step import ApprovalPrompt, Now, Step
 from cluster.machine.turn import Turn
+from cluster.members.exchange import accept
 from cluster.messages.codec import BadMessage, Message, open_message
 from cluster.messages.hello import REVISION, is_revised
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
@@ -33,6 +34,7 @@ from cluster.node.owner_commands import (
     GrantEnded,
     GrantGiven,
     MemberCommand,
+    MembersImported,
     NothingToAnswer,
     OwnerCommand,
     PolicyProposed,
@@ -100,6 +102,8 @@ class Node(Handlers):
             elif isinstance(answer, MemberCommand):
                 self.members.obey(answer, turn)
                 self.signing.verdicts.judge_all(turn)
+            elif isinstance(answer, MembersImported):
+                accept(self.members.board, answer.offer, now.wall_ms, turn.store)
             elif isinstance(answer, SetShadow | AddressesUsed):
                 self._store_setting(answer, turn)
             else:

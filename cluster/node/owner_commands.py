@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.judge.shadow import SetShadow
+from cluster.members.exchange import Offer
 from cluster.members.statements import Edits
 from cluster.records.log import NO_WALLET
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
@@ -22,6 +23,7 @@ __all__ = [
     "GrantGiven",
     "MemberCommand",
     "MembersAnswered",
+    "MembersImported",
     "MembersProposed",
     "NothingToAnswer",
     "OwnerCommand",
@@ -151,6 +153,13 @@ class Suspend:
     member: bytes
 
 
+@dataclass(frozen=True, slots=True)
+class MembersImported:
+    """A command to verify and store links, proposals and votes that came by file."""
+
+    offer: Offer
+
+
 MemberCommand = MembersProposed | MembersAnswered | Suspend
 
 OwnerCommand = (
@@ -166,5 +175,6 @@ OwnerCommand = (
     | AddressesUsed
     | SetShadow
     | MemberCommand
+    | MembersImported
 )
 """Any owner command."""

@@ -21,7 +21,7 @@ from worlds.world import World
 
 from assent.cli.commands import run
 from assent.node import Coordinator, Node
-from cluster.admin import requests
+from cluster.admin import member_requests, requests
 from cluster.admin.coordinator_handler import COORDINATOR_VERBS
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_message
@@ -29,6 +29,7 @@ from cluster.admin.replies import BundleJobStatus
 from cluster.admin.sessions import SESSION_VERBS
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.judge.profiles import Texts
+from cluster.members.statements import Edits
 from cluster.messages.offline import BundleAsk
 from cluster.process.config import Config, write_config
 from cluster.process.lending import LentKeys
@@ -42,7 +43,7 @@ OLDER = [
 ]
 STRUCTS = [
     value
-    for value in vars(requests).values()
+    for value in (vars(requests) | vars(member_requests)).values()
     if isinstance(value, type) and issubclass(value, requests.Request) and value is not requests.Request
 ]
 PLAIN, WITH_PAYEES = Texts("text"), Texts("text", "base", ((b"digest", b"list"),))
@@ -112,7 +113,12 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
             coordinator.status,
             coordinator.wallets,
         ),
-        lent.transport,
+        *(node.members, node.export_members, lent.transport),
+        lambda: node.propose_members(Edits(), sign),
+        lambda: node.approve_members(ID, sign),
+        lambda: node.refuse_members(ID),
+        lambda: node.suspend_member(ID),
+        lambda: node.import_members("{}"),
         lambda: lent.sign(b"message"),
         lambda: node.evidence_file("ab"),
         lambda: node.confirm_copy(bytes(32), b"ack"),
@@ -171,6 +177,7 @@ def test_the_verbs_that_need_a_proof_are_refused_without_one():
         "give-grant",
         "set-policy",
         "set-shadow",
+        "propose-members",
     ):
         with pytest.raises(AuthenticationError):
             handler.handle({"do": verb}, world.now, world.entropy())

@@ -1,0 +1,1 @@
+"""Workflows that show and change the members of a cluster."""

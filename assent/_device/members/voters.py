@@ -1,0 +1,202 @@
+"""One interface for proposing and answering changes of members, on a node and on an approver's device."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Protocol
+
+from assent._client.approver import LOOK_S, approver_connection
+from assent.events import Progress
+from assent.node import Node, Signer
+from cluster.admin.member_checks import check_proposal
+from cluster.admin.member_files import board_of
+from cluster.admin.member_replies import MembersShown
+from cluster.admin.member_views import members_shown
+from cluster.errors import ConfigError, PeerError, StateError, Waiting
+from cluster.keys.seed import Seed
+from cluster.machine.step import Now, Step
+from cluster.members.board import Board
+from cluster.members.statements import Edits
+from cluster.process.config import read_config
+from cluster.process.device_connection import PersonConnection, now
+from cluster.storage.datadir import DataDir
+
+__all__ = ["ApproverVoter", "NodeVoter", "Voter", "check_changeable", "open_voter"]
+
+DELIVERY_S = 10.0
+"""Seconds to wait until a coordinator has stored a proposal or vote."""
+
+_POLL_S = 0.1
+
+
+class Voter(Protocol):
+    """A device that may propose changes of members and vote on them. A call that raises UsageError stored nothing."""
+
+    def shown(self) -> MembersShown:
+        """Return the members and the open changes."""
+
+    def board(self) -> Board:
+        """Return the links, proposals and votes, for reading."""
+
+    def check(self, edits: Edits) -> None:
+        """Raise the error that `propose` would raise for these edits, without needing the passphrase."""
+
+    def propose(self, edits: Edits) -> bytes:
+        """Propose and approve a change, wait for a coordinator to store it, and return its id."""
+
+    def answer(self, proposal_id: bytes, *, yes: bool) -> None:
+        """Approve or refuse a change, or withdraw this device's own, and wait for a coordinator to store that."""
+
+    def wait(self, until: Callable[[MembersShown], bool], timeout_s: float) -> MembersShown:
+        """Return the members once `until` holds for them, or at the timeout."""
+
+
+@contextmanager
+def open_voter(datadir: DataDir, unlock: Callable[[DataDir], Seed], progress: Progress) -> Iterator[Voter]:
+    """Yield the voter of a running node or an approver's device. A node calls `unlock` only to propose or approve."""
+    role = read_config(datadir).role
+    if role == "node":
+        yield NodeVoter(Node(datadir), lambda: _signer(unlock(datadir), datadir))
+    elif role == "person":
+        with approver_connection(datadir, unlock, progress) as (connection, _):
+            voter = ApproverVoter(connection)
+            voter.catch_up()
+            yield voter
+    else:
+        raise ConfigError(
+            f"{datadir.path}: a {role} has no say in changes of members; run this on a node or an approver's device",
+            code="wrong-role",
+        )
+
+
+def check_changeable(shown: MembersShown) -> None:
+    """Raise an error if this device has been removed, or no coordinator can pass a change on."""
+    if shown.removed:
+        raise StateError(
+            f"{shown.me} has been removed from the cluster, and has no say", code="device-removed"
+        )
+    if not shown.can_change:
+        raise PeerError(
+            f"coordinator {', '.join(shown.older_coordinators)} runs an older release, so members cannot be "
+            "changed; upgrade Assent there and restart it",
+            code="coordinator-too-old",
+        )
+
+
+class NodeVoter:
+    """Votes through a running node. If no coordinator is reachable, the node delivers the vote later."""
+
+    def __init__(self, node: Node, get_signer: Callable[[], Signer]) -> None:
+        self.node = node
+        self._get_signer = get_signer
+
+    def shown(self) -> MembersShown:
+        """Return the members and the open changes, with this node's suspensions and delays."""
+        return self.node.members()
+
+    def board(self) -> Board:
+        """Return a copy of the node's board."""
+        return board_of(self.node.export_members())
+
+    def check(self, edits: Edits) -> None:
+        """Raise the error that `propose` would raise for these edits."""
+        shown, board = self.shown(), self.board()
+        check_changeable(shown)
+        listed = {change.id for change in shown.changes}
+        check_proposal(board, edits, (change for change in board.open.values() if change.id.hex() in listed))
+
+    def propose(self, edits: Edits) -> bytes:
+        """Propose and approve a change, and return its id."""
+        self.check(edits)
+        proposal = self.node.propose_members(edits, self._get_signer())
+        self.wait(lambda shown: shown.delivered, DELIVERY_S)
+        return bytes.fromhex(proposal.id)
+
+    def answer(self, proposal_id: bytes, *, yes: bool) -> None:
+        """Approve or refuse a change. Only approving needs the passphrase."""
+        if yes:
+            self.node.approve_members(proposal_id.hex(), self._get_signer())
+        else:
+            self.node.refuse_members(proposal_id.hex())
+        self.wait(lambda shown: shown.delivered, DELIVERY_S)
+
+    def wait(self, until: Callable[[MembersShown], bool], timeout_s: float) -> MembersShown:
+        """Return the members once `until` holds for them, or at the timeout."""
+        deadline = time.monotonic() + timeout_s
+        while not until(shown := self.shown()) and time.monotonic() < deadline:
+            time.sleep(_POLL_S)
+        return shown
+
+
+class ApproverVoter:
+    """Votes on an approver's device, which is connected only while a command runs."""
+
+    def __init__(self, connection: PersonConnection) -> None:
+        self._connection = connection
+        self._person = connection.person
+
+    def catch_up(self) -> None:
+        """Exchange changes and votes with every coordinator. Raise PeerError if none replies."""
+        connection, person = self._connection, self._person
+
+        def is_level() -> bool:
+            peer = person.coordinator
+            return person.members.is_level(peer) or peer in person.members.unable
+
+        for _ in connection.rounds():
+            # A coordinator without changes sends nothing about them, so wait for its reply to another question.
+            connection.send(person.look(set(), now(), os.urandom(32)))
+            connection.wait(lambda: person.is_loaded and is_level(), LOOK_S)
+        if not person.has_listed:
+            raise PeerError(connection.silence, code="coordinator-unreachable")
+
+    def shown(self) -> MembersShown:
+        """Return the members and the open changes."""
+        return members_shown(self._person.board, self._person.members)
+
+    def board(self) -> Board:
+        """Return this device's board."""
+        return self._person.board
+
+    def check(self, edits: Edits) -> None:
+        """Raise the error that `propose` would raise for these edits."""
+        board = self.board()
+        check_changeable(self.shown())
+        check_proposal(board, edits, (c for c in board.open.values() if not c.body.edits.resumed))
+
+    def propose(self, edits: Edits) -> bytes:
+        """Propose and approve a change, and return its id. Raise Waiting if no coordinator stores it."""
+        self.check(edits)
+        self._send(lambda at, entropy: self._person.propose_members(edits, at, entropy))
+        return self.board().proposals[self.board().me].id
+
+    def answer(self, proposal_id: bytes, *, yes: bool) -> None:
+        """Approve or refuse a change. Raise Waiting if no coordinator stores the vote."""
+        self._send(lambda at, entropy: self._person.answer_members(proposal_id, yes, at, entropy))
+
+    def wait(self, until: Callable[[MembersShown], bool], timeout_s: float) -> MembersShown:
+        """Return the members once `until` holds for them, or at the timeout."""
+        self._connection.wait(lambda: until(self.shown()), timeout_s)
+        return self.shown()
+
+    def _send(self, act: Callable[[Now, bytes], Step]) -> None:
+        try:
+            step = act(now(), os.urandom(32))
+        except ValueError as error:
+            raise StateError(str(error), code="command-not-applicable") from None
+        self._connection.send(step)
+        if not self.wait(lambda shown: shown.delivered, DELIVERY_S).delivered:
+            raise Waiting(
+                "your answer is stored on this device, but no coordinator has confirmed it; "
+                "`assent member list` sends it again",
+                code="reply-undelivered",
+            )
+
+
+def _signer(seed: Seed, datadir: DataDir) -> Signer:
+    identity = seed.keys(datadir.network).identity()
+    seed.wipe()
+    return identity.sign

@@ -1,0 +1,81 @@
+"""The members file, which carries a board's links, proposals and votes to a device that no coordinator reaches."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import Meta, Struct
+
+from cluster.admin.member_replies import BoardCopy
+from cluster.errors import UsageError
+from cluster.members.board import Board
+from cluster.members.exchange import Offer, accept, everything
+from cluster.messages.codec import decode, encode
+from cluster.messages.members import MAX_INVENTORY, MAX_LINKS, Link, Statement
+from cluster.records.members import LinkRecord
+from cluster.roster.roster import Roster, digest
+from cluster.wallets.charter import Charter
+
+__all__ = ["MAX_FILE_BYTES", "board_copy", "board_of", "read_members_file", "write_members_file"]
+
+MAX_FILE_BYTES = 7 * 1024 * 1024
+"""The size limit of a members file, which must fit in one control request."""
+
+
+class _File(Struct, frozen=True, forbid_unknown_fields=True):
+    format: Literal["assent-members"]
+    version: Literal[1]
+    origin: str
+    links: Annotated[tuple[bytes, ...], Meta(max_length=MAX_LINKS)]
+    statements: Annotated[tuple[bytes, ...], Meta(max_length=MAX_INVENTORY)]
+
+
+def write_members_file(board: Board) -> str:
+    """Return everything on a board as JSON. It holds no secret, but names the members."""
+    offer = everything(board)
+    links, statements = tuple(map(encode, offer.links)), tuple(map(encode, offer.statements))
+    return msgspec.json.encode(_File("assent-members", 1, _origin(board), links, statements)).decode() + "\n"
+
+
+def read_members_file(text: str | bytes, board: Board) -> Offer:
+    """Return a file's items, which are not yet verified. Raise UsageError unless it is for this board's cluster."""
+    try:
+        file = msgspec.json.decode(text, type=_File)
+        offer = Offer(
+            tuple(decode(link, Link) for link in file.links),
+            tuple(decode(statement, Statement) for statement in file.statements),
+        )
+    except (ValueError, RecursionError, msgspec.DecodeError):
+        raise UsageError(
+            "this is not a members file that this release can read; write one with `assent member export`",
+            code="invalid-members-file",
+        ) from None
+    if file.origin != _origin(board):
+        raise UsageError(
+            "this members file is from another cluster; export one on a device of this cluster",
+            code="foreign-members-file",
+        )
+    return offer
+
+
+def board_copy(board: Board) -> BoardCopy:
+    """Return what another process needs to rebuild a board."""
+    charters = tuple(encode(charter).hex() for charter in board.charters.values())
+    return BoardCopy(board.me.hex(), encode(board.history.first).hex(), charters, write_members_file(board))
+
+
+def board_of(copy: BoardCopy) -> Board:
+    """Rebuild the board of a process on this device. Its links are trusted, like that process's records."""
+    board = Board(decode(bytes.fromhex(copy.roster), Roster), bytes.fromhex(copy.me))
+    charters = (decode(bytes.fromhex(charter), Charter) for charter in copy.charters)
+    board.charters.update({charter.wallet_id: charter for charter in charters})
+    offer = read_members_file(copy.file, board)
+    for link in offer.links:
+        board.apply(LinkRecord(0, link))
+    accept(board, Offer((), offer.statements), 0, board.apply)
+    return board
+
+
+def _origin(board: Board) -> str:
+    return digest(encode(board.history.first)).hex()

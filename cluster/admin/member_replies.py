@@ -1,0 +1,118 @@
+"""The members of a cluster and the open changes to them, as every device shows them. Keys and ids are in hex."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class MemberShown(Struct, frozen=True):
+    """A party that is or was in the roster. `kind` is node, coordinator, client, person or viewer.
+
+    `not_counted_in` names this device's wallets in which a newcomer does not count yet, and `kept_in` those that
+    still obey a removed party. In both cases too few of the wallet's nodes have signed the change.
+    """
+
+    name: str
+    kind: str
+    identity: str
+    roles: tuple[str, ...] = ()
+    person: str = ""
+    endpoint: str = ""
+    suspended: bool = False
+    not_counted_in: tuple[str, ...] = ()
+    kept_in: tuple[str, ...] = ()
+
+
+class MemberDelay(Struct, frozen=True):
+    """A node's delay for a change: `short_ms` once no `reasons` remain, and otherwise `long_ms`.
+
+    `wait_ms` is what is left of it, and `until_ms` the wall time at which it ends if no vote changes.
+    """
+
+    short_ms: int
+    long_ms: int
+    reasons: tuple[str, ...]
+    age_ms: int
+    wait_ms: int
+    until_ms: int
+
+
+class MemberChange(Struct, frozen=True):
+    """An open change of members. Parties are given by name.
+
+    Attributes:
+        lines: one sentence for each edit.
+        signed: the nodes whose delay has passed and that have signed.
+        no_receipt: the nodes that are not known to have heard of the change.
+        in_force: True if the roster has changed, and only the wallets in `waits_for` lack signatures.
+        answer: this device's own answer: `approved`, `refused` or "".
+        needs_answer: True if this device's owner is asked to answer, or to approve again after the delay.
+        void: why this node will not sign the change, or "".
+        delay: None unless this device is a running node, because each node counts its own delay.
+    """
+
+    id: str
+    proposer: str
+    own: bool
+    lines: tuple[str, ...]
+    adds: tuple[str, ...]
+    removes: tuple[str, ...]
+    resumes: tuple[str, ...]
+    spares: tuple[str, ...]
+    approved: tuple[str, ...]
+    refused: tuple[str, ...]
+    signed: tuple[str, ...]
+    no_receipt: tuple[str, ...]
+    in_force: bool
+    waits_for: tuple[str, ...]
+    answer: str
+    needs_answer: bool
+    void: str
+    delay: MemberDelay | None
+
+
+class MembersShown(Struct, frozen=True):
+    """The roster as the device `me` knows it.
+
+    Attributes:
+        final: True if every node has acknowledged the epoch.
+        quorum: how many nodes must sign a change.
+        removed: True if this device has been removed.
+        suspended: the parties suspended at this node, or None if this device is no node.
+        unacknowledged: the nodes that are not known to have entered the epoch.
+        older_nodes: the nodes whose release ignores changes of members, as the coordinators report them.
+        older_coordinators: the coordinators whose release cannot pass a change on.
+        can_change: False if only such coordinators have greeted this device.
+        delivered: True if a coordinator is known to hold the same changes and votes as this device.
+    """
+
+    me: str
+    epoch: int
+    epoch_id: str
+    final: bool
+    quorum: int
+    removed: bool
+    members: tuple[MemberShown, ...]
+    former: tuple[MemberShown, ...]
+    suspended: tuple[str, ...] | None
+    unacknowledged: tuple[str, ...]
+    changes: tuple[MemberChange, ...]
+    older_nodes: tuple[str, ...]
+    older_coordinators: tuple[str, ...]
+    can_change: bool
+    delivered: bool
+
+
+class MembersProposal(Struct, frozen=True):
+    """The id of a change that has been proposed."""
+
+    id: str
+
+
+class BoardCopy(Struct, frozen=True):
+    """What a board is rebuilt from: its device's identity key, the first roster, the charters, and a members file."""
+
+    me: str
+    roster: str
+    charters: tuple[str, ...]
+    file: str

@@ -1,0 +1,44 @@
+"""The control requests about the cluster's members. The rules of `cluster.admin.requests` apply to them."""
+
+from __future__ import annotations
+
+from cluster.admin.member_replies import BoardCopy, MembersProposal, MembersShown
+from cluster.admin.request_fields import Flag, Hex, Id, Text
+from cluster.admin.requests import Request
+
+
+class ListMembers(Request[MembersShown], frozen=True, tag="members"):
+    """List the members and the open changes. A coordinator answers this too."""
+
+
+class ExportMembers(Request[BoardCopy], frozen=True, tag="export-members"):
+    """Get every link, proposal and vote. A coordinator answers this too."""
+
+
+class ImportMembers(Request[MembersShown], frozen=True, tag="import-members"):
+    """Store what is new in the text of a members file. It needs no proof, because each item is signed."""
+
+    file: Text
+
+
+class ProposeMembers(Request[MembersProposal], frozen=True, tag="propose-members"):
+    """Propose and approve a change. `edits` is an encoded `Edits`."""
+
+    needs_proof = True
+    edits: Hex
+
+
+class AnswerMembers(Request[MembersShown], frozen=True, tag="answer-members"):
+    """Approve or refuse a change, or withdraw the node's own. Approving needs the owner's proof; no token will do."""
+
+    id: Id
+    yes: Flag
+
+
+class SuspendMember(Request[MembersShown], frozen=True, tag="suspend-member"):
+    """Suspend the party with this identity key at this node. It cannot release funds, so it needs no proof."""
+
+    member: Id
+
+
+MEMBER_REQUESTS = (ListMembers, ExportMembers, ImportMembers, ProposeMembers, AnswerMembers, SuspendMember)

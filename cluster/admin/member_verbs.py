@@ -1,0 +1,67 @@
+"""Answers a node's control requests about the cluster's members. The caller has checked the owner's proof."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from msgspec import Struct
+
+from cluster.admin import member_requests as requests
+from cluster.admin.member_checks import check_proposal
+from cluster.admin.member_files import board_copy, read_members_file
+from cluster.admin.member_replies import MembersProposal, MembersShown
+from cluster.admin.member_views import AtNode, members_shown
+from cluster.admin.requests import Request
+from cluster.errors import UsageError
+from cluster.judge.judgement import Judge
+from cluster.machine.step import Now, Step
+from cluster.members.statements import Edits
+from cluster.messages.codec import decode
+from cluster.node.node import Node
+from cluster.node.owner_commands import (
+    MembersAnswered,
+    MembersImported,
+    MembersProposed,
+    OwnerCommand,
+    Suspend,
+)
+
+__all__ = ["answer_request", "members_at"]
+
+
+def members_at(node: Node, judge: Judge, now: Now) -> MembersShown:
+    """Return the members and open changes, with this node's suspensions and delays."""
+    handler = node.members
+    standings = {change.id: handler.standing(change, now) for change in handler.waiting()}
+    here = AtNode(judge.suspensions.keys, standings, now.wall_ms, handler.counts_delays)
+    return members_shown(handler.board, handler.sync, here)
+
+
+def answer_request(
+    node: Node, judge: Judge, request: Request[Any], now: Now, run: Callable[[OwnerCommand], Step]
+) -> tuple[Struct, Step | None]:
+    """Answer one of `MEMBER_REQUESTS`. `run` gives the node a command."""
+    board, step = node.members.board, None
+    match request:
+        case requests.ExportMembers():
+            return board_copy(board), None
+        case requests.ProposeMembers(encoded):
+            edits = _edits(encoded)
+            check_proposal(board, edits, node.members.waiting())
+            step = run(MembersProposed(edits))
+            return MembersProposal(board.proposals[node.me].id.hex()), step
+        case requests.AnswerMembers(proposal_id, yes):
+            step = run(MembersAnswered(proposal_id, yes))
+        case requests.SuspendMember(member):
+            step = run(Suspend(member))
+        case requests.ImportMembers(file):
+            step = run(MembersImported(read_members_file(file, board)))
+    return members_at(node, judge, now), step
+
+
+def _edits(encoded: bytes) -> Edits:
+    try:
+        return decode(encoded, Edits)
+    except ValueError:
+        raise UsageError("edits must be an encoded change of members", code="invalid-field") from None

@@ -1,0 +1,175 @@
+"""Builds the view of a cluster's members from a board, so that every kind of device shows the same."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
+from cluster.machine.member_sync import MemberSync
+from cluster.members.board import Board, Change
+from cluster.members.describing import lines
+from cluster.members.history import majority, quorum_of
+from cluster.members.statements import Answer, Member
+from policy.profile.wording import duration, remaining
+
+if TYPE_CHECKING:
+    from cluster.node.members import Standing
+
+__all__ = ["AtNode", "members_shown"]
+
+_ANSWERS = {Answer.NONE: "", Answer.YES: "approved", Answer.NO: "refused"}
+
+
+@dataclass(frozen=True, slots=True)
+class AtNode:
+    """What only a node knows. `standings` has the changes that concern it by id, or is None if it is not running."""
+
+    suspended: Collection[bytes]
+    standings: Mapping[bytes, Standing] | None = None
+    wall_ms: int = 0
+    counts_delays: bool = True
+
+
+def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | None = None) -> MembersShown:
+    """Return the members and open changes on a board. `sync` adds what the device's connections have shown."""
+    history, roster = board.history, board.roster
+    suspended = () if node is None else node.suspended
+    ever = {key: member for epoch in history.epochs.values() for key, member in epoch.members.items()}
+    nodes = (
+        MemberShown(n.name, "node", n.identity.hex(), (n.role,), suspended=n.identity in suspended)
+        for n in roster.nodes
+    )
+    staying = (member for key, member in history.current.members.items() if key not in history.removed)
+    coordinators = [entry.identity for entry in roster.coordinators]
+    unable = () if sync is None else sync.unable
+    listed = () if sync is None else (key for peer in coordinators for key in sync.older.get(peer, ()))
+    older = {*listed, *unable} - _participants(board)
+    is_reached = sync is not None and any(map(sync.has_greeted, coordinators))
+    return MembersShown(
+        me=roster.name_of(board.me),
+        epoch=history.current.number,
+        epoch_id=history.current.id.hex(),
+        final=history.final is history.current,
+        quorum=_quorum(board),
+        removed=board.me in history.removed,
+        members=(*nodes, *(_member(member, board, suspended) for member in staying)),
+        former=tuple(_member(m, board, suspended) for key, m in ever.items() if key in history.removed),
+        suspended=None if node is None else _names(board, filter(roster.role_of, suspended)),
+        unacknowledged=_names(board, history.unacknowledged()),
+        changes=tuple(_change(change, board, node) for change in _listed(board, node)),
+        older_nodes=_names(board, filter(roster.node, older)),
+        older_coordinators=_names(board, (key for key in coordinators if key in unable)),
+        can_change=is_reached or not any(key in unable for key in coordinators),
+        delivered=sync is not None and any(map(sync.is_level, coordinators)),
+    )
+
+
+def _participants(board: Board) -> set[bytes]:
+    """Return the nodes whose signatures show that they were upgraded, whatever a coordinator said earlier."""
+    link = board.history.links.get(board.history.current.id)
+    entered = () if link is None else (signed.node for signed in link.acknowledgements)
+    return {*entered, *(author for proposal_id in board.open for author in board.votes(proposal_id))}
+
+
+def _names(board: Board, keys: Iterable[bytes]) -> tuple[str, ...]:
+    return tuple(sorted(map(board.roster.name_of, keys)))
+
+
+def _quorum(board: Board) -> int:
+    first = board.history.first
+    return min((quorum_of(charter, first) for charter in board.charters.values()), default=majority(first))
+
+
+def _member(member: Member, board: Board, suspended: Collection[bytes]) -> MemberShown:
+    key, has_left = member.identity, member.identity in board.history.removed
+    counts = {c.name: board.roster.counts_in(key, c.wallet_id) for c in board.charters.values()}
+    return MemberShown(
+        member.name,
+        member.kind,
+        key.hex(),
+        member.roles,
+        member.person,
+        member.endpoint,
+        suspended=key in suspended,
+        not_counted_in=tuple(name for name, counted in counts.items() if not counted and not has_left),
+        kept_in=tuple(name for name, counted in counts.items() if counted and has_left),
+    )
+
+
+def _listed(board: Board, node: AtNode | None) -> Iterator[Change]:
+    for change in board.open.values():
+        resumed = change.body.edits.resumed
+        if node is None or not resumed or any(key in node.suspended for key in resumed):
+            yield change
+
+
+def _change(change: Change, board: Board, node: AtNode | None) -> MemberChange:
+    edits, votes = change.body.edits, board.votes(change.id)
+    standing = None if node is None or node.standings is None else node.standings.get(change.id)
+    answers = {author: vote.body.answer for author, vote in votes.items() if board.may_vote(author)}
+    if standing is not None:
+        answers[board.me] = standing.answer
+    signed = board.history.signers(change.id) | {key for key, vote in votes.items() if vote.body.endorsement}
+    approved = signed | {author for author, answer in answers.items() if answer is Answer.YES}
+    answer = Answer.YES if board.me in signed else answers.get(board.me, Answer.NONE)
+    is_due = standing is not None and not standing.wait_ms and not standing.is_signed
+    asks_again = is_due and node is not None and not node.counts_delays and answer is Answer.YES
+    void = "" if standing is None else standing.void
+    return MemberChange(
+        id=change.id.hex(),
+        proposer=board.roster.name_of(change.author),
+        own=change.author == board.me,
+        lines=tuple(lines(edits, board)),
+        adds=tuple(member.name for member in edits.added),
+        removes=_names(board, edits.removed),
+        resumes=_names(board, edits.resumed),
+        spares=_names(board, edits.spares),
+        approved=_names(board, approved),
+        refused=_names(board, (author for author, said in answers.items() if said is Answer.NO)),
+        signed=_names(board, filter(board.roster.node, signed)),
+        no_receipt=_names(board, {n.identity for n in board.roster.nodes} - answers.keys() - signed),
+        in_force=board.linked(change.id) is not None,
+        waits_for=tuple(_waits(change, board, approved, signed, standing, asks_again)),
+        answer=_ANSWERS[answer],
+        needs_answer=board.may_vote(board.me) and not void and (answer is Answer.NONE or asks_again),
+        void=void,
+        delay=None if standing is None or node is None else _delay(standing, node.wall_ms),
+    )
+
+
+def _delay(standing: Standing, wall_ms: int) -> MemberDelay:
+    delay, wait_ms = standing.delay, 0 if standing.is_signed else standing.wait_ms
+    return MemberDelay(
+        delay.short_ms, delay.long_ms, delay.reasons, standing.age_ms, wait_ms, wall_ms + wait_ms
+    )
+
+
+def _waits(
+    change: Change,
+    board: Board,
+    approved: Collection[bytes],
+    signed: Collection[bytes],
+    standing: Standing | None,
+    asks_again: bool,
+) -> Iterator[str]:
+    nodes = [node.identity for node in board.roster.nodes]
+    silent = [key for key in nodes if key not in approved]
+    lacking = _quorum(board) - (len(nodes) - len(silent))
+    unsigned = [key for key in nodes if key in approved and key not in signed and key != board.me]
+    if change.body.edits.resumed:
+        if standing is None or board.me in silent:
+            yield "the approval and the delay of each node at which the party is suspended"
+    elif board.linked(change.id):
+        for wallet, count in board.short_wallets(change).items():
+            yield f"the signatures of {count} more of the nodes, before it applies to wallet {wallet}"
+    else:
+        if lacking > 0:
+            yield f"the approval of {lacking} more of these nodes' owners: {', '.join(_names(board, silent))}"
+        if unsigned:
+            yield f"the end of the delay at {', '.join(_names(board, unsigned))}"
+    if standing is not None and standing.wait_ms and not standing.is_signed:
+        yield f"{remaining(standing.wait_ms)} of this node's delay of {duration(standing.delay.ms)}"
+    if asks_again:
+        yield "your second approval, now that the delay has passed"
