@@ -122,7 +122,10 @@ def test_a_rejection_in_the_last_minute_holds_after_restarts_and_for_the_next_re
     world.stop(BOB)
     world.later(8 * DAY_MS)
     for name in (ANN, SPARE):
+        tickets = world.node(name).signing.tickets
+        tickets._notified.clear()  # as after many newer notices, which lets the request be archived
         world.snapshot(name)
+        assert not tickets.keeps(view.subject.request_id)
         world.restart(name)
     again = world.pays()
     world.approve(again, ANN, SPARE)
