@@ -8,6 +8,8 @@ from worlds.thief import ASKS, BUDGET, FRIEND, Thief
 from cluster.machine.step import Now
 from cluster.messages.kinds import Decision, Gone, PartialSignatures
 from cluster.node.owner_commands import Answer, ClockConfirmed
+from cluster.phone.vault import AskingJudge
+from cluster.settings.files import profile_of_texts
 from taproot import Payment
 
 MINUTE_MS = 60_000
@@ -89,6 +91,29 @@ def test_the_owner_shortens_no_delay_by_confirming_a_forged_clock() -> None:
     thief.world.now = Now(thief.world.now.wall_ms + 21 * MINUTE_MS, thief.world.now.monotonic_ms)
     thief.world.answer("node0", ClockConfirmed())
     assert thief.judged("node0", psbt).decision is Decision.WAIT
+
+
+def test_a_confirmation_revives_no_delayed_payment_that_has_expired() -> None:
+    thief = Thief(WAITS.replace("delay: 20min", "delay: 20min, expires: 22min"))
+    subject, _ = thief.ask("node0", thief.psbt(Payment(FRIEND, 20_000)))
+    thief.world.stop("node0")
+    thief.world.advance(23 * MINUTE_MS)
+    thief.world.restart("node0")
+    thief.world.answer("node0", ClockConfirmed())
+    assert thief.world.node("node0").ticket(subject.request_id).judgement.codes == ("policy-wait-expired",)
+
+
+def test_a_phone_counts_a_delay_by_its_own_confirmed_clock() -> None:
+    thief = Thief(WAITS)
+    world, seat = thief.world, thief.world.seats["node0"]
+    psbt = thief.psbt(Payment(FRIEND, 20_000))
+    assert thief.judged("node0", psbt).decision is Decision.WAIT
+    world.stop("node0")
+    world.advance(21 * MINUTE_MS)
+    world.judge = lambda name: AskingJudge(world.roster, seat.identity.public, profile_of_texts, seat.chain)
+    world.restart("node0")
+    world.answer("node0", ClockConfirmed())
+    assert thief.judged("node0", psbt).decision is Decision.ASK
 
 
 def test_a_wall_clock_that_stands_still_keeps_no_yes_fresh() -> None:
