@@ -15,7 +15,7 @@ from policy.exposure.circumstances import Circumstance
 from policy.exposure.places import Place, clauses_of, layers
 from policy.judging import tags
 from policy.judging.conditions import said_of
-from policy.judging.facts import ChainFacts, CoinFacts, Facts, OwnerSaid, PersonSaid, WalletFacts
+from policy.judging.facts import AgeFacts, ChainFacts, CoinFacts, Facts, OwnerSaid, PersonSaid, WalletFacts
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
@@ -62,12 +62,20 @@ ALONE = Need()
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What a node's policy requires to sign a sample spend. `need` is None if the node refuses in any case."""
+    """What a node's policy requires to sign a sample spend. `need` is None if the node refuses in any case.
+
+    `lasting` has the conditions that remain once every `or_after` has passed, or is None if none applies.
+    """
 
     need: Need | None
     conditions: Conditions = NO_DEMANDS
     tiers: tuple[str, ...] = ()
     codes: tuple[str, ...] = ()
+    lasting: Conditions | None = None
+
+    def conditions_if(self, *, is_patient: bool) -> Conditions:
+        """Return the conditions on the other signers, at once or for a requester who waits."""
+        return self.lasting if is_patient and self.lasting is not None else self.conditions
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +150,7 @@ def facts_for(
         _SPEND_ID,
         structs.replace(wallet, network=member.profile.network, me=member.role),
         initiator=now.client,
+        initiator_person="requester" if now.roles or not now.by_token else "",
         initiator_roles=now.roles,
         clock=ClockReading(now.now_ms, in_doubt=False),
         book=_book(place, now) if book is None else book,
@@ -173,7 +182,8 @@ def ask(member: Member, place: Place, sats: int, now: Circumstance, wallet: Wall
         for facts in _helped(member, plain, place, need):
             judgement = judge(member.profile, facts)
             if judgement.outcome is Outcome.APPROVE:
-                return Answer(need, judgement.conditions, tuple(_fitting(member.profile, facts)))
+                lasting = judge(member.profile, aged(facts)).conditions if judgement.role_wait else None
+                return Answer(need, judgement.conditions, tuple(_fitting(member.profile, facts)), (), lasting)
             codes = codes or judgement.codes
             if need == ALONE and _hopeless(member.profile, judgement):
                 return Answer(None, codes=codes)
@@ -201,6 +211,11 @@ def _helped(member: Member, plain: Facts, place: Place, need: Need) -> Iterator[
         grant = Grant(b"\x02" * 32, place.script, 2**62, now_ms + _FAR_MS, 2**40, made_at_ms=now_ms)
         changes = structs.replace(changes, grants=(grant,))
     yield from waited(member.profile, changes) if need.wait else (changes,)
+
+
+def aged(facts: Facts) -> Facts:
+    """Return `facts` for a request that has outlasted every `or_after`, with no node refusing it."""
+    return structs.replace(facts, age=AgeFacts(_FAR_MS))
 
 
 def waited(profile: Profile, facts: Facts) -> Iterator[Facts]:

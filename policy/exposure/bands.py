@@ -103,11 +103,21 @@ def satisfied(
     return not any(True for _ in asked.faults(seats))
 
 
-def signs(cell: Cell, quorum: Quorum, digests: Mapping[str, bytes], needs: frozenset[Need]) -> bool:
-    """Return True if every node in `quorum` signs the payments in `cell` when only the approvals in `needs` exist."""
+def signs(
+    cell: Cell,
+    quorum: Quorum,
+    digests: Mapping[str, bytes],
+    needs: frozenset[Need],
+    *,
+    is_patient: bool = False,
+) -> bool:
+    """Return True if every node in `quorum` signs the payments in `cell` when only the approvals in `needs` exist.
+
+    With `is_patient`, every `or_after` has passed.
+    """
     return all(
-        cell.answers[role].need in needs and satisfied(cell.answers[role].conditions, quorum, digests)
-        for role in quorum
+        answer.need in needs and satisfied(answer.conditions_if(is_patient=is_patient), quorum, digests)
+        for answer in (cell.answers[role] for role in quorum)
     )
 
 

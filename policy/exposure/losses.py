@@ -7,33 +7,34 @@ honest nodes that, together with the stolen ones, satisfies all of them for one 
 use up the budgets of its honest nodes, and `policy.exposure.packing` maximises the total.
 
 The resulting plan is replayed against the real judge and real books. If the replay falls short, the figure is
-reported as an upper bound. Limits on fees, on the number of recipients and per initiator are ignored, because a
-thief pays the minimum fee, pays one address and may control every client. Each payment goes to one destination
-class. Grants are ignored, since they are manual approvals. Limits per initiator do count against a token's thief.
+reported as an upper bound. Limits on the number of recipients and per initiator are ignored, because a thief pays one
+address and may control every client. Each payment goes to one destination class. Grants are ignored, since they are
+manual approvals. Limits per initiator do count against a token's thief.
+
+The plan pays no fees. What a thief can burn in fees, also by paying the wallet itself, is bounded separately.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from itertools import product
 
-from policy.exposure.answers import ALONE, Member, Need, facts_for, fitting_tier
+from policy.exposure.answers import ALONE, Answer, Member, Need, facts_for, fitting_tier
 from policy.exposure.bands import Cell, Quorum, cells, satisfied, smallest, subsets
 from policy.exposure.circumstances import Circumstance
 from policy.exposure.packing import Packed, Way
 from policy.exposure.phases import Budget, in_phases
 from policy.exposure.places import Place, layers
 from policy.exposure.rehearsal import Rehearsal
+from policy.exposure.relaxing import faces, unchecked
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import node_part
-from policy.profile.profile import Clause, Deny, Profile, Tier
+from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MAX
 from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Velocity, Window
 from taproot.spend import MAX_MONEY_SATS
-
-MAX_SWITCHES = 3
-"""The maximum number of rules with a `velocity` condition that are analysed both with and without budget left."""
 
 DAY = Rolling(86_400_000)
 _AUTOMATIC = frozenset({ALONE, Need(wait=True)})
@@ -61,9 +62,10 @@ class Payments:
 class Loss:
     """The most that a thief who controls the `stolen` nodes can take within the time `window`.
 
-    `place` is the kind of destination, or "" for any. `sats` is None for the whole balance, and is only an
-    upper bound unless `exact`. `waits` is True if part of the theft must sit out a delay without being
-    cancelled.
+    `sats` is what he can pay to `place`, a kind of destination or "" for any. It is only an upper bound unless
+    `exact`. `fees_sats` bounds what he can burn in fees, and `total_sats` both together; it is below their sum where
+    they share a budget. None means the whole balance. `waits` is True if part of the theft must sit out a delay
+    without being cancelled.
     """
 
     stolen: tuple[str, ...]
@@ -73,6 +75,13 @@ class Loss:
     exact: bool = True
     waits: bool = False
     plan: tuple[Payments, ...] = ()
+    fees_sats: int | None = 0
+    total_sats: int | None = 0
+
+    @property
+    def is_total_exact(self) -> bool:
+        """True if the plan reaches `total_sats`. Otherwise that is an upper bound."""
+        return self.exact and self.total_sats == self.sats
 
 
 def windows_of(profiles: Iterable[Profile]) -> tuple[Window, ...]:
@@ -116,53 +125,23 @@ def times_within(limit: Window, horizon: Window) -> int | None:
     return 2 + (length - 2) // _SHORTEST_MS[limit.period]
 
 
-# Rules that depend on earlier spends.
-
-
-def faces(profile: Profile) -> tuple[tuple[Profile, ...], bool]:
-    """Return variants of `profile` that show how its rules change as spending limits fill up.
-
-    A rule that depends on past spending stops matching once its limit is used up, and a later tier then
-    decides. The variants cover both states of each such rule. The second result is True if some variants were
-    left out.
-    """
-    rules: tuple[Tier | Deny, ...] = (*profile.tiers, *profile.deny)
-    switched = [rule.name for rule in rules if _looks_back(rule)]
-    below = ((profile.base,), False) if profile.base is None else faces(profile.base)
-    kept = switched[:MAX_SWITCHES]
-    variants = []
-    for off in product([False, True], repeat=len(kept)):
-        names = {name for name, is_off in zip(kept, off, strict=True) if is_off}
-        tiers = tuple(face for tier in profile.tiers for face in _without(tier, names))
-        deny = tuple(rule for rule in profile.deny if rule.name not in names or not _backward(rule.clauses))
-        variants += [replace(profile, tiers=tiers, deny=deny, base=base) for base in below[0]]
-    return tuple(variants), len(switched) > len(kept) or below[1]
-
-
-def _backward(clauses: tuple[Clause, ...]) -> bool:
-    return any(clause.key == "velocity" for clause in clauses)
-
-
-def _looks_back(rule: Tier | Deny) -> bool:
-    return _backward(rule.clauses) or (isinstance(rule, Tier) and _backward(rule.unless))
-
-
-def _without(tier: Tier, names: set[str]) -> Iterator[Tier]:
-    if tier.name not in names:
-        yield tier
-    elif not _backward(tier.clauses):
-        yield replace(tier, unless=())
-
-
 # Budgets.
 
 
+class _Counted(Enum):
+    """What a theft's sums stand for."""
+
+    PAYMENTS = auto()
+    FEES = auto()
+    BOTH = auto()
+
+
 def _budgets(
-    member: Member, cell: Cell, wallet: WalletFacts, horizon: Window, *, of_fees: bool
+    member: Member, cell: Cell, wallet: WalletFacts, horizon: Window, counted: _Counted
 ) -> Iterator[Budget]:
     """Yield every spending limit of the node `member` that a payment of the kind in `cell` counts against.
 
-    With `of_fees`, the sums are what the limits allow in fees.
+    A limit per recipient counts no fees, so it bounds only payments.
     """
     facts = facts_for(member, cell.place, cell.up_to, cell.now, wallet)
     for depth, layer in enumerate(layers(member.profile)):
@@ -173,10 +152,10 @@ def _budgets(
             rules += [(tier.name, c.value) for c in of_tier if isinstance(c.value, Velocity)]
         for number, (where, written) in enumerate(rules):
             if (written.per is Per.INITIATOR and not cell.now.by_token) or (
-                written.per is Per.RECIPIENT and of_fees
+                written.per is Per.RECIPIENT and counted is not _Counted.PAYMENTS
             ):
                 continue
-            rule = _for_fees(written) if of_fees else written
+            rule = _for_fees(written) if counted is _Counted.FEES else written
             scope = f"{member.role}/{cell.place.name}" if rule.per is Per.RECIPIENT else member.role
             name = f"{member.role}/{depth}/{where}/{number}"
             for budget in _of_rule(name, rule, layer, cell.place, wallet, horizon):
@@ -235,21 +214,26 @@ class Thefts:
             for number, face in enumerate(variants)
         ]
         self._cells = tuple(cells(every, wallet, places, nows))
+        self._is_relaxed = bool(unchecked(member.profile for member in members))
+        self._fees: dict[tuple[Quorum, Window], int | None] = {}
 
     def worst(self, stolen: Quorum, window: Window, place: str = "") -> Loss:
         """Return the most that a thief with the `stolen` nodes can take in `window`. `place` restricts the
         destination.
         """
         taken, ways, waits = self._take(stolen, window, lambda payee: place in {"", payee.name})
-        names = tuple(sorted(stolen))
+        names, fees_sats = tuple(sorted(stolen)), self.most_fees(stolen, window)
         if taken is None:
-            return Loss(names, window, place, None, self.complete, waits)
+            return Loss(
+                names, window, place, None, self.complete and not self._is_relaxed, waits, (), fees_sats, None
+            )
         plan = tuple(
             Payments(ways[p.way][0].place.name, tuple(sorted(ways[p.way][1])), p.payments, p.sats)
             for p in taken.plan
         )
         exact = self.complete and taken.exact and self._rehearsed(taken, ways, stolen, window)
-        return Loss(names, window, place, taken.sats, exact, waits, plan)
+        total_sats = self._total(stolen, window, place, taken.sats, fees_sats)
+        return Loss(names, window, place, taken.sats, exact, waits, plan, fees_sats, total_sats)
 
     def most_paid(self, window: Window, *, with_listed: bool) -> int | None:
         """Return an upper bound on what honest nodes pay in `window` unasked, or None if there is none.
@@ -259,19 +243,39 @@ class Thefts:
         taken, _, _ = self._take(frozenset(), window, lambda payee: with_listed or not payee.listed)
         return None if taken is None else taken.sats
 
-    def most_fees(self, window: Window) -> int | None:
+    def most_fees(self, stolen: Quorum, window: Window) -> int | None:
         """Return an upper bound on the fees that honest nodes sign in `window` unasked, or None if there is none.
 
         Payments to the wallet itself count too. Limits on a fee's rate and share are ignored.
         """
+        if (stolen, window) not in self._fees:
+            budgets: dict[str, Budget] = {}
+            ways = dict.fromkeys(
+                Way(way.budgets, 1, self._highest_fee(signers))
+                for cell in self._cells
+                for way, signers, _ in self._ways(cell, stolen, window, budgets, _Counted.FEES)
+            )
+            self._fees[stolen, window] = _limited(in_phases(tuple(ways), budgets))
+        return self._fees[stolen, window]
+
+    def _total(
+        self, stolen: Quorum, window: Window, place: str, paid_sats: int, fees_sats: int | None
+    ) -> int | None:
+        """Return an upper bound on payments and fees together: their sum, or less if the same budgets count both."""
+        if fees_sats is None:
+            return None
+        if not paid_sats or not fees_sats:
+            return paid_sats + fees_sats
         budgets: dict[str, Budget] = {}
-        ways = dict.fromkeys(
-            Way(way.budgets, 1, self._highest_fee(signers))
-            for cell in self._cells
-            for way, signers, _ in self._ways(cell, frozenset(), window, budgets, of_fees=True)
-        )
-        burnt = in_phases(tuple(ways), budgets)
-        return None if burnt is None or burnt.sats >= MAX_MONEY_SATS else burnt.sats
+        highest: dict[frozenset[str], int] = {}
+        for cell in self._cells:
+            sent_sats = cell.up_to if not cell.place.own and place in {"", cell.place.name} else 0
+            for way, signers, _ in self._ways(cell, stolen, window, budgets, _Counted.BOTH):
+                highest[way.budgets] = max(
+                    highest.get(way.budgets, 0), sent_sats + self._highest_fee(signers)
+                )
+        together = _limited(in_phases(tuple(Way(names, 1, high) for names, high in highest.items()), budgets))
+        return min(paid_sats + fees_sats, together or MAX_MONEY_SATS)
 
     def _take(
         self, stolen: Quorum, window: Window, is_paid: Callable[[Place], bool]
@@ -303,7 +307,12 @@ class Thefts:
         return theft.reaches(taken.sats, length_ms(window))
 
     def _ways(
-        self, cell: Cell, stolen: Quorum, window: Window, budgets: dict[str, Budget], *, of_fees: bool = False
+        self,
+        cell: Cell,
+        stolen: Quorum,
+        window: Window,
+        budgets: dict[str, Budget],
+        counted: _Counted = _Counted.PAYMENTS,
     ) -> Iterator[tuple[Way, Quorum, bool]]:
         """Yield the smallest sets of honest co-signers that let a thief get the kind of payment in `cell`
         signed.
@@ -313,24 +322,27 @@ class Thefts:
         honest = [role for role in self._faces if role not in stolen]
         for chosen in self._chosen(cell, honest):
             willing = [role for role in honest if role in chosen]
-            groups = [
-                group
-                for group in subsets(willing, max(1, self._wallet.t - len(stolen)))
-                if all(
-                    satisfied(cell.answers[chosen[role]].conditions, group | stolen, self._digests, stolen)
-                    for role in group
-                )
-            ]
+            answers = {role: cell.answers[chosen[role]] for role in willing}
+            tried = subsets(willing, max(1, self._wallet.t - len(stolen)))
+            groups = [group for group in tried if self._agree(answers, group, stolen, is_patient=True)]
             for group in smallest(groups):
                 uses = {
                     budget.name: budget
                     for role in group
                     for face in [self._faces[role][int(chosen[role].rpartition("#")[2])]]
-                    for budget in _budgets(face, cell, self._wallet, window, of_fees=of_fees)
+                    for budget in _budgets(face, cell, self._wallet, window, counted)
                 }
                 budgets |= uses
-                waits = any((need := cell.answers[chosen[r]].need) is not None and need.wait for r in group)
+                waits = any(answers[role].need != ALONE for role in group) or not self._agree(
+                    answers, group, stolen, is_patient=False
+                )
                 yield Way(frozenset(uses), cell.above + 1, cell.up_to), group, waits
+
+    def _agree(
+        self, answers: Mapping[str, Answer], honest: Quorum, stolen: Quorum, *, is_patient: bool
+    ) -> bool:
+        demands = (answers[role].conditions_if(is_patient=is_patient) for role in honest)
+        return all(satisfied(conditions, honest | stolen, self._digests, stolen) for conditions in demands)
 
     def _chosen(self, cell: Cell, honest: list[str]) -> Iterator[dict[str, str]]:
         """Yield every way that `honest` nodes could approve the kind of payment in `cell` without asking a
@@ -350,6 +362,10 @@ class Thefts:
         willing = {role: keys for role, keys in options.items() if keys}
         for keys in product(*willing.values()):
             yield dict(zip(willing, keys, strict=True))
+
+
+def _limited(packed: Packed | None) -> int | None:
+    return None if packed is None or packed.sats >= MAX_MONEY_SATS else packed.sats
 
 
 def _joined(seen: Mapping[Way, tuple[Cell, Quorum, bool]]) -> dict[Way, tuple[Cell, Quorum, bool]]:

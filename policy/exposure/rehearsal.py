@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from msgspec import structs
 
 from policy.budget.book import Book
-from policy.exposure.answers import Member, facts_for, waited
+from policy.exposure.answers import Member, aged, facts_for, waited
 from policy.exposure.bands import Quorum, satisfied
 from policy.exposure.circumstances import Circumstance
 from policy.exposure.places import Place, clauses_of, layers
@@ -107,7 +107,7 @@ class Rehearsal:
         intent = None if plain.intent is None else replace(plain.intent, id=number, outpoint=coin.outpoint)
         # A thief may control any number of clients, so use a new one unless a rule names the requester.
         client = f"client-{payment.number}" if payment.now.client == "client" else payment.now.client
-        plain = structs.replace(plain, initiator=client)
+        plain = aged(structs.replace(plain, initiator=client))
         facts = structs.replace(
             plain, spend=structs.replace(plain.spend, inputs=(coin,)), spend_id=number, intent=intent
         )

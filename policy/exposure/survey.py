@@ -8,14 +8,15 @@ then enumerated, so only small wallets can be analysed.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import combinations, pairwise
 
 from policy.exposure.answers import ALONE, Answer, Member, Need
 from policy.exposure.bands import Cell, Quorum, cells, signs, smallest, subsets
 from policy.exposure.circumstances import circumstances_of
-from policy.exposure.losses import Loss, Thefts, windows_of
+from policy.exposure.losses import DAY, Loss, Thefts, windows_of
 from policy.exposure.places import Place, places_of
+from policy.exposure.relaxing import unchecked
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import evil_nodes
 from policy.profile.profile import Profile
@@ -43,6 +44,7 @@ class Band:
 
     `up_to` is None for no limit. `answers` has what each node requires. `alone` lists the smallest quorums that
     sign automatically, `waiting` the smallest after a delay, and `asked` the smallest if every approver agrees.
+    `asked_early` is like `asked`, but only until an `or_after` has passed.
     """
 
     place: Place
@@ -52,6 +54,7 @@ class Band:
     alone: tuple[Quorum, ...]
     waiting: tuple[Quorum, ...]
     asked: tuple[Quorum, ...]
+    asked_early: tuple[Quorum, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +83,10 @@ class Rescue:
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """The report on a wallet's policies: who can sign what, and worst-case losses. `notes` lists skipped cases."""
+    """The report on a wallet's policies: who can sign what, and worst-case losses.
+
+    `notes` lists skipped cases, and `unchecked` the keys that the losses assume not to stop a thief.
+    """
 
     t: int
     roles: tuple[Role, ...]
@@ -89,6 +95,7 @@ class Survey:
     rescue: Rescue
     losses: tuple[Loss, ...]
     notes: tuple[str, ...]
+    unchecked: tuple[str, ...] = ()
 
     def worst(self, window: str = "24h", place: str = "") -> Loss | None:
         """Return the worst theft within `window` to the kind of destination `place` ("" for any); None if not
@@ -135,7 +142,19 @@ def survey(
     notes += (
         [] if thefts.complete else ["too many rules depend on earlier spends; some cases were not checked"]
     )
-    return Survey(threshold, roles, bands, kept, _rescue(bands, kept), losses, tuple(notes))
+    return Survey(threshold, roles, bands, kept, _rescue(bands, kept), losses, tuple(notes), unchecked(every))
+
+
+def daily_losses(profiles: Mapping[Role, Profile], *, threshold: int, now_ms: int) -> tuple[Loss, ...]:
+    """Return only the worst loss within 24 hours for each single stolen node. Raise ValueError as `survey` does."""
+    _check(profiles, threshold)
+    roles, every = tuple(profiles), tuple(profiles.values())
+    if threshold == 1:
+        return tuple(Loss((role,), DAY, "", None, fees_sats=None, total_sats=None) for role in roles)
+    members = [Member.of(role, profile) for role, profile in profiles.items()]
+    wallet = WalletFacts(True, "wallet", every[0].network, len(roles), threshold, 20, (1, 1), roles)
+    thefts = Thefts(members, wallet, places_of(every)[0], circumstances_of(every, now_ms)[0])
+    return tuple(thefts.worst(frozenset({role}), DAY) for role in roles)
 
 
 def _check(profiles: Mapping[Role, Profile], threshold: int) -> None:
@@ -184,8 +203,7 @@ def _bands(all_cells: list[Cell], wallet: WalletFacts, digests: Mapping[Role, by
             here = [cell for cell in mine if cell.above <= above and up_to <= cell.up_to]
             band = _band(place, above, up_to, here, wallet, digests)
             if bands and _alike(bands[-1], band):
-                last = bands.pop()
-                band = Band(place, last.above, band.up_to, band.answers, band.alone, band.waiting, band.asked)
+                band = replace(band, above=bands.pop().above)
             bands.append(band)
     return tuple(bands)
 
@@ -193,13 +211,21 @@ def _bands(all_cells: list[Cell], wallet: WalletFacts, digests: Mapping[Role, by
 def _band(
     place: Place, above: int, up_to: int, here: list[Cell], wallet: WalletFacts, digests: Mapping[Role, bytes]
 ) -> Band:
-    def quorums(needs: frozenset[Need]) -> tuple[Quorum, ...]:
+    def quorums(needs: frozenset[Need], *, is_patient: bool) -> tuple[Quorum, ...]:
         tried = subsets(wallet.roles, wallet.t)
-        return smallest(group for group in tried if any(signs(cell, group, digests, needs) for cell in here))
+        return smallest(
+            group
+            for group in tried
+            if any(signs(cell, group, digests, needs, is_patient=is_patient) for cell in here)
+        )
 
     answers = {role: min((cell.answers[role] for cell in here), key=_mildest) for role in wallet.roles}
     top = None if up_to >= MAX_MONEY_SATS else up_to
-    return Band(place, above, top, answers, quorums(_AUTOMATIC), quorums(_PATIENT), quorums(_NEEDS))
+    alone, waiting = quorums(_AUTOMATIC, is_patient=False), quorums(_PATIENT, is_patient=True)
+    asked = quorums(_NEEDS, is_patient=True)
+    lapses = any(answer.lasting is not None for cell in here for answer in cell.answers.values())
+    early = quorums(_NEEDS, is_patient=False) if lapses else asked
+    return Band(place, above, top, answers, alone, waiting, asked, early)
 
 
 def _mildest(answer: Answer) -> tuple[int, int, int]:
@@ -213,7 +239,13 @@ def _alike(a: Band, b: Band) -> bool:
     def said(band: Band) -> list[tuple[Need | None, object]]:
         return [(answer.need, answer.conditions) for answer in band.answers.values()]
 
-    same = (a.place, a.alone, a.waiting, a.asked) == (b.place, b.alone, b.waiting, b.asked)
+    same = (a.place, a.alone, a.waiting, a.asked, a.asked_early) == (
+        b.place,
+        b.alone,
+        b.waiting,
+        b.asked,
+        b.asked_early,
+    )
     return same and said(a) == said(b)
 
 

@@ -6,34 +6,20 @@ but the wallet may select the most favourable ones for it, so rules about coins 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from policy.exposure.answers import Member
 from policy.exposure.circumstances import Circumstance, circumstances_of
 from policy.exposure.losses import Thefts, length_ms, windows_of
-from policy.exposure.places import clauses_of, layers, places_of
+from policy.exposure.places import clauses_of, places_of
+from policy.exposure.relaxing import unchecked
 from policy.judging.facts import WalletFacts
-from policy.profile.profile import Clause, Profile
-from policy.profile.setting import AMOUNT_KEEP, AMOUNT_SHARE, MIN_BLOCKS
+from policy.profile.profile import Profile
 from policy.profile.windows import Velocity, Window
 from taproot.spend import MAX_MONEY_SATS, node_of
 
 __all__ = ["Requester", "TokenLoss", "TokenSurvey", "survey_token"]
-
-_NEVER_VARIED = frozenset({
-    "balance_share_up_to", "balance_share_above", "keeps", "confirmations", "coin_age", "tip_within",
-    "before", "since", "locked", "bump",
-})  # fmt: skip
-"""Conditions on facts that the sample spends lack, or of which they show only one value."""
-
-_FALSE_OF_SAMPLES = frozenset({
-    "pays_any", "recipients_above", "inputs_above", "fee_above", "fee_rate_above", "fee_share_above",
-})  # fmt: skip
-_TRUE_OF_SAMPLES = frozenset(
-    {"recipients_up_to", "inputs_up_to", "fee_up_to", "fee_rate_up_to", "fee_share_up_to"}
-)
-"""Conditions that a thief could turn the other way with more outputs, more inputs or a higher fee."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +48,7 @@ class TokenLoss:
 
 @dataclass(frozen=True, slots=True)
 class TokenSurvey:
-    """A token's losses, shortest window first. They may be higher if `unchecked` names any keys of the profiles."""
+    """A token's losses, shortest window first. `unchecked` names the keys that are assumed not to stop it."""
 
     losses: tuple[TokenLoss, ...]
     unchecked: tuple[str, ...]
@@ -81,7 +67,7 @@ def survey_token(
     places = [place for place in places_of(every)[0] if not node_of(place.script)]
     thefts = [Thefts(members, wallet, places, nows) for nows in _by_client(every, now_ms, requester)]
     losses = tuple(_worst(thefts, window) for window in _windows(every))
-    return TokenSurvey(losses, tuple(sorted({key for profile in every for key in _unchecked(profile)})))
+    return TokenSurvey(losses, unchecked(every))
 
 
 def _by_client(
@@ -111,29 +97,9 @@ def _worst(thefts: list[Thefts], window: Window) -> TokenLoss:
         window,
         max((theft.most_paid(window, with_listed=False) for theft in thefts), key=_size),
         max((theft.most_paid(window, with_listed=True) for theft in thefts), key=_size),
-        max((theft.most_fees(window) for theft in thefts), key=_size),
+        max((theft.most_fees(frozenset(), window) for theft in thefts), key=_size),
     )
 
 
 def _size(sats: int | None) -> int:
     return MAX_MONEY_SATS if sats is None else sats
-
-
-def _unchecked(profile: Profile) -> Iterator[str]:
-    """Yield the keys of a profile under which a real payment may pass although the sample spends do not."""
-    for layer in layers(profile):
-        settings = (AMOUNT_SHARE, AMOUNT_KEEP, MIN_BLOCKS)
-        yield from (setting.key for setting in settings if layer.value(setting) is not None)
-        for rule in layer.deny:
-            yield from _keys(permitting=rule.unless, forbidding=rule.clauses)
-        for tier in layer.tiers:
-            if tier.then.words in {"approve", "wait"}:
-                yield from _keys(permitting=(*tier.clauses, *tier.limits), forbidding=tier.unless)
-            else:
-                yield from _keys(permitting=tier.unless, forbidding=tier.clauses)
-
-
-def _keys(*, permitting: Iterable[Clause], forbidding: Iterable[Clause]) -> set[str]:
-    return ({clause.key for clause in permitting} & (_NEVER_VARIED | _FALSE_OF_SAMPLES)) | (
-        {clause.key for clause in forbidding} & (_NEVER_VARIED | _TRUE_OF_SAMPLES)
-    )

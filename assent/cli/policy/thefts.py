@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from assent.cli.call import Call
@@ -32,17 +32,32 @@ def loss_lines(survey: Survey) -> list[str]:
         for window in dict.fromkeys(str(loss.window) for loss in losses):
             by_payee = {loss.place: loss for loss in losses if str(loss.window) == window}
             anywhere, stranger = by_payee[""], by_payee["a stranger"]
-            summary = f"in {window}: {_loss(anywhere)}; to an address of his own: {_loss(stranger)}"
+            summary = f"in {window}: {_total(anywhere)}; to an address of his own: {_paid(stranger)}"
             lines += wrapped(summary, "    ", "      ")
-    return lines
+            if anywhere.fees_sats != 0:
+                lines.append(
+                    f"      of the total, burnt in fees: {_bound(anywhere.fees_sats, is_exact=False)}"
+                )
+    return [*lines, *_unchecked_lines(survey.unchecked)]
 
 
-def _loss(loss: Loss) -> str:
-    if loss.sats is None:
-        return "everything"
-    if not loss.sats:
-        return "nothing"
-    return f"{'' if loss.exact else 'at most '}{loss.sats:_}{', some after a wait' if loss.waits else ''}"
+def _total(loss: Loss) -> str:
+    return _bound(loss.total_sats, is_exact=loss.is_total_exact, waits=loss.waits)
+
+
+def _paid(loss: Loss) -> str:
+    return _bound(loss.sats, is_exact=loss.exact, waits=loss.waits)
+
+
+def _bound(sats: int | None, *, is_exact: bool, waits: bool = False) -> str:
+    if not sats:
+        return _amount(sats)
+    return f"{'' if is_exact else 'at most '}{sats:_}{', some after a wait' if waits else ''}"
+
+
+def _unchecked_lines(keys: Sequence[str]) -> list[str]:
+    text = f"It may be less, because these are assumed not to stop a thief: {', '.join(keys)}."
+    return wrapped(text, "  ", "      ") if keys else []
 
 
 def token_report(
@@ -94,9 +109,9 @@ def _token_lines(survey: TokenSurvey) -> list[str]:
         f"{_amount(loss.to_anyone_sats)}; burnt in fees: {_amount(loss.fees_sats)}"
         for loss in survey.losses
     ]
-    if survey.unchecked:
-        texts.append(f"It may be more, because these were not analysed: {', '.join(survey.unchecked)}.")
-    return [line for text in texts for line in wrapped(text, "  ", "      ")]
+    return [line for text in texts for line in wrapped(text, "  ", "      ")] + _unchecked_lines(
+        survey.unchecked
+    )
 
 
 def _amount(sats: int | None) -> str:
