@@ -84,19 +84,22 @@ class Survivors:
         left, needed = len(self._nodes) + len(self._outsiders), self._membership.threshold
         if left < needed:
             return Attempt(None, f"{needed} signers are needed, and only {left} would be left")
-        why = "no client is left to request a payment"
+        closest: tuple[tuple[int, int], _Request] | None = None
         for request in self._requests(sample):
-            willing, refusals = self._verdicts(request)
+            willing = self._willing(request)
             if self._has_quorum(willing):
                 return Attempt(request.waited_ms)
-            why = by_reason(refusals | self._unmet(willing))
-        return Attempt(None, why or "the signers' conditions exclude each other")
+            if closest is None or (len(willing), request.waited_ms) > closest[0]:
+                closest = (len(willing), request.waited_ms), request
+        return Attempt(
+            None, self._why_not(closest[1]) if closest else "no client is left to request a payment"
+        )
 
     def _requests(self, sample: Sample) -> Iterator[_Request]:
         """Yield the ways to request `sample`, shortest delay first. A node may request a rescue itself."""
         profiles = self._membership.profiles
         nodes = [Client(node.name) for node in self._nodes if sample.is_rescue]
-        named = {name for profile in profiles for name in _named_clients(profile)}
+        named = {name for profile in profiles for name in named_clients(profile)}
         unlike = {(c.name if c.name in named else "", c.person): c for c in (*nodes, *self._clients)}
         devices = [client.name for client in self._clients if client.name in named]
         for waited_ms in _delays(profiles):
@@ -104,22 +107,39 @@ class Survivors:
                 for device in devices or [client.name]:
                     yield from (_Request(sample, client, device, at, waited_ms) for at in self._moments)
 
-    def _verdicts(self, request: _Request) -> tuple[dict[Signer, Conditions], dict[str, str]]:
-        """Return the conditions of each node that approves, and by name why each other node does not."""
-        willing, refusals = {}, {}
-        for node in self._nodes:
-            if node.name in self._changed or node.name in self._assumed:
-                willing[node] = NO_DEMANDS
-            elif node.profile is None:
-                refusals[node.name] = "the policy is not known"
-            else:
-                member = self._members[node.name]
-                judgement = judge(member.profile, self._facts(member, request))
-                if judgement.outcome is Outcome.APPROVE:
-                    willing[node] = judgement.conditions
-                else:
-                    refusals[node.name] = _refusal(node.profile, judgement, request.sample)
-        return willing, refusals
+    def _willing(self, request: _Request) -> dict[Signer, Conditions]:
+        """Return the conditions of the nodes that approve. Stop asking once the outcome is certain."""
+        free = {node: NO_DEMANDS for node in self._nodes if self._signs_anything(node)}
+        needed, willing = self._membership.threshold - len(self._outsiders), dict(free)
+        asked = [node for node in self._nodes if node not in free]
+        for number, node in enumerate(asked):
+            if len(free) >= needed or len(willing) + len(asked) - number < needed:
+                break
+            verdict = self._verdict(node, request)
+            if isinstance(verdict, Conditions):
+                willing[node] = verdict
+        return willing
+
+    def _why_not(self, request: _Request) -> str:
+        verdicts = {node: self._verdict(node, request) for node in self._nodes}
+        willing = {node: verdict for node, verdict in verdicts.items() if isinstance(verdict, Conditions)}
+        refusals = {node.name: verdict for node, verdict in verdicts.items() if isinstance(verdict, str)}
+        return by_reason(refusals | self._unmet(willing)) or "the signers' conditions exclude each other"
+
+    def _signs_anything(self, node: Signer) -> bool:
+        return node.name in self._changed or node.name in self._assumed
+
+    def _verdict(self, node: Signer, request: _Request) -> Conditions | str:
+        """Return the conditions on which `node` approves, or why it does not."""
+        if self._signs_anything(node):
+            return NO_DEMANDS
+        if node.profile is None:
+            return "the policy is not known"
+        member = self._members[node.name]
+        judgement = judge(member.profile, self._facts(member, request))
+        if judgement.outcome is Outcome.APPROVE:
+            return judgement.conditions
+        return _refusal(node.profile, judgement, request.sample)
 
     def _facts(self, member: Member, request: _Request) -> Facts:
         sample, client, now_ms = request.sample, request.client, request.now_ms
@@ -195,7 +215,8 @@ def wallet_facts(membership: Membership) -> WalletFacts:
     return WalletFacts(True, "wallet", network, len(roles), t, 20, (1, 1), roles, way=way)
 
 
-def _named_clients(profile: Profile) -> Iterator[str]:
+def named_clients(profile: Profile) -> Iterator[str]:
+    """Yield the clients that a profile names under `asked_by` or `intents`."""
     for clause in clauses_of(profile):
         if clause.key == "asked_by" and isinstance(clause.value, Words):
             yield from clause.value.words

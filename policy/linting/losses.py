@@ -104,28 +104,28 @@ def abilities(membership: Membership, absent: Collection[str] = (), *, now_ms: i
     )
 
 
-def single_losses(membership: Membership, *, now_ms: int) -> tuple[Lock, ...]:
+def single_losses(membership: Membership, *, now_ms: int, only: Party | None = None) -> tuple[Lock, ...]:
     """Return each party whose loss alone certainly locks the wallet, or one `Party.NOBODY` if it is locked already.
 
     A loss that depends on a policy in `membership.unknown` is not listed. A wallet whose policies cap each payment
-    is locked only by a loss that lowers the cap. Where the last client is lost, a new one is assumed.
+    is locked only by a loss that lowers the cap. Where the last client is lost, a new one is assumed. `only`
+    restricts the search to one kind of party.
     """
-    whole = abilities(membership, now_ms=now_ms)
-    if whole.is_locked and whole.most_sats == 0:
-        return (_lock(membership, Party.NOBODY, "", whole),)
+    whole = _Analysis(membership, frozenset(), now_ms)
+    if whole.is_locked() and whole.most_sats(membership.unknown) == 0:
+        return (_lock(membership, Party.NOBODY, "", abilities(membership, now_ms=now_ms)),)
     locks = []
     for party, name in _parties(membership):
-        clients = membership.clients_without({name}) or (_NEW_CLIENT,)
-        rest = replace(membership, clients=clients)
-        left = abilities(rest, {name}, now_ms=now_ms)
-        if left.is_locked and _is_lower(_Analysis(rest, frozenset({name}), now_ms), whole.most_sats):
-            locks.append(_lock(membership, party, name, left))
+        rest = replace(membership, clients=membership.clients_without({name}) or (_NEW_CLIENT,))
+        left = _Analysis(rest, frozenset({name}), now_ms)
+        if only in {None, party} and left.is_locked() and _pays_less(left, whole):
+            locks.append(_lock(membership, party, name, abilities(rest, {name}, now_ms=now_ms)))
     return tuple(locks)
 
 
-def _is_lower(analysis: _Analysis, before_sats: int | None) -> bool:
-    most_sats = analysis.most_sats(analysis.membership.unknown)
-    return most_sats is not None and (before_sats is None or most_sats < max(1, before_sats))
+def _pays_less(left: _Analysis, whole: _Analysis) -> bool:
+    left_sats, whole_sats = (analysis.most_sats(whole.membership.unknown) for analysis in (left, whole))
+    return left_sats is not None and (whole_sats is None or left_sats < max(1, whole_sats))
 
 
 def _parties(membership: Membership) -> Iterator[tuple[Party, str]]:
@@ -156,7 +156,10 @@ def _mend(membership: Membership, party: Party, name: str) -> str:
         return "let the policies accept a second client, which belongs to no approver"
     if len(membership.nodes) + len(membership.outsiders) <= membership.threshold:
         return f"keep the seed phrase of {name} safe, or pay the coins to a wallet with more signers than it needs"
-    return f"change the other policies now, so that they sign without {name}; keep its seed phrase safe"
+    return (
+        f"change the other policies now, so that they can sign or be changed without {name}; "
+        "keep its seed phrase safe"
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,6 +231,14 @@ class _Analysis:
         everybody = [node.name for node in self.membership.nodes]
         hopeless = self.pay((), everybody)
         return hopeless if hopeless.delay_ms is None else Attempt(None, by_reason(blocked))
+
+    def is_locked(self) -> bool:
+        """Return True if `change` fails whatever the unknown policies say. This is faster than asking it."""
+        blocked = self.blocked_changes()
+        changeable = [name for name, _ in self._known_left() if name not in blocked]
+        return all(
+            self.pay(self.membership.unknown, changed).delay_ms is None for changed in (changeable, ())
+        )
 
     def blocked_changes(self) -> dict[str, str]:
         """Return, by name, what each node lacks whose policy cannot be loosened."""

@@ -13,6 +13,8 @@ from cluster.node.tickets import MAX_REQUEST_LIFE_MS
 from policy.exposure.answers import Need
 from policy.exposure.survey import Survey, survey
 from policy.judging.facts import WalletFacts
+from policy.linting.locks import lint_node_losses
+from policy.linting.membership import Signer
 from policy.linting.profile import Known, Remark, Severity, lint
 from policy.linting.together import lint_set
 from policy.profile.profile import Profile
@@ -196,6 +198,12 @@ def test_the_long_way_shows_what_who_can_says(capsys: pytest.CaptureFixture[str]
     assert [line for line in shown if line not in told] == []
 
 
+def test_the_page_shows_the_loss_that_locks_the_personal_set() -> None:
+    nodes = tuple(Signer(role, role, shipped(file_of(role))) for role in PERSONAL)
+    (remark,) = lint_node_losses(2, nodes, now_ms=NOW_MS)
+    assert remark.text in " ".join((HOWTO / "dead-phone.md").read_text(encoding="utf-8").split())
+
+
 def test_the_pages_quote_what_is_computed() -> None:
     """docs/howto/dead-phone.md and enterprise-3-of-5.md."""
     pages = {
@@ -208,7 +216,9 @@ def test_the_pages_quote_what_is_computed() -> None:
             for loss in surveyed(roles).losses
             if (loss.stolen, str(loss.window), loss.place) == ((stolen,), "24h", "")
         ]
-        assert f"in 24h: {loss.sats:_}; to an address of his own: nothing" in pages[page]
+        total = f"{'' if loss.is_total_exact else 'at most '}{loss.total_sats:_}"
+        assert f"in 24h: {total}; to an address of his own: nothing" in pages[page]
+        assert f"burnt in fees: at most {loss.fees_sats:_}\n" in pages[page]
     (kept,) = [kept for kept in surveyed(PERSONAL).kept if kept.lost == ("phone",)]
     assert dict(kept.places)["friends"] == BTC
     shown = f"without phone: a stranger up to {BTC // 10:_}; friends up to {BTC:_}; rescue\n"

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import time
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -11,8 +9,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from assent._device.profile_files import profile_of, read_profile_files
+from assent._device.profile_files import profile_of, read_profile_files, wall_ms
 from assent.cli.call import Call, common
+from assent.cli.policy.losses import lint_file_losses, lint_node, names_in
 from assent.cli.policy.thefts import loss_lines, token_report
 from assent.cli.policy.wrapping import WIDTH, wrapped
 from cluster.errors import ConfigError, UsageError, one_line
@@ -23,7 +22,7 @@ from policy.profile.profile import Profile
 if TYPE_CHECKING:
     from policy.exposure.bands import Quorum
     from policy.exposure.survey import Band, Survey
-    from policy.linting.remarks import Names, Remark
+    from policy.linting.remarks import Remark
 
 __all__ = ["TOOLS", "read_profiles"]
 
@@ -88,14 +87,14 @@ def _survey(profiles: dict[str, Profile], threshold: int, stolen: Sequence[str] 
 
     groups = None if not stolen else [[role for name in stolen for role in name.split(",")]]
     try:
-        return survey(profiles, threshold=threshold, now_ms=time.time_ns() // 1_000_000, stolen=groups)
+        return survey(profiles, threshold=threshold, now_ms=wall_ms(), stolen=groups)
     except ValueError as error:
         raise UsageError(str(error), code="invalid-survey") from None
 
 
 @click.command("lint", short_help="Check profiles for mistakes and suggest fixes.")
 @common
-@_FILES
+@click.argument("files", nargs=-1, type=click.Path(path_type=Path))
 @_THRESHOLD
 @_ROLES
 @_BASE
@@ -103,7 +102,7 @@ def _survey(profiles: dict[str, Profile], threshold: int, stolen: Sequence[str] 
     "--roster",
     "roster_file",
     type=click.Path(path_type=Path),
-    help="Check that the names and roles used in the policies exist in this roster file.",
+    help="Check the policies against this roster file: their names and roles, and the loss of each member.",
 )
 @click.option(
     "--offline",
@@ -122,30 +121,19 @@ def lint(
 ) -> None:
     """Check profiles for mistakes and risky rules, and suggest a fix for each.
 
-    Several FILES are taken as the profiles of one wallet, one for each node, and are also checked together.
+    Several FILES are taken as the profiles of one wallet, one for each node, and are also checked together,
+    for example for a device or person whose loss would lock the wallet. Without FILES, check the running node's
+    policy together with what it knows of the other nodes' policies.
+
     Exit with code 3 if any finding is an error.
     """
-    from policy.exposure.survey import MAX_NODES
-    from policy.linting.profile import Known, Severity
-    from policy.linting.profile import lint as look
-    from policy.linting.together import lint_set
+    from policy.linting.remarks import Severity
 
-    profiles = read_profiles(files, base)
-    named = _by_role(profiles, roles)
-    members = tuple(role.strip() for role in roles.split(",") if role.strip()) or tuple(named)
-    wallet = _wallet(profiles[0], members, threshold)
-    names = None if roster_file is None else _names(roster_file)
-    known = Known(wallet, names, time.time_ns() // 1_000_000, MAX_REQUEST_LIFE_MS)
-    by_file = [
-        (str(file), look(profile, replace(known, is_offline=offline and file == files[-1])))
-        for file, profile in zip(files, profiles, strict=True)
-    ]
-    if 1 < len(named) == len(members) and len(members) <= MAX_NODES:
-        by_file.append(("set", lint_set(named, _survey(named, threshold))))
-    elif len(members) > MAX_NODES:
-        call.output.talk(
-            f"{len(members)} nodes form too many quorums to check together; checking each file alone"
-        )
+    by_file = (
+        _lint_files(call, files, threshold, roles, base, roster_file, offline=offline)
+        if files
+        else lint_node(call)
+    )
     all_remarks = [remark for _, remarks in by_file for remark in remarks]
     errors = sum(remark.severity is Severity.ERROR for remark in all_remarks)
     call.output.give(
@@ -157,9 +145,48 @@ def lint(
     )
     if errors:
         raise ConfigError(
-            f"{errors} error{'' if errors == 1 else 's'} in {len(files)} file(s); the report suggests a fix for each",
+            f"{errors} error{'' if errors == 1 else 's'} in {len(files) or len(by_file)} file(s); "
+            "the report suggests a fix for each",
             code="policy-lint-failed",
         )
+
+
+def _lint_files(
+    call: Call,
+    files: Sequence[Path],
+    threshold: int,
+    roles: str,
+    base: Path | None,
+    roster_file: Path | None,
+    *,
+    offline: bool,
+) -> list[tuple[str, tuple[Remark, ...]]]:
+    """Return the remarks on each file, and under "set" those on the files together."""
+    from assent._device.roster import read_roster
+    from policy.exposure.survey import MAX_NODES
+    from policy.linting.profile import Known
+    from policy.linting.profile import lint as look
+    from policy.linting.together import lint_set
+
+    profiles = read_profiles(files, base)
+    named = _by_role(profiles, roles)
+    members = tuple(role.strip() for role in roles.split(",") if role.strip()) or tuple(named)
+    wallet = _wallet(profiles[0], members, threshold)
+    roster = None if roster_file is None else read_roster(roster_file)
+    known = Known(wallet, names_in(roster) if roster else None, wall_ms(), MAX_REQUEST_LIFE_MS)
+    by_file = [
+        (str(file), look(profile, replace(known, is_offline=offline and file == files[-1])))
+        for file, profile in zip(files, profiles, strict=True)
+    ]
+    if len(members) > MAX_NODES:
+        call.output.talk(
+            f"{len(members)} nodes form too many quorums to check together; checking only single losses"
+        )
+    if len(named) > 1:
+        is_whole = len(named) == len(members) <= MAX_NODES
+        together = lint_set(named, _survey(named, threshold)) if is_whole else ()
+        by_file.append(("set", (*together, *lint_file_losses(named, members, threshold, roster))))
+    return by_file
 
 
 def _wallet(profile: Profile, members: tuple[str, ...], threshold: int) -> WalletFacts | None:
@@ -182,20 +209,6 @@ def _remark(name: str, remark: Remark) -> dict[str, str | int]:
         "text": remark.text,
         "mend": remark.mend,
     }
-
-
-def _names(file: Path) -> Names:
-    """Return the node roles, client names and approver roles in a roster file."""
-    from assent._device.roster import read_roster
-    from policy.linting.remarks import Names
-
-    roster = read_roster(file)
-    approvers_per_role = Counter(role for person in roster.people for role in person.roles)
-    return Names(
-        frozenset(node.role for node in roster.nodes),
-        frozenset(client.name for client in roster.clients),
-        dict(approvers_per_role),
-    )
 
 
 def _remark_lines(name: str, remarks: Iterable[Remark]) -> list[str]:
@@ -264,6 +277,7 @@ def _facts(survey: Survey) -> dict[str, object]:
                 "alone": _lists(band.alone),
                 "after_waiting": _lists(band.waiting),
                 "with_yeses": _lists(band.asked),
+                "before_or_after": _lists(band.asked_early),
             }
             for band in survey.bands
         ],
@@ -282,6 +296,8 @@ def _facts(survey: Survey) -> dict[str, object]:
                 "window": str(loss.window),
                 "place": loss.place or "any",
                 "sats": loss.sats,
+                "fees_sats": loss.fees_sats,
+                "total_sats": loss.total_sats,
                 "exact": loss.exact,
                 "waits": loss.waits,
                 "plan": [
@@ -292,6 +308,7 @@ def _facts(survey: Survey) -> dict[str, object]:
             for loss in survey.losses
         ],
         "notes": list(survey.notes),
+        "unchecked": list(survey.unchecked),
     }
 
 
@@ -353,8 +370,10 @@ def _quorum_words(survey: Survey, band: Band) -> str:
         parts.append(f"by themselves: {_groups(survey, band.alone)}")
     if set(band.waiting) - set(band.alone):
         parts.append(f"after a wait: {_groups(survey, band.waiting)}")
-    if set(band.asked) - set(band.waiting):
-        parts.append(f"with every approval: {_groups(survey, band.asked)}")
+    if set(band.asked_early) - set(band.waiting):
+        parts.append(f"with every approval: {_groups(survey, band.asked_early)}")
+    if set(band.asked) - set(band.asked_early) - set(band.waiting):
+        parts.append(f"with their approval, after a wait for the others: {_groups(survey, band.asked)}")
     return "; ".join(parts)
 
 

@@ -9,6 +9,7 @@ import pytest
 from worlds.world import World
 
 from assent.cli.commands import run
+from cluster.joining.earlier_policies import EARLIER_POLICIES
 from cluster.roster.file import write_roster_file
 
 CONFIGS = Path(__file__).resolve().parents[3] / "configs"
@@ -85,6 +86,30 @@ def test_a_set_is_looked_at_together(tmp_path: Path, capsys: pytest.CaptureFixtu
     assert "error: together: no quorum can make any payment" in " ".join(capsys.readouterr().out.split())
 
 
+def test_lint_reports_the_person_whose_loss_locks_the_wallet(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    roster, file = tmp_path / "roster.json", tmp_path / "company.yaml"
+    roster.write_bytes(write_roster_file(World(people={"ann": ("treasurer",), "ben": ("treasurer",)}).roster))
+    file.write_text(EARLIER_POLICIES["company"])
+
+    def said(*more: str) -> list[str]:
+        assert run(["policy", "lint", *[str(file)] * 3, "--roles", "role0,role1,role2", "--json", *more]) == 0
+        return [r["text"] for r in json.loads(capsys.readouterr().out)["remarks"] if r["file"] == "set"]
+
+    assert said() == ["the loss of an approver or a client was not checked"]
+    assert [text.partition(",")[0] for text in said("--roster", str(roster))] == [
+        "without ann",
+        "without ben",
+    ]
+
+
+def test_lint_reports_the_node_whose_loss_locks_the_wallet(capsys: pytest.CaptureFixture[str]) -> None:
+    solo = str(Path(THREE[0]).with_name("solo.yaml"))
+    assert run(["policy", "lint", solo, solo, "--roles", "home,phone"]) == 0
+    assert "without phone, no new payee can be paid anything" in " ".join(capsys.readouterr().out.split())
+
+
 def test_one_file_of_a_known_wallet(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["policy", "lint", THREE[0], "--roles", "home,phone,offline"]) == 0
     assert "set" not in capsys.readouterr().out.splitlines()
@@ -109,12 +134,14 @@ def test_who_can_for_programs(capsys: pytest.CaptureFixture[str]) -> None:
     found = json.loads(capsys.readouterr().out)
     assert set(found) == {
         "threshold", "roles", "bands", "after_loss", "rescue", "worst_losses", "notes", "stolen_token",
+        "unchecked",
     }  # fmt: skip
     assert found["roles"] == ["home", "phone", "offline"]
     assert {tuple(loss["stolen"]) for loss in found["worst_losses"]} == {("phone",)}
     day = next(loss for loss in found["worst_losses"] if (loss["window"], loss["place"]) == ("24h", "any"))
     assert day["exact"]
     assert sum(part["sats"] for part in day["plan"]) == day["sats"] > 0
+    assert day["sats"] < day["total_sats"] <= day["sats"] + day["fees_sats"]
     assert all(band["above_sats"] < (band["up_to_sats"] or 2**60) for band in found["bands"])
 
 

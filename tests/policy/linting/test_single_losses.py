@@ -9,6 +9,7 @@ from cluster.node.tickets import MAX_REQUEST_LIFE_MS
 from cluster.settings.files import profile_of_texts
 from policy.linting.attempts import LONGEST_REQUEST_MS
 from policy.linting.losses import Can, Client, Membership, Party, Person, Signer, abilities, single_losses
+from policy.linting.overview import overview
 
 NOW_MS, HOUR_MS = 1_800_000_000_000, 3_600_000
 ANYONE = "{name: all, when: {pays_only: anyone}, then: ask}"
@@ -142,6 +143,38 @@ def test_a_delay_must_end_before_the_request_does(delay, expected):
     pay = without(wallet(written(), written(), slow), "a").pay
     assert (pay.can, pay.delay_ms) == expected
     assert LONGEST_REQUEST_MS == MAX_REQUEST_LIFE_MS
+
+
+def test_a_role_that_lapses_delays_the_payment_but_locks_nothing():
+    couple = alike(written(with_quorum("{roles: [a, b], or_after: 3d}")))
+    assert [without(couple, name).pay.delay_ms for name in "abc"] == [72 * HOUR_MS, 72 * HOUR_MS, 0]
+    assert locking(couple) == []
+
+
+def test_the_overview_shows_what_a_change_of_members_changes():
+    tier = (
+        "{name: some, when: {pays_only: anyone, velocity: {window: 24h, sum: 1_000_000sat}}, then: approve}"
+    )
+    before = alike(
+        written(f"{tier}, {TWO_TREASURERS}", RESCUE + "\n" + NEVER), treasurers=("ann", "ben", "cara")
+    )
+    after = replace(before, people=before.people[:2])
+    old, new = (overview(membership, now_ms=NOW_MS).lines() for membership in (before, after))
+    assert old == (
+        "true threshold: any 2 of a, b, c",
+        "pay any amount to a new payee: yes",
+        "loosen policies to that end: not needed",
+        "rescue: yes",
+        "single losses that lock the wallet: none",
+        "a thief's take in 24h, with fees: at most 1_000_000sat with a or b or c",
+    )
+    assert set(new) - set(old) == {"single losses that lock the wallet: ann, ben"}
+
+
+def test_the_overview_computes_no_theft_from_unknown_policies():
+    found = overview(wallet(written(), written(), None), now_ms=NOW_MS)
+    assert not found.thefts
+    assert "the policy of c is not known" in found.lines()[-1]
 
 
 def test_conditions_on_the_chain_and_the_day_lock_nothing():

@@ -1,0 +1,104 @@
+"""Find out, from a running node's own view, which losses its wallets would not survive.
+
+A node hears only the digests of its peers' policies. A peer's policy therefore counts as known only if this node's
+own policy or a ready one, adapted to that peer, has exactly the digest of the peer's last heartbeat.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from assent._device.joining.ready import built_in_policy_texts
+from assent._device.policies import active_texts, policy_for
+from assent._device.profile_files import profile_of
+from assent.events import Event
+from assent.node import Node
+from cluster.admin.replies import NodeStatus
+from cluster.errors import ClusterError
+from cluster.joining.earlier_policies import EARLIER_POLICIES
+from cluster.joining.set_ups import ready_policy
+from cluster.judge.profiles import Texts
+from cluster.messages.states import Stage
+from cluster.roster.roster import NodeEntry, Roster
+from cluster.wallets.backup import read_backup
+from cluster.wallets.parties import membership_of
+from policy.linting.membership import Membership
+from policy.profile.profile import Profile
+
+__all__ = ["OnlyCoordinator", "PoliciesUnknown", "WalletView", "recognise", "wallet_views"]
+
+
+class OnlyCoordinator(Event, frozen=True):
+    """The cluster has one coordinator, so every ordinary payment depends on it."""
+
+    name: str
+
+    def describe(self) -> str:
+        """Return what is left if that coordinator is lost."""
+        return (
+            f"note: {self.name} is the only coordinator; if its device is lost, only the rescue pays until it is "
+            "recovered (see `assent pages a-dead-coordinator`)"
+        )
+
+
+class PoliciesUnknown(Event, frozen=True):
+    """This node does not know the policies of `nodes`, so its check of single losses is incomplete."""
+
+    wallet: str
+    nodes: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return how to complete the check."""
+        return (
+            f"note: the policy of {', '.join(self.nodes)} is not known here, so not every loss that could lock wallet "
+            f"{self.wallet} was checked; run `assent policy lint` with the policy file of every node"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class WalletView:
+    """A wallet as one node knows it. `profile` is that node's own policy for the wallet."""
+
+    name: str
+    profile: Profile
+    roster: Roster
+    membership: Membership
+
+
+def wallet_views(node: Node, status: NodeStatus) -> Iterator[WalletView]:
+    """Yield each complete wallet for which the running `node` has a policy. `status` is the node's status."""
+    for wallet in status.wallets:
+        if wallet.stage != Stage.COMPLETE or policy_for(wallet.name, status.policies) is None:
+            continue
+        backup = read_backup(node.backup(wallet.name).file.encode())[0]
+        roster, own = backup.read_roster(), profile_of(active_texts(node.datadir, wallet.name), "the policy")
+        digests = {peer.name: (peer.policies or {}).get(wallet.name, "") for peer in status.heads.peers}
+        known = {
+            entry.name: recognise(digests.get(entry.name, ""), entry, roster, own) for entry in roster.nodes
+        }
+        profiles = {name: profile for name, profile in known.items() if profile is not None} | {
+            status.name: own
+        }
+        yield WalletView(wallet.name, own, roster, membership_of(roster, backup.read_charter(), profiles))
+
+
+def recognise(digest: str, peer: NodeEntry, roster: Roster, own: Profile) -> Profile | None:
+    """Return the policy of `peer` that has this digest (in hex), or None if it is no ready one and not like `own`."""
+    if not digest:
+        return None
+    return next(
+        (profile for profile in _candidates(peer, roster, own) if profile.digest.hex() == digest), None
+    )
+
+
+def _candidates(peer: NodeEntry, roster: Roster, own: Profile) -> Iterator[Profile]:
+    yield own
+    yield replace(own, name=peer.name)
+    rescue = own.rescue.to.words[0] if own.rescue is not None else ""
+    for text in (*built_in_policy_texts().values(), *EARLIER_POLICIES.values()):
+        for address in dict.fromkeys((rescue, "")):
+            # The rescue destination may be a list's name, which no ready policy has.
+            with suppress(ValueError, ClusterError):
+                yield profile_of(Texts(ready_policy(text, peer.name, roster, address)), "a ready policy")
