@@ -61,7 +61,7 @@ def test_a_rule_that_a_real_theft_passes_hides_no_loss(made, unchecked):
 
 
 def test_a_strict_tier_that_a_thief_can_skip_hides_no_loss():
-    strict = tier("fee_up_to: 1_000sat", "approve, limits: {sent_up_to: 1_000sat}")
+    strict = tier("fee_up_to: 1_000sat", "approve, limits: {velocity: {window: 24h, sum: 10_000sat}}")
     made = written(f"{strict}, {ANYONE}")
     assert really_signs(made, BTC // 4)
     assert surveyed(made).worst().sats == BTC
