@@ -38,6 +38,7 @@ __all__ = [
     "Step",
     "check_name",
     "check_network",
+    "is_code",
 ]
 
 SUSPICIOUS_OPENINGS = 3
@@ -248,7 +249,7 @@ class Pairing:
         codes = dict(self.participant.asked)
         if self.is_rejected or self._error is not None:
             return False
-        if not _is_code(typed, codes[name]):
+        if not is_code(typed, codes[name]):
             if name in self._mistyped:
                 self.reject()
             self._mistyped.add(name)
@@ -372,7 +373,7 @@ def check_name(name: str, max_length: int = MAX_NAME) -> str:
     return name
 
 
-def _is_code(typed: str, code: Sequence[str]) -> bool:
+def is_code(typed: str, code: Sequence[str]) -> bool:
     """Return True if `typed` matches the confirmation code, comparing only each word's first four characters."""
     words = typed.lower().replace(",", " ").replace("-", " ").split()
     return [word[:4] for word in words] == [word[:4] for word in code]

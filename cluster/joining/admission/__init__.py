@@ -1,0 +1,1 @@
+"""Admits one newcomer to a running cluster: the inviter's and the newcomer's state machines, and their relay."""

@@ -1,0 +1,98 @@
+"""The plan of an admission, the confirmation codes derived from it, and what a pending newcomer stores."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated, Literal
+
+from mnemonic import Mnemonic
+from msgspec import Meta, Struct
+
+from cluster.members.board import Board
+from cluster.members.describing import fingerprint
+from cluster.members.exchange import Offer, accept
+from cluster.members.statements import Proposal, statement_id
+from cluster.messages.codec import decode, encode
+from cluster.messages.members import MAX_LINKS, Link, Statement
+from cluster.messages.types import Bytes32
+from cluster.records.journal import RosterRecord
+from cluster.records.log import Body
+from cluster.roster.roster import Roster, RosterError, check_roster, digest
+from curve import tagged_hash
+
+
+class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """All that the codes confirm: the first roster, its links, and the proposal that `inviter` will sign."""
+
+    roster: bytes
+    links: Annotated[tuple[Link, ...], Meta(max_length=MAX_LINKS)]
+    inviter: Bytes32
+    proposal: Proposal
+    inviter_commitment: Bytes32
+    newcomer_commitment: Bytes32
+
+    @property
+    def digest(self) -> bytes:
+        """The hash by which the newcomer's messages refer to the plan."""
+        return tagged_hash("assent/admission/plan", encode(self))
+
+    @property
+    def proposal_id(self) -> bytes:
+        """The id that the proposal has once it is signed."""
+        return statement_id(Statement(self.inviter, encode(self.proposal), bytes(64)))
+
+    def board(self, me: bytes) -> Board:
+        """Verify the roster and the links, and return them as the board of `me`. Raise ValueError if invalid."""
+        first = decode(self.roster, Roster)
+        check_roster(first)
+        if encode(first) != self.roster:
+            raise RosterError("the roster is not canonically encoded")
+        board = Board(first, me)
+        accept(board, Offer(self.links), 0, board.apply)
+        return board
+
+
+@dataclass(frozen=True, slots=True)
+class Codes:
+    """The three words that both devices show, and each device's two-word confirmation code."""
+
+    common: tuple[str, ...]
+    inviter: tuple[str, ...]
+    newcomer: tuple[str, ...]
+
+    @classmethod
+    def of(cls, plan: Plan, inviter_opening: bytes, newcomer_opening: bytes) -> Codes:
+        """Derive the words from the plan and both openings, which the caller has checked against the commitments."""
+        secret = tagged_hash("assent/admission/words", plan.digest, inviter_opening, newcomer_opening)
+        bits, wordlist = int.from_bytes(secret, "big"), Mnemonic("english").wordlist
+        words = tuple(wordlist[bits >> 11 * position & 2047] for position in range(7))
+        return cls(words[:3], words[3:5], words[5:])
+
+
+class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """What a newcomer stores until its link counts. A new invitation may replace it, so it is not a record.
+
+    `proposal` is None until the signed proposal has arrived. `words` saves computing the fingerprint again.
+    """
+
+    version: Literal[1]
+    plan: Plan
+    proposal: Statement | None = None
+    words: tuple[str, ...] = ()
+
+    def fingerprint(self) -> tuple[str, ...]:
+        """Return the twelve words that later approvers compare. Takes about a second unless they are in `words`."""
+        return self.words or fingerprint(self.plan.proposal_id, digest(self.plan.roster))
+
+    def records(self, me: bytes, links: tuple[Link, ...], wall_ms: int) -> tuple[Body, ...]:
+        """Return the first records of the party `me` if these further links make it a member, and else ()."""
+        board = Board(decode(self.plan.roster, Roster), me)
+        entries: list[Body] = [RosterRecord(wall_ms, self.plan.roster)]
+
+        def store(entry: Body) -> None:
+            entries.append(entry)
+            board.apply(entry)
+
+        accept(board, Offer((*self.plan.links, *links)), wall_ms, store)
+        own = next(member for member in self.plan.proposal.edits.added if member.identity == me)
+        return tuple(entries) if board.history.current.members.get(me) == own else ()
