@@ -17,10 +17,13 @@ from assent.node import Node, process_of
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.taking import import_records
 from cluster.errors import ConfigError, UsageError
+from cluster.members.copies import copied_links, history_of, with_history
+from cluster.members.exchange import Offer, accept
+from cluster.members.history import History, id_of
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.records.journal import WalletCreationTime, note
-from cluster.records.log import Record
+from cluster.records.log import Body, Record
 from cluster.roster.roster import match_words
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
@@ -37,6 +40,7 @@ from cluster.wallets.wallet import Wallet
 
 __all__ = [
     "CopyIncomplete",
+    "CopyOutdated",
     "ExportedBackup",
     "VerifiedCopy",
     "birthdays",
@@ -44,6 +48,7 @@ __all__ = [
     "clients_backup",
     "export_backup",
     "read_backup_file",
+    "report_outdated",
     "verify_copy",
 ]
 
@@ -59,6 +64,22 @@ class CopyIncomplete(Event, frozen=True):
         return (
             f"{self.file} restores the shares, but lacks the owners' acknowledgements; once the wallet shows "
             "addresses, make a new copy with `assent backup show`"
+        )
+
+
+class CopyOutdated(Event, frozen=True):
+    """An intact copy of a backup lacks a change of members that this device knows."""
+
+    level = Level.WARNING
+    file: str
+    epoch: int
+    current_epoch: int
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares, but lacks a change of members (it has epoch {self.epoch}, and this "
+            f"device {self.current_epoch}); make a new copy with `assent backup show`"
         )
 
 
@@ -81,6 +102,7 @@ class VerifiedCopy:
         stage: on a node, how far the wallet's creation has got. Elsewhere it is always `verified`.
         is_confirmed: True on a node, which signs a statement that its owner has a backup. False
             elsewhere.
+        epoch: the roster epoch in which the copy was made.
     """
 
     wallet: Wallet
@@ -88,6 +110,7 @@ class VerifiedCopy:
     stage: str
     is_confirmed: bool
     fingerprint: tuple[str, ...]
+    epoch: int
 
 
 def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
@@ -120,24 +143,29 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     swaps = swaps_of_file(progress, path)
     role, name, stage = read_config(datadir).role, wallet.charter.name, "verified"
     if role == "client":
-        name = _import_wallet(datadir, path, copy, wallet)
+        name = _import_wallet(datadir, path, copy, wallet, progress)
         give_client(swaps, wallet, datadir)
     else:
-        check_copy(path, copy, read_backup(export_backup(datadir, name).content)[0])
+        original, _ = read_backup(export_backup(datadir, name).content)
+        check_copy(path, copy, original)
+        report_outdated(path, copy, history_of(original), progress)
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
         store_copy(datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive)
     if not wallet.may_receive:
         progress(CopyIncomplete(str(path)))
-    return VerifiedCopy(wallet, name, stage, role == "node", tuple(match_words("wallet", copy.recovery_data)))
+    words, epoch = match_words("wallet", copy.recovery_data), copy.epoch
+    return VerifiedCopy(wallet, name, stage, role == "node", words, epoch)
 
 
 def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
     """Read a backup file, or a file with the texts of a backup's QR codes. Raise ConfigError if it is invalid."""
     try:
-        return read_backup(read_user_file(path, max_bytes=MAX_FILE_BYTES))
+        backup, wallet = read_backup(read_user_file(path, max_bytes=MAX_FILE_BYTES))
+        history_of(backup)
     except BackupError as error:
         raise ConfigError(f"{path}: {error}", code="invalid-backup") from None
+    return backup, wallet
 
 
 def birthdays(paths: Sequence[Path], wallets: Sequence[Wallet], at_ms: int) -> list[Record]:
@@ -156,21 +184,25 @@ def birthdays(paths: Sequence[Path], wallets: Sequence[Wallet], at_ms: int) -> l
 def clients_backup(party: Party, book: ClientWallets, entry: Proposed) -> Backup:
     """Build the backup of a wallet from a client's records. Its key generation must have finished."""
     assert entry.wallet is not None
-    return backup_of(party.roster_exact, entry.wallet, entry.exact, entry.acks, book.by_id.values())
+    history = party.need_board().history
+    return with_history(
+        backup_of(party.roster_exact, entry.wallet, entry.exact, entry.acks, book.by_id.values()), history
+    )
 
 
 def check_copy(path: Path, copy: Backup, original: Backup) -> None:
     """Raise ConfigError unless `copy`, a wallet backup read from `path`, matches this device's `original`.
 
     A backup can include the nodes' signed statements that they verified their own backups. These are ignored,
-    because a valid copy may have been made before they were signed.
+    because a valid copy may have been made before they were signed. So are roster links: a copy of any
+    epoch restores the wallet.
     """
     charter = copy.read_charter()
     if charter.wallet_id != original.read_charter().wallet_id:
         raise ConfigError(
             f"{path} is a backup of another wallet ({charter.name})", code="backup-wrong-wallet"
         )
-    if replace(copy, acks=()) != replace(original, acks=()):
+    if replace(copy.with_links(()), acks=()) != replace(original.with_links(()), acks=()):
         raise ConfigError(
             f"{path} differs from this device's backup; make a new copy with "
             f"`assent backup show --wallet {charter.name}`",
@@ -178,8 +210,15 @@ def check_copy(path: Path, copy: Backup, original: Backup) -> None:
         )
 
 
-def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet) -> str:
-    """Add the wallet to this client unless it is there already, and return the wallet's name on this client."""
+def report_outdated(path: Path, copy: Backup, own: History, progress: Progress) -> None:
+    """Report a copy that lacks one of this device's roster links."""
+    copied = history_of(copy)
+    if any(id_of(link) not in copied.links for link in copied_links(own)):
+        progress(CopyOutdated(str(path), copied.current.number, own.current.number))
+
+
+def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, progress: Progress) -> str:
+    """Add the wallet and the roster links that this client lacks, and return the wallet's name on this client."""
     with opened(datadir, "client") as party:
         party.need_roster()
         book = wallets_of_client(party)
@@ -199,5 +238,17 @@ def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet) -
             party.store.append(records)
         except BackupError as error:
             raise ConfigError(str(error), code="invalid-backup") from None
+        _import_links(party, copy, at_ms)
+        report_outdated(path, copy, party.need_board().history, progress)
         entries = wallets_of_client(party).wallets.items()
         return next(name for name, entry in entries if entry.charter.wallet_id == wallet.wallet_id)
+
+
+def _import_links(party: Party, copy: Backup, at_ms: int) -> None:
+    board = party.need_board()
+
+    def store(entry: Body) -> None:
+        party.append_records(entry)
+        board.apply(entry)
+
+    accept(board, Offer(copy.links), at_ms, store)

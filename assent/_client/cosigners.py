@@ -20,6 +20,7 @@ from assent.events import Progress
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.errors import NoQuorum, PeerError, Refused, UsageError
+from cluster.members.copies import newest_roster
 from cluster.messages.kinds import Cosigned
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
@@ -124,7 +125,7 @@ def _load_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
             assert wallet is not None  # wallet_of returns only finished wallets
             return wallet, party.need_roster()
     backup, wallet = read_backup(export_backup(datadir, name).content)
-    return wallet, backup.read_roster()
+    return wallet, newest_roster(backup)
 
 
 def _route(wallet: Wallet, leaf: str) -> Route:

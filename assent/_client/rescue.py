@@ -27,6 +27,7 @@ from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, ConfigError, UsageError
 from cluster.keys.seed import Seed
+from cluster.members.copies import newest_roster
 from cluster.messages.kinds import NO_ID, Request, SignedMessage
 from cluster.process.config import read_config
 from cluster.process.party import read_own_part
@@ -125,14 +126,14 @@ def sign_without_coordinator(
     from cluster.transport import check_endpoint
 
     check_endpoint(listen, listen=True)
-    config, roster, wallet = read_config(datadir), rescued.backup.read_roster(), rescued.wallet
+    config, roster, wallet = read_config(datadir), newest_roster(rescued.backup), rescued.wallet
     _check_request(wallet, psbt)
     keys = unlock(datadir).keys(config.network)
     identity = read_own_part(datadir, config).identity
     if keys.identity().public != identity or not roster.role_of(identity):
         raise ConfigError(f"{datadir.path}: this device is not in the wallet's roster", code="not-in-roster")
     verdicts, nodes = Verdicts(roster), _node_names(wallet, roster)
-    with RescueConnection(rescued.backup.roster, roster, wallet, keys, listen) as connection:
+    with RescueConnection(rescued.backup, roster, wallet, keys, listen) as connection:
         progress(
             RescueListening(
                 connection.where, config.name, nodes, tuple(person.name for person in roster.people)

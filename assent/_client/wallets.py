@@ -8,6 +8,7 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent.node import process_of
 from cluster.admin.replies import WalletShown
 from cluster.errors import ConfigError, Refused, StateError, UsageError
+from cluster.members.copies import newest_roster
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
@@ -55,7 +56,7 @@ def shown_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
         with opened(datadir, "client") as party:
             return require_complete(wallet_of(wallets_of_client(party), name).wallet), party.need_roster()
     _, backup, wallet = running_wallet(datadir, name)
-    return wallet, backup.read_roster()
+    return wallet, newest_roster(backup)
 
 
 def known_thresholds(datadir: DataDir) -> dict[bytes, int]:

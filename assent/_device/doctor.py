@@ -23,6 +23,7 @@ from assent.node import Node
 from chain.source import ChainFault
 from cluster.admin.replies import NodeStatus
 from cluster.errors import ClusterError, ConfigError
+from cluster.members.copies import newest_roster
 from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
@@ -214,7 +215,7 @@ def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
 
 def _check_separate_machines(node: Node, wallet: str) -> Iterator[Problem]:
     """Yield a problem if every coordinator's address is on loopback, which means that all devices share a machine."""
-    roster = read_backup(node.backup(wallet).file.encode())[0].read_roster()
+    roster = newest_roster(read_backup(node.backup(wallet).file.encode())[0])
     endpoints = [coordinator.endpoint for coordinator in roster.coordinators]
     if all(endpoint.startswith(_LOOPBACK) for endpoint in endpoints):
         yield Problem(

@@ -43,7 +43,7 @@ def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[Evidence
     except StateError as error:
         raise UsageError(str(error)) from None
     evidence = _parse(content, str(file))
-    if roster_file is not None and encode(read_roster(roster_file)) != evidence.wallet.roster:
+    if roster_file is not None and encode(read_roster(roster_file).first) != evidence.wallet.roster:
         raise AuthenticationError(
             f"{file} proves nothing: its roster differs from {roster_file}", code="evidence-wrong-roster"
         )

@@ -21,10 +21,10 @@ from cluster.devices.taking import import_records
 from cluster.errors import ClusterError, ConfigError, Refused, StateError
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
-from cluster.messages.codec import encode
+from cluster.members.copies import history_of, roster_records, verified_history
 from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
-from cluster.records.journal import RosterRecord, WalletCreationTime, note
+from cluster.records.journal import WalletCreationTime, note
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
@@ -92,7 +92,8 @@ def _client_config(node: Config, name: str) -> Config:
 def _records(node: Node, roster: Roster, wallets: list[str]) -> list[Record]:
     at_ms, files = time.time_ns() // 1_000_000, [node.backup(name).file.encode() for name in wallets]
     backups = [read_backup(file) for file in files]
-    records = [note(RosterRecord(at_ms, encode(roster)))]
+    history = history_of(backups[0][0]) if backups else verified_history(roster.first)
+    records = roster_records(history, at_ms)
     records += import_records(backups, ClientWallets(), at_ms, lambda _: (0, 0))
     for file, (_, wallet) in zip(files, backups, strict=True):
         if created_ms := made_ms_in(file):

@@ -8,9 +8,13 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from cluster.errors import ConfigError, StateError
+from cluster.members.copies import history_of, roster_records, verified_history
+from cluster.members.effective import effective_roster
+from cluster.members.history import History
 from cluster.messages.codec import encode
+from cluster.messages.kinds import NO_ID
+from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.records.journal import RosterRecord
 from cluster.roster.file import read_roster_file, write_roster_file
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part, roster_of
 from cluster.roster.roster import Roster, RosterError, match_words
@@ -18,27 +22,58 @@ from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import MAX_FILE_BYTES, write_public
 
-__all__ = ["accept_roster", "build_roster", "fingerprint_of", "read_roster"]
+__all__ = [
+    "accept_roster",
+    "build_roster",
+    "device_history",
+    "fingerprint_of",
+    "read_history",
+    "read_roster",
+    "roster_in",
+]
 
 _MAX_BACKUP_BYTES = 8 * MAX_FILE_BYTES
 
 
 def read_roster(path: Path) -> Roster:
-    """Read a roster from a roster file or from a wallet backup, which may be all that survived a loss.
+    """Return the roster of the newest epoch in a roster file or wallet backup. Raises like `read_history`."""
+    return roster_in(read_history(path))
+
+
+def roster_in(history: History) -> Roster:
+    """Return the members of the current epoch, without the exceptions that single wallets make."""
+    return effective_roster(history, (), NO_ID)
+
+
+def device_history(datadir: DataDir) -> History:
+    """Return the epochs that a device knows, whether or not its process is running."""
+    from assent.node import Node, process_of
+    from cluster.wallets.backup import read_backup
+
+    if read_config(datadir).role in {"node", "coordinator"} and Node(datadir).is_running():
+        process = process_of(datadir)
+        name = next((wallet.name for wallet in process.wallets()), "")
+        return history_of(read_backup(process.backup(name).file.encode())[0])
+    with opened(datadir) as party:
+        return party.need_board().history
+
+
+def read_history(path: Path) -> History:
+    """Read the epochs in a roster file or in a wallet backup, which may be all that survived a loss.
 
     Raises:
         ConfigError: the file is neither, or is damaged.
     """
     data = read_user_file(path, max_bytes=_MAX_BACKUP_BYTES)
     try:
-        return read_roster_file(data)
+        return verified_history(read_roster_file(data))
     except RosterError as error:
         if b"ASSENT1/" not in data and b"assent-backup" not in data:
             raise ConfigError(f"{path}: {error}", code="invalid-roster") from None
     from cluster.wallets.backup import BackupError, read_backup
 
     try:
-        return read_backup(data)[0].read_roster()
+        return history_of(read_backup(data)[0])
     except BackupError as error:
         raise ConfigError(f"{path}: {error}", code="invalid-backup") from None
 
@@ -63,8 +98,8 @@ def accept_roster(datadir: DataDir, file: Path, confirm: Callable[[Roster], bool
     Raises ConfigError if the roster is invalid or does not list this party's keys, and StateError if another
     roster was already accepted or `confirm` returned False.
     """
-    roster = read_roster(file)
-    encoded = encode(roster)
+    history = read_history(file)
+    roster, encoded = roster_in(history), encode(history.first)
     with opened(datadir) as party:
         try:
             own_entry(roster, party.part)
@@ -72,20 +107,20 @@ def accept_roster(datadir: DataDir, file: Path, confirm: Callable[[Roster], bool
             raise ConfigError(f"{file}: {error}", code="not-in-roster") from None
         if party.roster is not None and party.roster_exact != encoded:
             raise StateError(
-                "this party has already accepted another roster, and this version cannot change rosters; "
-                "keep the old roster, or create new data directories",
+                "this party has already accepted another roster; change its members with `assent member`, "
+                "or create new data directories",
                 code="roster-already-accepted",
             )
         if not confirm(roster):
             raise StateError("the roster was not accepted; nothing was changed", code="not-confirmed")
         if party.roster is None:
-            party.append_records(RosterRecord(time.time_ns() // 1_000_000, encoded))
+            party.append(roster_records(history, time.time_ns() // 1_000_000))
     return roster
 
 
 def fingerprint_of(roster: Roster) -> tuple[str, ...]:
-    """Return the twelve words that the parties compare to make sure that they all have the same roster."""
-    return match_words("roster", encode(roster))
+    """Return the twelve words that the parties compare to make sure that they all have the same first roster."""
+    return match_words("roster", encode(roster.first))
 
 
 def _read_part(path: Path) -> PublicPart:

@@ -117,6 +117,7 @@ def backup_check(call: Call, *, file: Path) -> None:
             "confirmed": copy.is_confirmed,
             "stage": copy.stage,
             "words": list(copy.fingerprint),
+            "epoch": copy.epoch,
         },
         f"{file}: a whole copy of wallet {name}",
     )

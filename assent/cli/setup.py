@@ -10,12 +10,20 @@ import click
 
 from assent._device.datadir import kdf_cost
 from assent._device.new_party import PartyOptions, create_party
-from assent._device.roster import accept_roster, build_roster, fingerprint_of, read_roster
+from assent._device.roster import (
+    accept_roster,
+    build_roster,
+    device_history,
+    fingerprint_of,
+    read_history,
+    roster_in,
+)
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.output import words_table
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import show_words
+from cluster.members.describing import epoch_fingerprint
 from cluster.process.config import ROLES
 from cluster.roster.roster import Roster
 
@@ -131,13 +139,18 @@ def roster_build(call: Call, *, out: Path, parts: tuple[Path, ...]) -> None:
 
 @roster.command("show")
 @common
-@click.argument("file", type=click.Path(path_type=Path))
-def roster_show(call: Call, *, file: Path) -> None:
+@click.argument("file", type=click.Path(path_type=Path), required=False)
+def roster_show(call: Call, *, file: Path | None) -> None:
     """Show a roster's members and its fingerprint.
 
-    FILE is a roster file, or a wallet backup, which contains the roster.
+    FILE is a roster file, or a wallet backup, which contains the roster. Without FILE, show this device's.
+
+    Once the members have changed, the epoch has a fingerprint too. Devices with the same one know the same
+    newest change.
     """
-    _give_roster(call, read_roster(file), {"file": str(file)})
+    history = device_history(call.locate()) if file is None else read_history(file)
+    epoch_words = epoch_fingerprint(history) if history.links else ()
+    _give_roster(call, roster_in(history), {"file": str(file or "")}, epoch_words)
 
 
 @roster.command("accept")
@@ -167,7 +180,12 @@ def roster_accept(call: Call, *, file: Path, yes: bool) -> None:
     _give_roster(call, accept_roster(call.locate(), file, confirm), {"file": str(file), "accepted": True})
 
 
-def _give_roster(call: Call, shown: Roster, more: dict[str, str | bool]) -> None:
+def _give_roster(
+    call: Call, shown: Roster, more: dict[str, str | bool], epoch_words: tuple[str, ...] = ()
+) -> None:
+    text = _roster_text(shown)
+    if epoch_words:
+        text += f"\nthe fingerprint of epoch {shown.epoch}:\n{words_table(epoch_words)}"
     call.output.give(
         {
             **more,
@@ -180,9 +198,12 @@ def _give_roster(call: Call, shown: Roster, more: dict[str, str | bool]) -> None
             ],
             "clients": [{"name": client.name, "person": client.person} for client in shown.clients],
             "people": [{"name": person.name, "roles": list(person.roles)} for person in shown.people],
+            "viewers": [{"name": viewer.name} for viewer in shown.viewers],
+            "former": [{"name": entry.name} for entry in shown.former],
             "words": list(fingerprint_of(shown)),
+            "epoch_words": list(epoch_words) or None,
         },
-        _roster_text(shown),
+        text,
     )
 
 
@@ -195,5 +216,7 @@ def _roster_text(shown: Roster) -> str:
         for entry in shown.clients
     ]
     rows += [f"  person       {entry.name} ({', '.join(entry.roles) or 'no role'})" for entry in shown.people]
+    rows += [f"  viewer       {entry.name}" for entry in shown.viewers]
+    rows += [f"  removed      {entry.name}" for entry in shown.former]
     rows += ["its fingerprint, to be compared by all parties:", words_table(fingerprint_of(shown))]
     return "\n".join(rows)

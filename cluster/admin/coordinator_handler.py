@@ -16,6 +16,7 @@ from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.keygens import Stage
 from cluster.errors import UsageError
 from cluster.machine.step import Now, Step
+from cluster.members.copies import with_history
 from cluster.wallets.backup import backup_of, write_backup
 
 __all__ = ["COORDINATOR_VERBS", "CoordinatorHandler"]
@@ -85,7 +86,6 @@ class CoordinatorHandler:
         acks = (
             tuple(making.acks[i] for i in range(making.charter.n)) if making.stage == Stage.COMPLETE else ()
         )
-        backup = backup_of(
-            self._roster_exact, wallet, making.exact, acks, self._coordinator.keygen.wallets.values()
-        )
+        wallets, history = self._coordinator.keygen.wallets.values(), self._coordinator.board.history
+        backup = with_history(backup_of(self._roster_exact, wallet, making.exact, acks, wallets), history)
         return BackupFile(making.charter.name, making.stage, write_backup(backup).decode())

@@ -26,6 +26,7 @@ from cluster.judge.grants import ActiveGrant
 from cluster.judge.judgement import Judge
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
+from cluster.members.copies import with_history
 from cluster.messages.kinds import NO_ID
 from cluster.messages.states import UNPROVEN
 from cluster.node.freezes import Issued
@@ -172,6 +173,7 @@ def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletPr
     """Return the backup file of a wallet whose key generation has finished."""
     wallets = node.keygen.wallets
     wallet = wallets[plan.charter.wallet_id]
-    backup = backup_of(roster_exact, wallet, plan.exact, plan.acks, wallets.values())
+    history = node.members.board.history
+    backup = with_history(backup_of(roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history)
     file = write_backup(backup, plan.made_ms, judge.swaps.terms_of(wallet.wallet_id))
     return BackupFile(plan.charter.name, plan.stage, file.decode())

@@ -10,6 +10,8 @@ because they refer to the transaction and not to the request.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from msgspec import msgpack
 
 from cluster.coordinator.coordinator import Coordinator
@@ -19,7 +21,9 @@ from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, open_inner
 from cluster.messages.kinds import NO_ID, Kind, Request
+from cluster.messages.members import Link
 from cluster.records.listed import MemoryLog
+from cluster.records.members import LinkRecord
 from cluster.requests.subject import Subject, describe
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -44,8 +48,16 @@ class RescueCoordinator(Coordinator):
     """A coordinator that collects the signatures for one rescue (emergency sweep) of one wallet."""
 
     def __init__(
-        self, *, roster: Roster, roster_digest: bytes, identity: Identity, boot_id: bytes, wallet: Wallet
+        self,
+        *,
+        roster: Roster,
+        roster_digest: bytes,
+        identity: Identity,
+        boot_id: bytes,
+        wallet: Wallet,
+        links: Iterable[Link] = (),
     ) -> None:
+        """`links` are the verified roster links that lead to `roster`. Nodes that lack them get them."""
         super().__init__(
             roster=roster,
             roster_digest=roster_digest,
@@ -58,6 +70,12 @@ class RescueCoordinator(Coordinator):
         self._boot_id = boot_id
         self.keygen.kept.borrow(wallet)
         self.request_id = NO_ID
+        for link in links:
+            self.board.apply(LinkRecord(0, link))
+
+    @property
+    def next_roster(self) -> None:
+        """None, since there are no records to rebuild from. The nodes obey newer links by themselves."""
 
     def ask(self, psbt: bytes, now: Now, entropy: bytes, *, life_ms: int) -> tuple[Subject, Step]:
         """Ask the nodes to sign the rescue PSBT. Raise BadRequest if it is invalid, or ValueError on a second call."""

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from cluster.members.board import Board, Change
+from cluster.members.history import History
 from cluster.members.statements import Edits, Member
+from cluster.messages.codec import encode
 from cluster.roster.roster import match_words
 
 
@@ -15,6 +17,13 @@ def fingerprint(proposal_id: bytes, origin: bytes) -> tuple[str, ...]:
     `origin` is the digest of the cluster's first roster.
     """
     return match_words("member", origin + proposal_id)
+
+
+def epoch_fingerprint(history: History) -> tuple[str, ...]:
+    """Return the twelve words of the current epoch, which in epoch 1 are the roster's. Takes about a second."""
+    if not history.links:
+        return match_words("roster", encode(history.first))
+    return match_words("epoch", history.current.id)
 
 
 def summary(change: Change, board: Board) -> str:

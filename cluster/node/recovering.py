@@ -6,10 +6,11 @@ from collections.abc import Callable, Sequence
 
 from cluster.errors import ConfigError
 from cluster.keys.seed import Keys
+from cluster.members.copies import history_of, joint_history, roster_records
 from cluster.messages.kinds import NO_ID
 from cluster.node.vault import Vault
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import CopyConfirmed, RosterRecord, WalletComplete, WalletRecord, note
+from cluster.records.journal import CopyConfirmed, WalletComplete, WalletRecord, note
 from cluster.records.log import Record
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.backup import Backup, BackupError, every_wallet
@@ -30,7 +31,7 @@ def recovery_records(
     """Return the first records of a restored node.
 
     Args:
-        read: the backups with their wallets, all of the same roster.
+        read: the backups with their wallets, all of the same cluster but perhaps of different epochs.
         entry: the node's entry in that roster.
         random: returns the given number of fresh random bytes.
 
@@ -38,12 +39,12 @@ def recovery_records(
         ConfigError: the backups are inconsistent, or the seed does not yield a share of every wallet.
     """
     try:
-        wallets = every_wallet(read)
+        wallets, history = every_wallet(read), joint_history([history_of(backup) for backup, _ in read])
     except BackupError as error:
         raise ConfigError(str(error), code="invalid-backup") from None
     vault = Vault(keys.secrets, keys.sealing_key())
     records = [
-        note(RosterRecord(at_ms, read[0][0].roster)),
+        *roster_records(history, at_ms),
         note(RecoveredRecord(at_ms, confirmed=False), NO_ID),
     ]
     recovered: dict[bytes, Wallet] = {}

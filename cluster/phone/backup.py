@@ -2,19 +2,29 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from msgspec import Struct
 
 from cluster.errors import ConfigError, StateError
 from cluster.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.keys.seed import Seed
+from cluster.members.copies import copied_links
+from cluster.members.history import History
 from cluster.messages.codec import decode, encode
+from cluster.messages.members import Link
 from cluster.messages.types import Bytes32, Count
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord
+from cluster.wallets.backup import Links, made_ms_in, read_backup, write_backup
+from cluster.wallets.backup_swaps import swaps_in
 from curve import tagged_hash
 
 __all__ = ["Papers", "PhoneBackup", "packed", "read_parcel", "unpacked"]
 
 _CONTEXT = b"a phone's papers"
+
+MAX_LINK_BYTES = 512 * 1024
+"""The most bytes of roster links in a phone's backup, which is half of what the gateway stores."""
 
 
 class Papers(Struct, array_like=True, frozen=True):
@@ -28,6 +38,28 @@ class Papers(Struct, array_like=True, frozen=True):
     backups: tuple[str, ...] = ()
     policies: tuple[tuple[Bytes32, str, str], ...] = ()
     used: tuple[tuple[Bytes32, Count, Count], ...] = ()
+
+    @property
+    def links(self) -> tuple[Link, ...]:
+        """The roster links, parents first."""
+        return ()
+
+    def in_epoch(self, history: History) -> Papers:
+        """Return these papers with the roster links. They are kept once, and not in each wallet's backup."""
+        if not history.links:
+            return self
+        backups = tuple(map(_without_links, self.backups))
+        links = copied_links(history, MAX_LINK_BYTES)
+        return _LinkedPapers(self.roster, backups, self.policies, self.used, links)
+
+
+class _LinkedPapers(Papers, frozen=True):
+    links: Links = ()
+
+
+def _without_links(file: str) -> str:
+    data = file.encode()
+    return write_backup(read_backup(data)[0].with_links(()), made_ms_in(data), swaps_in(data)[0]).decode()
 
 
 class PhoneBackup(Struct, array_like=True, frozen=True):
@@ -62,7 +94,10 @@ def unpacked(parcel: PhoneBackup, seed: Seed) -> Papers:
     """Decrypt the roster, wallets and policies in a phone's backup. Raise ConfigError if `seed` is the wrong one."""
     try:
         key = seed.keys(parcel.device.network).sealing_key()
-        return decode(unseal_with_key(key, parcel.papers, context=_CONTEXT), Papers)
+        plain = unseal_with_key(key, parcel.papers, context=_CONTEXT)
+        with suppress(ValueError):
+            return decode(plain, _LinkedPapers)
+        return decode(plain, Papers)
     except (StateError, ValueError):
         raise ConfigError(
             f"this is not the seed phrase of {parcel.device.name}, or its backup was altered",

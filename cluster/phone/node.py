@@ -193,7 +193,9 @@ class PhoneNode:
             for wallet_id, policy in sorted(self.node.policies.profiles.kept.items())
         ]
         used = tuple((wallet.wallet_id, *wallet.next_indexes) for wallet in self.wallets)
-        return Papers(self._roster_exact, tuple(files), tuple(policies), used)
+        return Papers(self._roster_exact, tuple(files), tuple(policies), used).in_epoch(
+            self.node.members.board.history
+        )
 
     @contextmanager
     def lent(self, seed: Seed) -> Iterator[None]:

@@ -100,7 +100,7 @@ class PhonePerson:
 
     async def papers(self) -> Papers:
         """Return everything except the seed that is needed to restore this phone."""
-        return Papers(self._roster_exact)
+        return Papers(self._roster_exact).in_epoch(self.person.board.history)
 
     async def take_back(self) -> None:
         """Do nothing, because an approver has no share to lock."""

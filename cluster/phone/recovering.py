@@ -7,12 +7,15 @@ from contextlib import suppress
 from cluster.errors import ConfigError
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.seed import Seed
+from cluster.members.copies import history_of, removed_error, roster_records, verified_history, with_history
+from cluster.members.effective import effective_roster
 from cluster.messages.codec import decode
+from cluster.messages.kinds import NO_ID
 from cluster.node.recovering import recovery_records
 from cluster.phone.backup import Papers
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord, sealed
 from cluster.phone.host import PhoneHost
-from cluster.records.journal import RosterRecord, UsedRecord, note
+from cluster.records.journal import UsedRecord, note
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
@@ -27,7 +30,8 @@ GATEWAY_PORT = 7712
 def papers_of(file: str) -> Papers:
     """Convert a wallet's backup file into the data that restores a phone. Raise ConfigError if the file is invalid."""
     try:
-        return Papers(read_backup(file.encode())[0].roster, (file,))
+        backup, _ = read_backup(file.encode())
+        return Papers(backup.roster, (file,)).in_epoch(history_of(backup))
     except BackupError as error:
         raise ConfigError(f"this backup cannot be used: {error}", code="invalid-backup") from None
 
@@ -36,19 +40,23 @@ def again(
     seed: Seed, papers: Papers, passkey: bytes, secret: bytes, gateway: str, world: PhoneHost
 ) -> tuple[DeviceRecord, list[Record]]:
     """Rebuild a lost phone's identity and records from a backup. Raise ConfigError if `seed` is not in its roster."""
-    roster, at_ms = decode(papers.roster, Roster), world.now().wall_ms
+    history, at_ms = verified_history(decode(papers.roster, Roster), papers.links), world.now().wall_ms
+    backups = [read_backup(file.encode()) for file in papers.backups]
+    roster = effective_roster(history, [wallet.charter for _, wallet in backups], NO_ID)
     keys = seed.keys(roster.network)
     identity = keys.identity().public
     node = roster.node(identity)
+    if roster.has_left(identity):
+        raise removed_error(roster.name_of(identity))
     if node is None and roster.role_of(identity) != "person":
         raise ConfigError(
             "this seed phrase belongs to no device of that wallet; check the phrase and the backup file",
             code="wrong-seed",
         )
-    records = [note(RosterRecord(at_ms, papers.roster))]
+    records = roster_records(history, at_ms)
     if node is not None and papers.backups:
-        backups = [read_backup(file.encode()) for file in papers.backups]
-        records = recovery_records(backups, keys, node, at_ms=at_ms, random=world.random)
+        linked = [(with_history(backup, history), wallet) for backup, wallet in backups]
+        records = recovery_records(linked, keys, node, at_ms=at_ms, random=world.random)
         records += [
             note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
         ]

@@ -1,6 +1,7 @@
 """Keeps the wallet backups in a node's data directory up to date.
 
 A backup is first written before any member has acknowledged it, so it must be written again when all have.
+It is also written again after each change of members, and when that change is final.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from pathlib import Path
 from cluster.admin.node_facts import backup_file_of
 from cluster.errors import StateError
 from cluster.judge.judgement import Judge
+from cluster.members.copies import with_history
 from cluster.node.node import Node
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.process.party import Party
@@ -42,7 +44,10 @@ def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[st
 def _is_outdated(file: Path, party: Party, node: Node, plan: WalletProposal) -> bool:
     wallets = node.keygen.wallets
     wallet = wallets[plan.charter.wallet_id]
-    current = backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values())
+    history = node.members.board.history
+    current = with_history(
+        backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history
+    )
     return is_superseded(read_file(file, max_bytes=MAX_FILE_BYTES), current)
 
 

@@ -18,6 +18,7 @@ from cluster.records.log import Record
 from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster, digest
 from cluster.transport import CoordinatorEndpoint, CoordinatorLinks
+from cluster.wallets.backup import Backup
 from cluster.wallets.wallet import Wallet
 
 __all__ = ["RescueConnection"]
@@ -36,14 +37,15 @@ class _NoMemory:
 class RescueConnection:
     """A temporary coordinator for one rescue (emergency sweep of all funds), to which nodes and approvers connect."""
 
-    def __init__(self, roster_exact: bytes, roster: Roster, wallet: Wallet, keys: Keys, listen: str) -> None:
+    def __init__(self, backup: Backup, roster: Roster, wallet: Wallet, keys: Keys, listen: str) -> None:
         """Start listening at `listen`. Raise ConfigError or PeerError on failure."""
         self.machine = RescueCoordinator(
             roster=roster,
-            roster_digest=digest(roster_exact),
+            roster_digest=digest(backup.roster),
             identity=keys.identity(),
             boot_id=os.urandom(16),
             wallet=wallet,
+            links=backup.links,
         )
         self._roster = roster
         connecting = (*roster.nodes, *roster.people)

@@ -269,7 +269,7 @@ def match_words(purpose: str, exact: bytes) -> tuple[str, ...]:
     """Return the fingerprint: twelve BIP 39 words from 128 bits of Argon2id (256 MiB, t=3). Takes about a second.
 
     Args:
-        purpose: `roster`, `charter`, `wallet` or `member`, for domain separation.
+        purpose: `roster`, `charter`, `wallet`, `member` or `epoch`, for domain separation.
         exact: the canonical bytes.
     """
     salt = tagged_hash("assent/match-words", purpose.encode())[:16]

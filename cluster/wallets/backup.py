@@ -3,6 +3,8 @@
 A backup holds the roster, charter and recovery data, which are the same for all members, and the descriptor in
 plain text. It contains no secrets but reveals every address, so store it like a bank statement. It is written
 as a JSON file or as QR codes; both carry a checksum that detects a damaged copy.
+
+Once the members have changed, a backup also holds the roster links, and its file has version 2.
 """
 
 from __future__ import annotations
@@ -20,6 +22,8 @@ from msgspec.structs import replace
 
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import Ack
+from cluster.messages.members import MAX_LINKS, Link
+from cluster.messages.types import Count
 from cluster.roster.public_part import HOST_KEYS
 from cluster.roster.roster import Roster, RosterError, check_roster
 from cluster.wallets.backup_swaps import swap_lines
@@ -52,7 +56,10 @@ FORMAT = "assent-backup"
 """The value of the file's `format` field."""
 
 VERSION = 1
-"""The format version of both the file and the QR codes."""
+"""The format version of the QR codes, and of a file without roster links."""
+
+LINKED_VERSION = 2
+"""The format version of a file with roster links."""
 
 QR_PART_BYTES = 800
 """Payload bytes per QR code, few enough for an ordinary camera to read from a screen or paper."""
@@ -63,7 +70,9 @@ MAX_FILE_BYTES = 8 * 1024 * 1024
 MAX_SHOWN = 20
 """The maximum number of missing QR codes that an error lists."""
 
-_PART = re.compile(r"ASSENT1/(ACKS/)?([0-9]{1,4})/([0-9]{1,4})/([0-9A-F]{8})/([A-Z2-7]+)")
+Links = Annotated[tuple[Link, ...], Meta(max_length=MAX_LINKS)]
+
+_PART = re.compile(r"ASSENT1/(ACKS/|LINKS/|)([0-9]{1,4})/([0-9]{1,4})/([0-9A-F]{8})/([A-Z2-7]+)")
 
 
 class BackupError(ValueError):
@@ -87,8 +96,23 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     acks: Annotated[tuple[Ack, ...], Meta(max_length=128)]
     others: Annotated[tuple[OtherWallet, ...], Meta(max_length=HOST_KEYS)] = ()
 
+    @property
+    def links(self) -> tuple[Link, ...]:
+        """The roster links, parents first. Nothing here verifies them; `cluster.members.copies` does."""
+        return ()
+
+    @property
+    def epoch(self) -> int:
+        """The epoch that the links are said to lead to."""
+        return 1
+
+    def with_links(self, links: tuple[Link, ...], epoch: int = 1) -> Backup:
+        """Return this backup with other roster links. One without links is the same in every epoch."""
+        fields = (self.version, self.roster, self.charter, self.recovery_data, self.acks, self.others)
+        return _LinkedBackup(*fields, links, epoch) if links else Backup(*fields)
+
     def read_roster(self) -> Roster:
-        """Decode and validate the backup's roster. Raise BackupError if it is invalid."""
+        """Decode and validate the roster of the first epoch. Raise BackupError if it is invalid."""
         try:
             roster = decode(self.roster, Roster)
             check_roster(roster)
@@ -139,6 +163,20 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return tuple((backup, wallets[backup.read_charter().wallet_id]) for backup in backups)
 
 
+class _LinkedBackup(Backup, frozen=True):
+    """A backup with roster links. Its other fields, `version` included, are as in the first epoch."""
+
+    links: Links = ()
+    epoch: Count = 1
+
+
+class _Links(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The roster links. They get their own QR codes, so that the others stay valid when the members change."""
+
+    links: Links
+    epoch: Count
+
+
 class _Acks(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The members' signed receipts that they stored the backup. These come later, so they get their own QR codes."""
 
@@ -152,7 +190,7 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
     """A backup as a JSON file. The `wallet`, `network` and `descriptor` fields are there for human readers.
 
     `made` is the wallet's creation date, before which no coins exist. Older releases reject a file that has
-    this field; delete the field to use the file with them.
+    this field; delete the field to use the file with them. `epoch` and `links` are only in version 2.
     """
 
     format: str
@@ -168,12 +206,14 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
     checksum: str
     made: str = ""
     swaps: tuple[str, ...] = ()
+    epoch: int = 1
+    links: tuple[str, ...] = ()
 
 
 def backup_of(
     roster: bytes, wallet: Wallet, charter: bytes, acks: tuple[bytes, ...], wallets: Iterable[Wallet] = ()
 ) -> Backup:
-    """Build a wallet's backup from the encoded roster and charter.
+    """Build a wallet's backup from the encoded first roster and charter, without roster links.
 
     Args:
         wallets: must include the wallets that the recovery leaves refer to.
@@ -238,7 +278,7 @@ def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) 
     encoded = encode(backup)
     file = _File(
         format=FORMAT,
-        version=backup.version,
+        version=LINKED_VERSION if backup.links else backup.version,
         wallet=wallet.charter.name,
         network=wallet.charter.network,
         descriptor=wallet.public.descriptor(),
@@ -250,12 +290,14 @@ def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) 
         checksum=_checksum(encoded),
         made=datetime.fromtimestamp(made_ms / 1000, UTC).date().isoformat() if made_ms else "",
         swaps=swap_lines(swaps),
+        epoch=backup.epoch,
+        links=tuple(encode(link).hex() for link in backup.links),
     )
     return msgspec.json.format(msgspec.json.encode(file), indent=2) + b"\n"
 
 
 def read_backup(data: bytes) -> tuple[Backup, Wallet]:
-    """Parse and fully validate a backup, given as a JSON file or as the texts of all its QR codes in any order.
+    """Parse a backup and validate its wallet, given as a JSON file or as the texts of all its QR codes in any order.
 
     Raises:
         BackupError: the backup is damaged, incomplete, altered, or of an unsupported version.
@@ -282,7 +324,26 @@ def is_superseded(file: bytes, current: Backup) -> bool:
         stored, _ = _from_file(file)
     except BackupError:
         return True
-    return stored != current and stored.recovery_data == current.recovery_data
+    if stored.recovery_data != current.recovery_data:
+        return False
+    return stored.with_links(()) != current.with_links(()) or bool(_milestones(current) - _milestones(stored))
+
+
+def _milestones(backup: Backup) -> set[tuple[bytes, bytes, str]]:
+    """Return what is worth a new copy: each link, its t-th signature, and its last acknowledgement."""
+    if not backup.links:
+        return set()
+    t, nodes = backup.read_charter().t, len(backup.read_roster().nodes)
+    return {
+        (link.parent, link.proposal.signature, milestone)
+        for link in backup.links
+        for milestone, is_reached in (
+            ("linked", True),
+            ("signed", len(link.signatures) >= t),
+            ("final", len(link.acknowledgements) == nodes),
+        )
+        if is_reached
+    }
 
 
 def made_ms_in(data: bytes) -> int:
@@ -308,23 +369,26 @@ def _from_file(data: bytes) -> tuple[Backup, tuple[str, str, str]]:
         file = msgspec.json.decode(data, type=_File)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise BackupError(f"this is not a backup ({error})") from None
-    if (file.format, file.version) != (FORMAT, VERSION):
+    if file.format != FORMAT or file.version not in {VERSION, LINKED_VERSION}:
         raise BackupError(
-            f"unsupported backup format {file.format} {file.version}; this program reads {FORMAT} {VERSION}"
+            f"unsupported backup format {file.format} {file.version}; this program reads {FORMAT} {VERSION} "
+            f"and {LINKED_VERSION}"
         )
+    if bool(file.links) != (file.version == LINKED_VERSION):
+        raise BackupError("this backup is damaged (its version does not fit its links); use another copy")
     unhex = bytes.fromhex
     try:
         backup = Backup(
-            file.version,
+            VERSION,
             unhex(file.roster),
             unhex(file.charter),
             unhex(file.recovery_data),
             tuple(map(unhex, file.acks)),
             tuple(OtherWallet(unhex(charter), unhex(recovery)) for charter, recovery in file.others),
-        )
+        ).with_links(tuple(decode(unhex(link), Link) for link in file.links), file.epoch)
         encoded = encode(backup)
-        decode(encoded, Backup)
-    except ValueError as error:
+        decode(encoded, type(backup))
+    except (ValueError, OverflowError) as error:
         raise BackupError(f"this backup is damaged ({error}); use another copy") from None
     if _checksum(encoded) != file.checksum:
         raise BackupError("this backup is damaged (checksum mismatch); use another copy")
@@ -335,10 +399,12 @@ def qr_parts(backup: Backup) -> tuple[str, ...]:
     """Split a backup into texts for QR codes (alphanumeric mode), of the form `ASSENT1/part/of/checksum/data`.
 
     The members' signed receipts that they stored the backup go into extra `ASSENT1/ACKS/...` codes. The main
-    codes therefore stay valid if they were printed before the receipts arrived.
+    codes therefore stay valid if they were printed before the receipts arrived. Likewise, roster links go into
+    `ASSENT1/LINKS/...` codes.
     """
     acks = _codes("ASSENT1/ACKS", encode(_Acks(backup.acks))) if backup.acks else ()
-    return (*_codes("ASSENT1", encode(replace(backup, acks=()))), *acks)
+    links = _codes("ASSENT1/LINKS", encode(_Links(backup.links, backup.epoch))) if backup.links else ()
+    return (*_codes("ASSENT1", encode(replace(backup.with_links(()), acks=()))), *acks, *links)
 
 
 def _codes(prefix: str, encoded: bytes) -> tuple[str, ...]:
@@ -355,14 +421,20 @@ def _from_parts(data: bytes) -> Backup:
     parts = [code.groups() for code in codes if code is not None]
     if len(parts) < len(codes):
         raise BackupError("the input contains text that is not from a backup's QR codes")
-    backup = _joined([code for acks, *code in parts if not acks], Backup)
+    backup = _joined([code for series, *code in parts if not series], Backup)
     if backup.version != VERSION:
         raise BackupError(f"this backup has version {backup.version}; this program reads version {VERSION}")
-    ack_parts = [code for acks, *code in parts if acks]
+    acks, links = _optional(parts, "ACKS", _Acks(backup.acks)), _optional(parts, "LINKS", _Links((), 1))
+    return replace(backup, acks=acks.acks).with_links(links.links, links.epoch)
+
+
+def _optional(parts: Sequence[Sequence[str]], name: str, absent: T) -> T:
+    """Decode the optional series of QR codes called `name`, or return `absent` if none of them was given."""
+    codes = [code for series, *code in parts if series == f"{name}/"]
     try:
-        return replace(backup, acks=_joined(ack_parts, _Acks).acks) if ack_parts else backup
+        return _joined(codes, type(absent)) if codes else absent
     except BackupError as error:
-        raise BackupError(f"{error}; or omit all ASSENT1/ACKS codes, which are optional") from None
+        raise BackupError(f"{error}; or omit all ASSENT1/{name} codes, which are optional") from None
 
 
 def _joined(codes: Sequence[Sequence[str]], kind: type[T]) -> T:

@@ -12,6 +12,7 @@ from assent._client.wallets import running_wallet
 from assent.node import Node, Signer
 from cluster.admin.replies import WalletCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, UsageError
+from cluster.members.copies import newest_roster
 from cluster.messages.codec import decode, encode
 from cluster.process.config import read_config
 from cluster.process.lending import LentKeys, stored_token
@@ -64,7 +65,7 @@ class ServiceConnection:
         """Look up the wallet `name`, or the only one, at the running node. Raise StateError if it is not running."""
         summary, backup, wallet = running_wallet(datadir, name)
         return cls(
-            Node(datadir), wallet.with_used(summary.next_receive, summary.next_change), backup.read_roster()
+            Node(datadir), wallet.with_used(summary.next_receive, summary.next_change), newest_roster(backup)
         )
 
     def terminal_proof(self) -> OwnerProof | None:

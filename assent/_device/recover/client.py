@@ -15,22 +15,23 @@ from assent._device.recover.common import (
     check_network,
     confirm_roster,
     entry_named,
+    entry_of_seed,
+    known_epochs,
     now_ms,
     recovered_fields,
     report_incomplete,
     verified_part,
 )
 from assent._device.recover.events import ApproverRestored, ClientRestored
-from assent._device.roster import read_roster
 from assent.events import Progress
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.taking import Read, import_records
 from cluster.errors import ConfigError, UsageError
-from cluster.messages.codec import encode
+from cluster.members.copies import roster_records
+from cluster.members.history import History
 from cluster.process.config import Config
-from cluster.records.journal import RosterRecord, note
 from cluster.records.log import Record
-from cluster.roster.roster import ClientEntry, PersonEntry, Roster
+from cluster.roster.roster import ClientEntry, PersonEntry
 from cluster.wallets.backup import BackupError
 
 __all__ = ["RecoveredClient", "client_records", "recover_client"]
@@ -53,24 +54,29 @@ def recover_client(
     """Restore a client, or an approver's device (`role` is `person`), from its seed phrase into a new data
     directory.
 
-    The roster is read from `roster_file` and from the wallet backups. At least one is needed, and all must have
-    the same roster.
+    The roster is read from `roster_file` and from the wallet backups. At least one is needed, and all must belong
+    to one cluster. The newest epoch in any of them counts.
     """
     backups = [read_backup_file(path) for path in backup_files]
     wallets = [wallet for _, wallet in backups]
-    roster = _common_roster(roster_file, backups)
+    if not backups and roster_file is None:
+        raise UsageError(
+            "the roster is needed: pass --roster with any party's roster file, or --backup with a wallet's backup",
+            code="missing-option",
+        )
+    history, roster = known_epochs(backups, roster_file)
     check_network(options.network, roster)
     entries: Sequence[ClientEntry | PersonEntry] = roster.clients if role == "client" else roster.people
-    entry = entry_named(entries, role, options.name)
+    entry = entry_named(roster, entries, role, options.name)
     datadir = unused_datadir(options.root, roster.network)
     config = Config(role, entry.name, roster.network)
     seed = prompts.seed()
-    part = verified_part(roster, config, seed, entry)
+    part = verified_part(roster, config, seed, entry_of_seed(roster, entries, entry, seed))
     try:
-        records = client_records(roster, backups, options) + birthdays(backup_files, wallets, now_ms())
+        records = client_records(history, backups, options) + birthdays(backup_files, wallets, now_ms())
     except BackupError as error:
         raise ConfigError(str(error), code="invalid-backup") from None
-    confirm_roster(prompts, encode(roster))
+    confirm_roster(prompts, roster)
     make_datadir(datadir, config, seed, part, prompts.new_passphrase(), options.cost, records=records)
     seed.wipe()
     for path, wallet in zip(backup_files, wallets, strict=True):
@@ -82,22 +88,8 @@ def recover_client(
     return RecoveredClient(*recovered_fields(config, datadir), wallets=names)
 
 
-def client_records(roster: Roster, backups: Sequence[Read], options: RecoveryOptions) -> list[Record]:
-    """Return a restored client's first records: the roster, and the wallets in `backups`."""
+def client_records(history: History, backups: Sequence[Read], options: RecoveryOptions) -> list[Record]:
+    """Return a restored client's first records: the roster, its links, and the wallets in `backups`."""
     at_ms, next_unused = now_ms(), (options.next_receive, options.next_change)
     wallets = import_records(backups, ClientWallets(), at_ms, lambda _: next_unused)
-    return [note(RosterRecord(at_ms, encode(roster))), *wallets]
-
-
-def _common_roster(roster_file: Path | None, backups: Sequence[Read]) -> Roster:
-    rosters = [backup.read_roster() for backup, _ in backups]
-    if roster_file is not None:
-        rosters.append(read_roster(roster_file))
-    if not rosters:
-        raise UsageError(
-            "the roster is needed: pass --roster with any party's roster file, or --backup with a wallet's backup",
-            code="missing-option",
-        )
-    if any(encode(roster) != encode(rosters[0]) for roster in rosters):
-        raise ConfigError("these files belong to different rosters", code="different-rosters")
-    return rosters[0]
+    return [*roster_records(history, at_ms), *wallets]

@@ -11,11 +11,16 @@ from msgspec import Struct
 
 from assent._device.datadir import make_part
 from assent._device.recover.events import AcknowledgementsMissing
+from assent._device.roster import fingerprint_of, read_history
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
+from cluster.members.copies import history_of, joint_history, removed_error
+from cluster.members.effective import effective_roster
+from cluster.members.history import History
+from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config
 from cluster.process.party import public_file
 from cluster.roster.public_part import PublicPart, own_entry
@@ -26,7 +31,6 @@ from cluster.roster.roster import (
     PersonEntry,
     Roster,
     RosterError,
-    match_words,
 )
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import every_wallet
@@ -39,6 +43,8 @@ __all__ = [
     "check_network",
     "confirm_roster",
     "entry_named",
+    "entry_of_seed",
+    "known_epochs",
     "now_ms",
     "part_of_entry",
     "recovered_fields",
@@ -106,13 +112,40 @@ def check_network(expected: str | None, roster: Roster) -> None:
         )
 
 
-def entry_named(entries: Sequence[E], role: str, name: str) -> E:
-    """Return the roster entry called `name`. Raise UsageError, listing the names, if there is none."""
+def known_epochs(backups: Sequence[Read], roster_file: Path | None = None) -> tuple[History, Roster]:
+    """Return the epochs in all of these files together, and the roster that they lead to.
+
+    Raise ConfigError unless the files belong to one cluster. At least one must be given.
+    """
+    histories = [history_of(backup) for backup, _ in backups]
+    histories += [] if roster_file is None else [read_history(roster_file)]
+    history = joint_history(histories)
+    return history, effective_roster(history, [wallet.charter for _, wallet in backups], NO_ID)
+
+
+def entry_named(roster: Roster, entries: Sequence[E], role: str, name: str) -> E:
+    """Return the entry called `name`. Raise ConfigError if it was removed, or UsageError if there never was one."""
     for entry in entries:
         if entry.name == name:
             return entry
+    if any(entry.name == name and roster.has_left(entry.identity) for entry in roster.former):
+        raise removed_error(name)
     names = ", ".join(entry.name for entry in entries) or "none"
-    raise UsageError(f"--name: the roster has no {role} {name} (it has: {names})", code="not-in-roster")
+    later = "" if role == "node" else f"; if it joined after epoch {roster.epoch}, use a newer backup"
+    raise UsageError(
+        f"--name: the roster has no {role} {name} (it has: {names}){later}", code="not-in-roster"
+    )
+
+
+def entry_of_seed(roster: Roster, entries: Sequence[E], named: E, seed: Seed) -> E:
+    """Return the seed's own entry of that name, or else `named`. Raise ConfigError if the seed's owner was removed.
+
+    A successor can have the name of its predecessor, which a wallet with a high threshold may still keep.
+    """
+    identity = seed.keys(roster.network).identity().public
+    if roster.has_left(identity):
+        raise removed_error(roster.name_of(identity))
+    return next((entry for entry in entries if (entry.name, entry.identity) == (named.name, identity)), named)
 
 
 def part_of_entry(config: Config, seed: Seed, entry: Entry) -> PublicPart:
@@ -138,12 +171,12 @@ def verified_part(roster: Roster, config: Config, seed: Seed, entry: Entry) -> P
     return part
 
 
-def confirm_roster(prompts: Prompts, encoded_roster: bytes) -> None:
-    """Raise StateError unless the user confirms the roster's fingerprint.
+def confirm_roster(prompts: Prompts, roster: Roster) -> None:
+    """Raise StateError unless the user confirms the first roster's fingerprint, which is the same in every epoch.
 
     Without this check, a forged roster could make the restored device trust an attacker's devices as its peers.
     """
-    if not prompts.confirm_roster(match_words("roster", encoded_roster)):
+    if not prompts.confirm_roster(fingerprint_of(roster)):
         raise StateError("the fingerprint was not confirmed; nothing was written", code="not-confirmed")
 
 

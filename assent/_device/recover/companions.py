@@ -9,12 +9,12 @@ from assent._device.datadir import make_datadir
 from assent._device.recover.client import client_records
 from assent._device.recover.common import RecoveryOptions, part_of_entry
 from assent._device.recover.coordinator import coordinator_records
-from assent._device.recover.events import CompanionRestored
+from assent._device.recover.events import CompanionRemoved, CompanionRestored
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import StateError
 from cluster.keys.seed import Seed
-from cluster.messages.codec import encode
+from cluster.members.history import History
 from cluster.process.config import COMPANION_ROLES, Config
 from cluster.process.party import own_identity_beside, seal_seed
 from cluster.roster.public_part import own_entry
@@ -29,6 +29,7 @@ def recover_companions(
     options: RecoveryOptions,
     node: DataDir,
     node_seed: Seed,
+    history: History,
     roster: Roster,
     passphrase: bytes,
     backups: Sequence[Read],
@@ -40,11 +41,14 @@ def recover_companions(
     They are recognised in the roster by their keys, which derive from `node_seed`. Their data directories go
     inside the node's. A directory left by an interrupted recovery is kept, and its seed is re-encrypted with
     `passphrase`. The client of a computer that joined needs no directory until `assent client enable` makes one.
+    A companion that has been removed or replaced is not restored.
     """
     roles = []
     for role in COMPANION_ROLES:
         seed, datadir = node_seed.beside(role), node.beside(role)
         identity = seed.keys(roster.network).identity().public
+        if roster.has_left(identity):
+            progress(CompanionRemoved(role, roster.name_of(identity)))
         entry = roster.coordinator(identity) or roster.client(identity)
         if entry is None or (role == "client" and first_client(roster) not in {None, entry}):
             continue
@@ -56,10 +60,8 @@ def recover_companions(
         config = Config(role, entry.name, roster.network)
         part = part_of_entry(config, seed, entry)
         own_entry(roster, part)
-        if role == "coordinator":
-            records = coordinator_records(encode(roster))
-        else:
-            records = client_records(roster, backups, options)
+        is_client = role == "client"
+        records = client_records(history, backups, options) if is_client else coordinator_records(history)
         make_datadir(datadir, config, seed, part, passphrase, options.cost, records=records)
         seed.wipe()
         progress(CompanionRestored(role, entry.name))

@@ -12,17 +12,19 @@ from assent._device.recover.common import (
     check_network,
     confirm_roster,
     entry_named,
+    entry_of_seed,
+    known_epochs,
     now_ms,
     recovered_fields,
     verified_part,
 )
 from assent._device.recover.events import CoordinatorRestored
-from assent._device.roster import read_roster
 from assent.events import Progress
-from cluster.messages.codec import encode
+from cluster.members.copies import roster_records
+from cluster.members.history import History
 from cluster.process.config import Config
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import note
 from cluster.records.log import Record
 from cluster.transport import check_endpoint
 
@@ -33,25 +35,24 @@ def recover_coordinator(
     options: RecoveryOptions, roster_file: Path, bind: str, prompts: Prompts, progress: Progress
 ) -> Recovered:
     """Write a new data directory for a coordinator. `bind` is where it listens, if not at the roster's endpoint."""
-    roster = read_roster(roster_file)
+    history, roster = known_epochs((), roster_file)
     check_network(options.network, roster)
-    entry = entry_named(roster.coordinators, "coordinator", options.name)
+    entry = entry_named(roster, roster.coordinators, "coordinator", options.name)
     if bind:
         check_endpoint(bind, listen=True)
     datadir = unused_datadir(options.root, roster.network)
     config = Config("coordinator", entry.name, roster.network, bind=bind)
     seed = prompts.seed()
-    part = verified_part(roster, config, seed, entry)
-    encoded = encode(roster)
-    confirm_roster(prompts, encoded)
+    part = verified_part(roster, config, seed, entry_of_seed(roster, roster.coordinators, entry, seed))
+    confirm_roster(prompts, roster)
     passphrase = prompts.new_passphrase()
-    make_datadir(datadir, config, seed, part, passphrase, options.cost, records=coordinator_records(encoded))
+    make_datadir(datadir, config, seed, part, passphrase, options.cost, records=coordinator_records(history))
     seed.wipe()
     progress(CoordinatorRestored(entry.name, entry.endpoint))
     return Recovered(*recovered_fields(config, datadir))
 
 
-def coordinator_records(encoded_roster: bytes) -> list[Record]:
+def coordinator_records(history: History) -> list[Record]:
     """Return the records that start a restored coordinator's database: the roster, and a marker of the data loss."""
     at_ms = now_ms()
-    return [note(RosterRecord(at_ms, encoded_roster)), note(RecoveredRecord(at_ms, confirmed=False))]
+    return [*roster_records(history, at_ms), note(RecoveredRecord(at_ms, confirmed=False))]

@@ -9,8 +9,10 @@ __all__ = [
     "AnchorSuggested",
     "ApproverRestored",
     "ClientRestored",
+    "CompanionRemoved",
     "CompanionRestored",
     "CoordinatorRestored",
+    "EpochRestored",
     "RestoredFromBackups",
     "RestoredFromStore",
     "StoreVerified",
@@ -68,6 +70,32 @@ class CompanionRestored(Event, frozen=True):
         return f"Also restored {self.role} {self.name}, in a subdirectory of the node's --datadir."
 
 
+class CompanionRemoved(Event, frozen=True):
+    """The coordinator or client on a restored node's device has left the roster, so it was not restored."""
+
+    role: str
+    name: str
+
+    def describe(self) -> str:
+        """Return a message that names the coordinator or client that was left out."""
+        return f"Did not restore {self.role} {self.name}: it was removed or replaced."
+
+
+class EpochRestored(Event, frozen=True):
+    """A node was restored in this roster epoch. The cluster may be in a later one."""
+
+    level = Level.WARNING
+    epoch: int
+
+    def describe(self) -> str:
+        """Return the advice to compare the epoch with another owner, since a coordinator can hide newer ones."""
+        return (
+            f"This node knows the members as of epoch {self.epoch}, and obeys any that were removed later until it "
+            "has caught up.\nStart it, and check that `assent roster show` prints the same epoch and fingerprints "
+            "here as on another owner's node,\nbefore you set a policy or end a quarantine."
+        )
+
+
 class RestoredFromBackups(Event, frozen=True):
     """A node got its keys and shares back from wallet backups, but none of its other state."""
 
@@ -83,6 +111,7 @@ class RestoredFromBackups(Event, frozen=True):
             "`assent address --used N` extends that later\n"
             "  - earlier requests, approvals and rejections: you will be asked again\n"
             "  - freezes: if a wallet was frozen, run `assent freeze` before `assent policy set`\n"
+            "  - suspensions: if this node had suspended a member, run `assent member suspend NAME` again first\n"
             "  - the record log: it starts again from zero, which the coordinator can see\n"
             "  - the anchor: the old one does not match the new record log"
         )
@@ -152,6 +181,7 @@ class RestoredFromStore(Event, frozen=True):
                 "start them first, then this node",
                 "if records are missing or no peer is available, run `assent quarantine show`, then "
                 "`assent quarantine end`",
+                "missing records may include suspensions: repeat `assent member suspend NAME` before you end it",
             ]
         notes.append("never run the old node again: two copies conflict at the state store and stop")
         heading = "Restored keys, shares, policies, budgets, freezes and requests from the state store."

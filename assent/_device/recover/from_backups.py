@@ -18,21 +18,22 @@ from assent._device.recover.common import (
     check_network,
     confirm_roster,
     entry_named,
+    known_epochs,
     now_ms,
     recovered_fields,
     report_incomplete,
     verified_part,
 )
 from assent._device.recover.companions import recover_companions
-from assent._device.recover.events import AnchorSuggested, RestoredFromBackups
+from assent._device.recover.events import AnchorSuggested, EpochRestored, RestoredFromBackups
 from assent.events import Progress
 from cluster.devices.taking import Read
-from cluster.errors import ConfigError
+from cluster.members.copies import with_history
+from cluster.members.history import History
 from cluster.node.recovering import recovery_records
 from cluster.process.config import Config
 from cluster.records.journal import UsedRecord, note
 from cluster.records.log import Record
-from cluster.roster.roster import Roster
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
@@ -63,19 +64,19 @@ def recover_from_backups(
     `anchor` is the path for a new anchor file (rollback detection), or "".
     """
     backups = [read_backup_file(path) for path in backup_files]
-    roster = _common_roster(backups)
+    history, roster = known_epochs(backups)
     check_network(options.network, roster)
-    entry = entry_named(roster.nodes, "node", options.name)
+    entry = entry_named(roster, roster.nodes, "node", options.name)
     datadir = unused_datadir(options.root, roster.network)
     config = Config("node", entry.name, roster.network, anchor=new_anchor(anchor, "node", datadir))
     seed = prompts.seed()
     part = verified_part(roster, config, seed, entry)
-    confirm_roster(prompts, backups[0][0].roster)
+    confirm_roster(prompts, roster)
     records = recovery_records(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)
     records += _wallet_records(options, backup_files, backups, progress)
-    files = _backup_files(backup_files, backups)
+    files = _backup_files(backup_files, backups, history)
     passphrase = prompts.new_passphrase()
-    companions = recover_companions(options, datadir, seed, roster, passphrase, backups, progress)
+    companions = recover_companions(options, datadir, seed, history, roster, passphrase, backups, progress)
     if (
         companions and not config.anchor
     ):  # only `assent start` creates companions, and it creates an anchor too
@@ -86,6 +87,7 @@ def recover_from_backups(
     for name, content in files.items():
         write_private(datadir.backup_file(name), content)
     _report_next_steps(config, datadir, progress)
+    progress(EpochRestored(history.current.number))
     report_incomplete(backups, "node", progress)
     return RecoveredNode(
         *recovered_fields(config, datadir),
@@ -94,13 +96,6 @@ def recover_from_backups(
         budgets="exhausted",
         beside=companions,
     )
-
-
-def _common_roster(backups: Sequence[Read]) -> Roster:
-    first = backups[0][0]
-    if any(backup.roster != first.roster for backup, _ in backups):
-        raise ConfigError("these backups belong to different rosters", code="different-rosters")
-    return first.read_roster()
 
 
 def _wallet_records(
@@ -116,12 +111,13 @@ def _wallet_records(
     return records
 
 
-def _backup_files(paths: Sequence[Path], backups: Sequence[Read]) -> dict[str, bytes]:
+def _backup_files(paths: Sequence[Path], backups: Sequence[Read], history: History) -> dict[str, bytes]:
     """Return each backup as a file, by wallet name. The node keeps it, and updates it when it is outdated."""
     files = {}
     for path, (backup, wallet) in zip(paths, backups, strict=True):
         given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
-        files[wallet.charter.name] = write_backup(backup, made_ms_in(given), swaps_in(given)[0])
+        newest = with_history(backup, history)
+        files[wallet.charter.name] = write_backup(newest, made_ms_in(given), swaps_in(given)[0])
     return files
 
 

@@ -18,20 +18,21 @@ from assent._device.recover.common import (
     recovered_fields,
 )
 from assent._device.recover.companions import recover_companions
-from assent._device.recover.events import RestoredFromStore, StoreVerified
+from assent._device.recover.events import EpochRestored, RestoredFromStore, StoreVerified
 from assent._device.state_store import store_error
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
 from cluster.keys.seed import Keys, Seed
+from cluster.members.board import Board
 from cluster.messages.codec import decode
 from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config
 from cluster.process.state_mirror import open_store, sealer_of, where_of
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import RosterRecord, UsedRecord, WalletRecord, note, read
+from cluster.records.journal import UsedRecord, WalletRecord, note, read
 from cluster.records.log import Head, Record
 from cluster.roster.public_part import PublicPart, own_entry
-from cluster.roster.roster import Roster, RosterError
+from cluster.roster.roster import RosterError
 from cluster.state_store import NoSuchKey, StateStore
 from cluster.state_store.batches import Batch
 from cluster.state_store.config import STORE_ID, DirectoryLocation, StoreLocation, VssLocation, address_of
@@ -70,9 +71,9 @@ class RecoveredFromStore(Recovered, frozen=True):
 
 @dataclass(slots=True)
 class _Summary:
-    """The roster and the wallets found in a store's records."""
+    """The records of the roster and its links, and the wallets, that were found in a store."""
 
-    roster: bytes = b""
+    about_roster: list[Record] = field(default_factory=list)
     wallets: dict[bytes, Charter] = field(default_factory=dict)
 
     @property
@@ -93,11 +94,9 @@ class _Summary:
     def add(self, batch: Batch) -> None:
         """Take note of any roster and wallet records in `batch`, a verified group of the node's restored records."""
         for record in batch.records:
-            if record.kind in {"roster", "wallet"}:
-                entry = read(record)
-                if isinstance(entry, RosterRecord):
-                    self.roster = entry.roster
-                elif isinstance(entry, WalletRecord):
+            if record.kind in {"roster", "roster-link", "wallet"}:
+                self.about_roster.append(record)
+                if isinstance(entry := read(record), WalletRecord):
                     self.wallets[record.wallet_id] = decode(entry.charter, Charter)
 
 
@@ -197,7 +196,8 @@ def _restore(
     progress: Progress,
 ) -> RecoveredFromStore:
     summary, position = source.summary, source.found.position
-    roster, part = _identify(summary, seed)
+    board, part = _identify(summary, seed)
+    roster = board.roster
     if options.name not in {"", part.name}:
         raise UsageError(f"--name: this seed phrase belongs to node {part.name}", code="wrong-seed")
     datadir = unused_datadir(options.root, roster.network)
@@ -205,12 +205,13 @@ def _restore(
     progress(StoreVerified(position.end.height, part.name, roster.network))
     passphrase = prompts.new_passphrase()
     config = Config("node", part.name, roster.network, anchor=anchor_path, state_store=source.location)
-    companions = recover_companions(options, datadir, seed, roster, passphrase, (), progress)
+    companions = recover_companions(options, datadir, seed, board.history, roster, passphrase, (), progress)
     records, fill = _new_records(summary, options), partial(_fill, datadir, source)
     make_datadir(datadir, config, seed, part, passphrase, options.cost, records=records, fill=fill)
     MarkFile(datadir.path, source.sealer.owner_tag).write(Mark(position.head_version, position.end))
     seed.wipe()
     progress(RestoredFromStore(summary.has_solo_wallet, summary.needs_peers))
+    progress(EpochRestored(board.history.current.number))
     return RecoveredFromStore(
         *recovered_fields(config, datadir),
         wallets=tuple(charter.name for charter in summary.wallets.values()),
@@ -222,10 +223,13 @@ def _restore(
     )
 
 
-def _identify(summary: _Summary, seed: Seed) -> tuple[Roster, PublicPart]:
-    """Return the roster found in the state store, and the name and public keys of the node that `seed` belongs to."""
+def _identify(summary: _Summary, seed: Seed) -> tuple[Board, PublicPart]:
+    """Return the epochs found in the state store, and the name and public keys of the node that `seed` belongs to."""
     try:
-        roster = decode(summary.roster, Roster)
+        board = Board.of(summary.about_roster, NO_ID)
+        if board is None:
+            raise RosterError("there is none")
+        roster = board.roster
         entry = roster.node(seed.keys(roster.network).identity().public)
         if entry is None:
             raise ConfigError(
@@ -237,7 +241,7 @@ def _identify(summary: _Summary, seed: Seed) -> tuple[Roster, PublicPart]:
         raise StateError(
             f"the roster in the state store is invalid ({error})", code="invalid-roster"
         ) from None
-    return roster, part
+    return board, part
 
 
 def _checked_anchor(path: Path | None, keys: Keys, store_head: Head) -> str:
