@@ -178,7 +178,7 @@ def assembled(board: Board, proofs: Callable[[], Iterable[WalletProof]]) -> Iter
                 by_parent.setdefault(endorsement.parent, []).append(
                     NodeSignature(author, endorsement.signature)
                 )
-        for parent in by_parent.keys() & history.epochs.keys():
+        for parent in sorted(by_parent.keys() & history.epochs.keys()):
             link = Link(parent, history.epochs[parent].number + 1, change.statement, ())
             if complete := _completed(board, link, by_parent[parent], proofs):
                 yield complete

@@ -250,7 +250,7 @@ class MemberHandler:
     def _carry_out(self, change: Change, turn: Turn) -> Endorsement | None:
         """End the suspensions that a proposal names, or sign its link behind the newest epoch."""
         if change.body.edits.resumed:
-            for key in self._judge.suspensions.keys.intersection(change.body.edits.resumed):
+            for key in sorted(self._judge.suspensions.keys.intersection(change.body.edits.resumed)):
                 turn.store(Resumed(turn.now.wall_ms, key))
             return None
         history = self.board.history

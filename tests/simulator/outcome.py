@@ -6,14 +6,20 @@ from collections import Counter
 from dataclasses import dataclass
 
 from simulator.losses import Losses
+from simulator.rosters import changes_rosters
 
 from cluster.audit import Finding, Report
 
 REQUESTS = 20
-"""The minimum number of requests in a run."""
+"""The minimum number of requests in a run whose roster stays as it is."""
 
 FAULTS = 5
 """The minimum number of faults in a run."""
+
+
+def least_requests(seed: int) -> int:
+    """Return the minimum number of requests in a seed's run. Changes of the roster take the place of some."""
+    return 8 if changes_rosters(seed) else REQUESTS
 
 
 @dataclass
@@ -31,7 +37,7 @@ class Outcome:
     unheard: str
     """An honest node that gets no heartbeats from a peer after healing, or ""."""
     unlike: str
-    """A node whose state differs from its records, or ""."""
+    """A node whose state differs from its records, a broken rule of roster changes, or ""."""
     losses: Losses
     by_leaf: int
     """The number of signed spends that used a recovery leaf."""
@@ -64,7 +70,7 @@ class Outcome:
         gaps = [gap for r in self.report.results for gap in r.gaps if not self.losses.expects(gap)]
         if gaps:
             return f"not proven: {gaps[0]}"
-        if self.requests < REQUESTS or self.faults.total() < FAULTS:
+        if self.requests < least_requests(self.seed) or self.faults.total() < FAULTS:
             return f"a run of {self.requests} requests and {self.faults.total()} faults is none"
         if self.unlike:
             return self.unlike

@@ -1,4 +1,4 @@
-"""Runs one seed: a cluster with at least twenty requests and five faults, followed by an audit of its files.
+"""Runs one seed: a cluster with requests and faults, followed by an audit of its files.
 
 The seed determines the wallet, the policies, the compromised parties, the requests and the faults. The state
 machines are the real ones, the databases are real files, and `cluster.audit` checks the result.
@@ -17,9 +17,10 @@ from pathlib import Path
 from random import Random
 
 from simulator.losses import Losses, shape_of
-from simulator.outcome import REQUESTS, Outcome
+from simulator.outcome import Outcome, least_requests
 from simulator.policies import BLOCKED, PAYEES, RESCUE, choose
 from simulator.puppet import Puppet
+from simulator.rosters import CHANGE_RULE, Rosters, changes_rosters
 from simulator.simulated import AFTER, CLIENTS, OLDER, Kind, Prepared, Shape, Simulated, prepared
 from simulator.weather import WEATHERS, Liar, Network, weather
 from worlds.restarted import check_devices
@@ -94,7 +95,7 @@ def run_in(seed: int, place: Path, *, lies: bool = True) -> Outcome:
         digest.hexdigest(),
         story.lively,
         story.unheard,
-        story.unlike,
+        story.unlike or story.rosters.wrong,
         story.losses,
         sum(view.final is not None and view.subject.route.name != "" for view in world.views),
     )
@@ -131,30 +132,38 @@ class Story:
         self.network = Network(self.world, random, liars)
         self.puppet = Puppet(self.world, self.network, random)
         self.world.hook = self.network
-        policies = choose(random, names)
+        policies = self.policies(names)
         for name, text in policies.items():
             self.world.propose_policy(name, text)
         self.idle = Random(f"assent/simulator/{self.seed}/idle")
         lost = Random(f"assent/simulator/{self.seed}/losses")
+        self.rosters = Rosters(self.world, self.network, self.seed, self.faults)
         self.losses = Losses(self.world, self.network, lost, policies, self.faults, lies=self.lies)
+
+    def policies(self, names: tuple[str, ...]) -> dict[str, str]:
+        """Choose policies for these nodes, with short delays if the roster changes in this run."""
+        delays = CHANGE_RULE if changes_rosters(self.seed) else ""
+        return {name: text + delays for name, text in choose(self.random, names).items()}
 
     def tell(self) -> None:
         """Run the whole scenario."""
         world, random = self.world, self.random
         world.run(ms=1_500)
-        turns = REQUESTS + random.randrange(4)
+        turns = least_requests(self.seed) + random.randrange(4)
         losses = self.losses.turns(turns)
         for turn in range(turns):
             self.request()
             self.spend_time(random.choice((60, 150, 400, 1_500)))
             self.answer()
             self.losses.owners(0.15)
-            if turn % 2:
+            self.rosters.turn()
+            if turn % 2 or self.rosters.is_on:
                 self.fault()
             if turn in losses:
                 self.losses.strike()
         self.unlike = unlike(self.world)
         self.heal()
+        self.rosters.check()
         self.probe()
         self.end()
 
@@ -322,7 +331,7 @@ class Story:
                 Freeze(wallet_id),
                 Thaw(wallet_id),
                 Thaw(wallet_id),
-                PolicyProposed(choose(random, (name,))[name], NO_WALLET, ""),
+                PolicyProposed(self.policies((name,))[name], NO_WALLET, ""),
             )
         )
         with contextlib.suppress(NothingToAnswer):
@@ -340,6 +349,7 @@ class Story:
             if world.seats[name].machine is None:
                 world.restart(name)
         world.run(ms=HEALED_MS)
+        self.rosters.approve_all()
         for _ in range(2):  # some distrust shows only once all nodes are connected again
             self.losses.owners()
             world.run(ms=HEALED_MS)

@@ -440,7 +440,7 @@ class World:
                 self.send(name, outgoing)
         if dies:
             self.stop(name)
-        elif step.store and getattr(seat.machine, "next_roster", None) is not None:
+        elif isinstance(seat.machine, Node | Coordinator) and seat.machine.next_roster is not None:
             self.restart(name)  # as the driver does after a change of the roster
 
     def send(self, name: str, outgoing: Outgoing) -> None:
