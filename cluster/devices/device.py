@@ -53,7 +53,7 @@ class Device(ABC):
     """The BadMessage codes that no honest coordinator causes. Any of them triggers a failover."""
 
     def __init__(self, **enrolled: Unpack[Enrolled]) -> None:
-        self.roster = enrolled["roster"]
+        self.roster = self._started_with = enrolled["roster"]
         self.trouble = ""
         self._clocks = PeerClocks()
         self._roster_digest = enrolled["roster_digest"]
@@ -71,11 +71,11 @@ class Device(ABC):
 
     @property
     def next_roster(self) -> Roster | None:
-        """The newer roster that this device has stored, or None. The next command uses it."""
-        roster = self.board.roster
-        return (
-            None if roster is self.roster or roster == self.roster or not self.board.history.links else roster
-        )
+        """The newer roster that this device has stored, or None.
+
+        The device obeys it at once, but reaches its coordinators only once it has been rebuilt.
+        """
+        return None if self.roster is self._started_with or self.roster == self._started_with else self.roster
 
     @property
     def coordinator(self) -> bytes:
@@ -154,6 +154,8 @@ class Device(ABC):
 
     def _apply_everywhere(self, entry: Body, wallet_id: bytes) -> None:
         self.board.apply(entry)
+        if self.board.history.links:
+            self.roster = self.board.roster
         self._apply(entry, wallet_id)
 
     def _greet(self, turn: Turn, coordinator: bytes | None = None) -> None:

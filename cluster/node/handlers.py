@@ -96,7 +96,7 @@ class Handlers:
         self._holding = HoldingHandler(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
         self.drills = DrillHandler(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
         self._reserving = ReserveHandler(self.signing, self.beats, self.policies.heard)
-        self.members = MemberHandler(roster, identity, judge, self.beats, self._wallet_proofs)
+        self.members = MemberHandler(roster, identity, judge, self.beats, wallets, self._wallet_proofs)
         self.courier = Courier()
         self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""

@@ -6,7 +6,7 @@ signs only if its owner approves after the delay has passed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from msgspec.structs import replace
@@ -23,6 +23,7 @@ from cluster.messages.codec import Identity
 from cluster.messages.members import WalletProof
 from cluster.node.member_rules import Delay, Trust, delay_of, strictest_rule
 from cluster.node.owner_commands import MemberCommand, MembersAnswered, MembersProposed
+from cluster.peers.ages import witnessed_age
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.log import Body
 from cluster.records.members import (
@@ -34,6 +35,7 @@ from cluster.records.members import (
     Suspended,
 )
 from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
 from policy.budget.elapsed import Moment
 from policy.profile.profile import Profile
 
@@ -70,6 +72,7 @@ class MemberHandler:
         identity: Identity,
         judge: Judge,
         beats: BeatHandler,
+        wallets: Mapping[bytes, Wallet],
         proofs: Callable[[], Iterable[WalletProof]],
     ) -> None:
         self.board = Board(roster.first, identity.public)
@@ -81,6 +84,7 @@ class MemberHandler:
         self._identity = identity
         self._judge = judge
         self._beats = beats
+        self._wallets = wallets
         self._proofs = proofs
         self._seen: dict[bytes, ProposalSeen] = {}
         self._answers: dict[bytes, ProposalAnswered] = {}
@@ -121,8 +125,10 @@ class MemberHandler:
     def standing(self, change: Change, now: Now) -> Standing:
         """Return a proposal's age, delay and answer at this node."""
         age_ms = self._own_age_ms(change, now)
-        if not self.counts_delays:
-            age_ms = max((age_ms, *self.reported_ages_ms(change).values()))
+        if not self.counts_delays and (
+            age := witnessed_age(self.reported_ages_ms(change), self._wallets.values())
+        ):
+            age_ms = max(age_ms, age.ms)
         answered = self._answers.get(change.id)
         answer = Answer.NONE if answered is None else Answer.YES if answered.yes else Answer.NO
         delay = delay_of(change, self.board, self._profiles(), self._trust(change, now), age_ms)

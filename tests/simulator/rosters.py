@@ -34,7 +34,9 @@ def changes_rosters(seed: int) -> bool:
 
 
 def _party(kind: str, name: str, **fields) -> Member:
-    return Member(kind, name, TestIdentity(name).public, tagged_hash("test/transport", name.encode()), **fields)
+    return Member(
+        kind, name, TestIdentity(name).public, tagged_hash("test/transport", name.encode()), **fields
+    )
 
 
 class Rosters:
@@ -79,7 +81,11 @@ class Rosters:
 
     def propose(self) -> None:
         name, new = self.random.choice(self.honest), next(self._names)
-        till, bob, added = self.key("till"), self.key("bob"), [m for e, _ in self.proposed.values() for m in e.added]
+        till, bob, added = (
+            self.key("till"),
+            self.key("bob"),
+            [m for e, _ in self.proposed.values() for m in e.added],
+        )
         edits = self.random.choice(
             (
                 Edits((_party("viewer", new),)),
@@ -118,13 +124,19 @@ class Rosters:
         board = self.world.board_on_disk(random.choice(self.world.audited))
         parent = random.choice(list(board.history.epochs.values()))
         thief = _party(random.choice(("client", "person")), next(self._names))
-        edits = random.choice((Edits((thief,)), Edits((), (self.key(random.choice(("client", "ann", "coord"))),))))
+        edits = random.choice(
+            (Edits((thief,)), Edits((), (self.key(random.choice(("client", "ann", "coord"))),)))
+        )
         self.forged.append(forger.proposal(forger.evil[0], edits, serial=len(self.forged) + 1))
-        statement = random.choice([self.forged[-1], *(change.statement for change in board.proposals.values())])
+        statement = random.choice(
+            [self.forged[-1], *(change.statement for change in board.proposals.values())]
+        )
         # Honest signatures count if they are for this very link, which makes late rivals.
         votes = board.votes(statement_id(statement)).values()
         copied = [forger.endorsed(vote) for vote in votes if vote.body.endorsement]
-        link = forger.link(statement, parent, extra=random.choice((copied, forger.link(statement, parent).signatures)))
+        link = forger.link(
+            statement, parent, extra=random.choice((copied, forger.link(statement, parent).signatures))
+        )
         lies = [forger.vote(name, statement, random.choice((1, 2)), age_ms=10**12) for name in forger.evil]
         for target in random.sample(self.honest, random.randint(1, len(self.honest))):
             if self.world.running(target) is not None:
@@ -161,7 +173,11 @@ class Rosters:
             return f"{name} signed a change that its owner never approved"
         edits, made_ms = self.proposed[signed.proposal_id]
         is_early = self.world.now.monotonic_ms - made_ms < COOLDOWN_MS
-        return f"{name} signed a change of people early" if is_early and "person" in (m.kind for m in edits.added) else ""
+        return (
+            f"{name} signed a change of people early"
+            if is_early and "person" in (m.kind for m in edits.added)
+            else ""
+        )
 
     def _unsettled(self) -> Iterator[str]:
         machines = (self.world.seats[name].machine for name in (*self.honest, "coord"))
@@ -177,7 +193,9 @@ class Rosters:
         wanted |= {entry.identity for entry in self.world.roster.everyone}
         for name in self.honest:
             roster = self.world.board_on_disk(name).roster
-            if any(roster.counts_in(e.identity, wallet_id) for e in roster.everyone if e.identity not in wanted):
+            if any(
+                roster.counts_in(e.identity, wallet_id) for e in roster.everyone if e.identity not in wanted
+            ):
                 yield f"{name} obeys a party that no honest owner proposed"
             if not all(roster.counts_in(self.key(kept), wallet_id) for kept in ("client", "ann", "coord")):
                 yield f"{name} dropped a party that no honest owner removed"

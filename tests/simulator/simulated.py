@@ -93,7 +93,10 @@ class Cluster(World):
 
     def judge(self, name: str) -> Judge:
         return PolicyJudge(
-            self.board_on_disk(name).roster, self.seats[name].identity.public, profile_of_texts, self.seats[name].chain
+            self.board_on_disk(name).roster,
+            self.seats[name].identity.public,
+            profile_of_texts,
+            self.seats[name].chain,
         )
 
     def restart(self, name: str) -> None:

@@ -17,9 +17,11 @@ from simulator import ranges
 from simulator.outcome import FAULTS, REQUESTS
 from simulator.plants import PLANTS, Plant
 from simulator.ranges import Told, seeds_of, tell
+from simulator.rosters import FIRST_SEED
 from simulator.seeds import run_seed
 
 from cluster.messages.statements import Statement
+from cluster.node.member_rules import Delay
 from cluster.node.rebuilding import HoldingHandler
 from cluster.peers.heads import HeadHandler
 from cluster.peers.heartbeats import BeatHandler
@@ -43,6 +45,35 @@ def test_the_audit_finds_nothing_against_the_honest(first: int) -> None:
         assert outcome.faulty == "", f"make simulate SEEDS={seed}"
         assert outcome.requests >= REQUESTS
         assert outcome.faults.total() >= FAULTS
+
+
+@pytest.mark.slow
+def test_rosters_change_safely_in_mid_run() -> None:
+    outcomes = [run_seed(seed) for seed in range(FIRST_SEED, FIRST_SEED + 6)]
+    assert [outcome.faulty for outcome in outcomes] == [""] * 6
+    assert all(outcome.faults["roster link"] for outcome in outcomes)
+    assert any(outcome.faults["forged roster change"] for outcome in outcomes)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bugs", "violation"),
+    [
+        ({"cluster.node.members.delay_of": lambda *_: Delay()}, "early"),
+        (
+            {
+                "cluster.members.history.majority": lambda _: 1,
+                "cluster.members.effective._threshold": lambda _: 1,
+            },
+            "no honest owner",
+        ),
+    ],
+    ids=["no delay", "one node suffices"],
+)
+def test_a_planted_bug_in_roster_changes_is_found(bugs, violation, monkeypatch) -> None:
+    for target, bug in bugs.items():
+        monkeypatch.setattr(target, bug)
+    assert any(violation in run_seed(seed).unlike for seed in range(FIRST_SEED, FIRST_SEED + 12))
 
 
 @pytest.mark.slow

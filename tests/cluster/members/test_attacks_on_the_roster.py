@@ -149,7 +149,11 @@ def test_a_small_quorum_neither_adds_to_a_larger_wallet_nor_removes_from_it():
     change = world.change(world.edits(cara, removed=["eve"]), "node0", "node1")
     world.admit("cara", cara)
     roster = world.node("node4").roster
-    assert [roster.counts_in(world.key(p), cold.wallet_id) for p in ("ben", "eve", "cara")] == [True, True, False]
+    assert [roster.counts_in(world.key(p), cold.wallet_id) for p in ("ben", "eve", "cara")] == [
+        True,
+        True,
+        False,
+    ]
     assert not world.is_signed(world.ask(wallet=cold), "ann", "cara")
     assert not world.is_signed(world.ask(), "ann", "eve")
     assert world.is_signed(world.ask(), "ann", "cara")
@@ -213,7 +217,9 @@ def test_a_name_or_key_is_never_used_again_and_a_successor_gains_nothing(world):
 
 
 @pytest.mark.parametrize(
-    "clause", ["asked_by: [dora]", "velocity: {window: 24h, count: 9, per: initiator}"], ids=["name", "budget"]
+    "clause",
+    ["asked_by: [dora]", "velocity: {window: 24h, count: 9, per: initiator}"],
+    ids=["name", "budget"],
 )
 def test_a_client_that_a_policy_tells_apart_is_not_added_at_once(clause):
     policy = POLICY.replace("velocity: {window: 30d, count: 4}", clause)
@@ -225,19 +231,25 @@ def test_a_client_that_a_policy_tells_apart_is_not_added_at_once(clause):
 # Thieves who resist.
 
 
-@pytest.mark.parametrize("how", ["refusing", "freezing", "flooding", "silence", "older release", "used-up serial"])
+@pytest.mark.parametrize(
+    "how", ["refusing", "freezing", "flooding", "silence", "older release", "used-up serial"]
+)
 def test_a_thief_cannot_block_the_removal(world, how):
     change = world.propose_members("node0", world.edits(removed=["ben"]))
     world.vote(change, "node1", "ann", "eve")
     forger, statement = Forger(world, ["node2", "ben"]), world.board("node0").open[change].statement
     for day in range(14):
         if how == "refusing":
-            forger.deliver("node0", statements=[forger.vote("ben", statement, Answer.NO if day % 2 else Answer.NONE)])
+            forger.deliver(
+                "node0", statements=[forger.vote("ben", statement, Answer.NO if day % 2 else Answer.NONE)]
+            )
             forger.deliver("node0", statements=[forger.vote("node2", statement, Answer.NO)])
         elif how == "freezing" and not day:
             world.answer("node2", owner_commands.Freeze(world.wallet.wallet_id, 72 * HOUR_MS))
         elif how == "flooding" and day % 7 == 0:
-            flood = [forger.proposal("node2", world.edits(removed=["ann"]), day * 100 + i) for i in range(100)]
+            flood = [
+                forger.proposal("node2", world.edits(removed=["ann"]), day * 100 + i) for i in range(100)
+            ]
             forger.deliver("node0", statements=flood)
         elif how == "used-up serial":
             forger.deliver("node0", statements=[forger.proposal("node2", Edits(), MAX_SERIAL)])
@@ -274,7 +286,10 @@ def test_a_suspended_partys_approvals_and_proposals_are_void(world):
     world.says("ben", view.subject.request_id, True)
     world.says("ann", view.subject.request_id, True)
     assert not world.run(lambda: view.final is not None, ms=5_000)
-    for edits in (world.edits(treasurer(world, "friend", replaces="ben")), world.edits(treasurer(world, "other"))):
+    for edits in (
+        world.edits(treasurer(world, "friend", replaces="ben")),
+        world.edits(treasurer(world, "other")),
+    ):
         change = world.propose_members("ben", edits)
         world.vote(change, "node0", yes=False)
         with pytest.raises(NothingToAnswer, match="suspended"):
@@ -357,7 +372,9 @@ def test_stolen_seeds_cannot_fork_behind_a_final_epoch(world):
 def test_a_node_that_signed_a_stronger_rival_does_not_acknowledge(world):
     first, forger = world.current(), Forger(world, ["node1", "node2"])
     world.hook = lambda letter: [] if letter.kind is Kind.MEMBERS else [letter]
-    own = first.after(world.propose_members("node0", world.edits(removed=["clerk"])), world.edits(removed=["clerk"]))
+    own = first.after(
+        world.propose_members("node0", world.edits(removed=["clerk"])), world.edits(removed=["clerk"])
+    )
     viewer = world.edits(world.newcomer("till", "viewer"))
     proposals = (forger.proposal("node2", viewer, serial) for serial in range(1, 200))
     weaker = next(p for p in proposals if first.after(statement_id(p), viewer).rank < own.rank)
@@ -376,7 +393,9 @@ def test_hiding_a_proposal_from_a_node_forfeits_the_short_delay(world, trick):
     change = world.propose_members("node0", world.edits(treasurer(world, "cara"), spares=spares))
     world.vote(change, "node1", "ann", "ben")
     if trick == "refusal withheld":
-        world.hook = lambda letter: [] if (letter.kind, letter.sender) == (Kind.MEMBERS, "node2") else [letter]
+        world.hook = lambda letter: (
+            [] if (letter.kind, letter.sender) == (Kind.MEMBERS, "node2") else [letter]
+        )
         world.vote(change, "node2", yes=False)
     world.wait(47 * HOUR_MS)
     if trick == "shown late":
@@ -440,7 +459,13 @@ def test_a_removed_clients_open_request_is_never_signed_and_its_messages_are_not
 def test_a_viewer_cannot_ask_approve_freeze_or_vote(world):
     world.change(world.edits(world.newcomer("till", "viewer")), "node0", "node1", wait_ms=0)
     allowed = {kind for kind, rule in KINDS.items() if "viewer" in rule.senders}
-    assert not allowed & {Kind.REQUEST, Kind.PERSON_SAYS, Kind.FREEZE, Kind.POLICY_CONSENT, Kind.KEYGEN_REQUEST}
+    assert not allowed & {
+        Kind.REQUEST,
+        Kind.PERSON_SAYS,
+        Kind.FREEZE,
+        Kind.POLICY_CONSENT,
+        Kind.KEYGEN_REQUEST,
+    }
     forger = Forger(world, ["till"])
     forger.deliver("node0", statements=[forger.proposal("till", world.edits(removed=["ann"]))])
     assert not world.board("node0").open
@@ -457,4 +482,19 @@ def test_a_change_refills_no_budget_and_reuses_no_nonce(world):
     world.admit("second", successor)
     assert not world.is_signed(world.ask("second", sats=8_000))
     assert not world.is_signed(waiting)
+    world.look_up("ann")
+    world.look_up("ben")
     assert world.is_signed(world.ask("second", sats=8_000), "ann", "ben")
+
+
+def test_one_lying_peer_does_not_end_a_phones_delay(world):
+    world.node("node1").members.counts_delays = False
+    world.stop("node2")
+    change, forger = (
+        world.propose_members("node0", world.edits(treasurer(world, "cara"))),
+        Forger(world, ["node2"]),
+    )
+    statement = world.board("node1").open[change].statement
+    forger.deliver("node1", statements=[forger.vote("node2", statement, Answer.YES, 99 * DAY_MS)])
+    world.vote(change, "node1")
+    assert not any(record.kind == "link-signed" for record in world.seats["node1"].disk)
