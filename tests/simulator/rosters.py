@@ -211,9 +211,9 @@ class Rosters:
                 is_suspended = isinstance(entry, Suspended)
             elif isinstance(entry, LinkRecord) and statement_id(entry.link.proposal) in removing:
                 signers[id_of(entry.link)] = len(entry.link.signatures)
-            elif isinstance(entry, SignedRecord) and entry.initiator == "till":
-                if is_suspended or any(count >= charter.t for count in signers.values()):
-                    yield f"{name} signed for the till after its suspension or removal"
+            is_void = is_suspended or any(count >= charter.t for count in signers.values())
+            if is_void and isinstance(entry, SignedRecord) and entry.initiator == "till":
+                yield f"{name} signed for the till after its suspension or removal"
 
     def _stalled(self, name: str) -> Iterator[str]:
         """Yield a line if a quorum of honest nodes has approved a change and waited, and it still has no link."""

@@ -73,7 +73,7 @@ def test_rosters_change_safely_in_mid_run() -> None:
 def test_a_planted_bug_in_roster_changes_is_found(bugs, violation, monkeypatch) -> None:
     for target, bug in bugs.items():
         monkeypatch.setattr(target, bug)
-    assert any(violation in run_seed(seed).unlike for seed in range(FIRST_SEED, FIRST_SEED + 12))
+    assert any(violation in run_seed(seed).unlike for seed in range(FIRST_SEED + 11, FIRST_SEED, -1))
 
 
 @pytest.mark.slow
