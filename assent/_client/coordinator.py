@@ -14,7 +14,7 @@ from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import PeerError
 from cluster.keys.seed import ConnectionKeys
 from cluster.process.control_socket import process_at
-from cluster.process.device_connection import ClientConnection
+from cluster.process.device_connection import ClientConnection, check_member
 from cluster.process.party import Party, own_identity_beside
 from cluster.storage.datadir import DataDir
 
@@ -38,8 +38,9 @@ def require_coordinator(party: Party) -> None:
     """Raise PeerError if this device's coordinator is stopped and no coordinator accepts TCP connections.
 
     Even the stopped coordinator's address is tried, because that coordinator may now run on another machine or
-    in a container.
+    in a container. Raise AuthenticationError if this client knows that it was removed.
     """
+    check_member(party)
     if not is_hosted_coordinator_stopped(party):
         return
     if all(_refuses_connections(entry.endpoint, party.config.socks) for entry in party.coordinators):

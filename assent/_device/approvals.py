@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from assent._client.member_news import members_if_known
 from assent.node import Node, Signer
 from cluster.admin.pending import CopyAwaited, DecisionResult, Matter, RequestShown, WalletProposed
 from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting
@@ -47,7 +48,14 @@ def hex_prefix(text: str, list_command: str, argument: str = "ID") -> str:
 def find_matter(node: Node, typed_id: str) -> Matter:
     """Return the request, wallet or policy change with this id, or its first digits. Raise UsageError if unclear."""
     prefix = hex_prefix(typed_id, "assent pending")
-    return only_match(node.find(prefix), prefix, "assent pending")
+    matches = node.find(prefix)
+    shown = None if matches else members_if_known(node.datadir)
+    if shown is not None and any(change.id.startswith(prefix) for change in shown.changes):
+        raise UsageError(
+            f"{prefix} is a change of members; answer it with `assent member approve` or `assent member refuse`",
+            code="unknown-id",
+        )
+    return only_match(matches, prefix, "assent pending")
 
 
 def only_match(matches: Sequence[T], prefix: str, list_command: str) -> T:

@@ -14,11 +14,19 @@ from typing import ClassVar
 
 from msgspec import Struct
 
+from assent._client.member_news import members_if_known
 from assent._device.json_log import as_text
 from assent._device.program import started
 from assent._device.service_settings import settings_fault
 from assent.events import Event, Level, Progress
-from cluster.errors import ClusterError, ConfigError, StateError, UsageError, WrongPassphrase
+from cluster.errors import (
+    AuthenticationError,
+    ClusterError,
+    ConfigError,
+    StateError,
+    UsageError,
+    WrongPassphrase,
+)
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import unseal_seed
@@ -209,7 +217,15 @@ class _Service:
         if self.process is not None and (code := self.process.poll()) is not None:
             self.process.communicate()
             self.process = None
+            if code == AuthenticationError.exit_code and self._is_removed():
+                self._client = None
+                self._progress(ServiceEnded("this device's client has been removed from the cluster"))
+                return
             self._start_later(f"it exited with code {code}" if code else "")
+
+    def _is_removed(self) -> bool:
+        shown = None if self._client is None else members_if_known(self._client)
+        return shown is not None and shown.removed
 
     def _start_later(self, failure: str) -> None:
         has_lasted = time.monotonic() - self._started_at > _LONGEST_RESTART_S

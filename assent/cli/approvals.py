@@ -9,8 +9,10 @@ import time
 
 import click
 
+from assent._client.member_news import member_news, members_if_known
 from assent._device.approvals import approve_matter, check_approval, find_matter, with_fingerprint
 from assent.cli.call import Call, common, passphrase_options, person_rescue
+from assent.cli.member.screens import change_text
 from assent.cli.output import Output, words_table
 from assent.cli.owner import confirm, owner_signer
 from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
@@ -28,7 +30,7 @@ __all__ = ["approve", "clock", "pending", "refuse"]
 @click.command()
 @common
 def pending(call: Call) -> None:
-    """List the payments, wallets and policy changes that wait for your decision.
+    """List the payments, wallets, and changes of policy or members that wait for your decision.
 
     A proposed wallet is shown with its fingerprint, to compare with the other owners.
 
@@ -37,9 +39,15 @@ def pending(call: Call) -> None:
       assent pending
       assent pending --json
     """
-    matters = [with_fingerprint(matter) for matter in Node(call.locate()).pending()]
-    text = "\n\n".join(_for_stdout(call.output, matter) for matter in matters)
-    call.output.give({"pending": matters}, text or "nothing waits for you")
+    datadir = call.locate()
+    matters = [with_fingerprint(matter) for matter in Node(datadir).pending()]
+    shown = members_if_known(datadir)
+    changes = [change for change in (shown.changes if shown else ()) if change.needs_answer]
+    text = "\n\n".join((*(_for_stdout(call.output, m) for m in matters), *map(change_text, changes)))
+    call.output.give({"pending": matters, "member_changes": changes}, text or "nothing waits for you")
+    for news in member_news(shown):
+        if news.code != "member-change-open":
+            call.output.talk(f"note: {news}", Level.WARNING)
 
 
 @click.command()

@@ -42,6 +42,13 @@ _SENTENCES = {
     "frozen": "a wallet was frozen",
     "thawed": "a wallet was thawed",
     "hour": "the clock was confirmed",
+    "roster-link": "a change of members, or an acknowledgement of one, was stored",
+    "member-statement": "a proposal or vote about members was stored",
+    "proposal-seen": "the delay for a change of members began",
+    "proposal-answered": "the owner answered a change of members",
+    "link-signed": "this node signed a change of members",
+    "suspended": "a member was suspended",
+    "resumed": "a member's suspension ended",
     "complaint": "a peer sent an invalid message",
     **dict.fromkeys(("policy", "policy-lists"), "a new policy is active"),
 }
@@ -50,7 +57,7 @@ _SENTENCES = {
 def log_records(log: Log, records: Sequence[Record]) -> None:
     """Log the kinds of newly stored records, except clock and boot records, and what they mean."""
     if kinds := " ".join(record.kind for record in records if record.kind not in {"clock", "boot"}):
-        message = "; ".join(filter(None, map(_sentence, records)))
+        message = "; ".join(dict.fromkeys(filter(None, map(_sentence, records))))
         log.info("records stored", kinds=kinds, message=message or f"stored records of the kinds: {kinds}")
 
 

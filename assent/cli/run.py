@@ -70,7 +70,8 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
 
     def log_notice(notice: Notice) -> None:
         if notice.code:  # an alarm's text names nodes and record counts, never amounts
-            log.warning("alarm", code=notice.code, what=notice.text, see="assent status", message=notice.text)
+            see = "assent member list" if notice.code == "member-change" else "assent status"
+            log.warning("alarm", code=notice.code, what=notice.text, see=see, message=notice.text)
             return
         message = "there is a notice for the owner about a request, a freeze or a policy change"
         log.warning("policy notice", id=notice.subject.hex()[:16], see="assent status", message=message)

@@ -10,16 +10,18 @@ from msgspec import Struct, to_builtins
 
 from assent._client.cluster_status import ClusterStatus, NodeReport, cluster_status
 from assent._client.coordinator import require_coordinator
+from assent._client.member_news import member_news, members_if_known
 from assent._device.processes import ServiceState, is_service_running
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.joining.status import awaited
-from assent.cli.output import Facts, Output
+from assent.cli.output import Output
 from assent.cli.quarantine import head_lines
 from assent.events import Level
 from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
 from cluster.admin.replies import CoordinatorStatus, NodeStatus, StoreShown
+from cluster.errors import one_line
 from cluster.machine.clock_skew import format_skew
 from cluster.messages.states import ChangeState, Stage, StoreState
 from cluster.process.config import read_config
@@ -33,7 +35,8 @@ _ALARM = re.compile(
     r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED)\b"
 )
 _WARNING = re.compile(
-    r"\b(?:HIDDEN|UNREACHABLE|records unproven|not running|drill is due|clock is|waiting for you: [1-9])"
+    r"\b(?:HIDDEN|UNREACHABLE|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"
+    r"|change of members|suspended|not acknowledged|older release|has been removed)"
 )
 
 
@@ -62,7 +65,7 @@ def status(call: Call) -> None:
             _print_with_service(call.output, datadir, cluster, _client_lines(cluster, clock_warning))
         case "coordinator":
             coordinator = Coordinator(datadir).status()
-            _print(call.output, coordinator, _coordinator_lines(coordinator))
+            _print(call.output, datadir, to_builtins(coordinator), _coordinator_lines(coordinator))
         case _:
             node = Node(datadir).status()
             _print_with_service(call.output, datadir, node, _lines(node))
@@ -72,11 +75,16 @@ def _print_with_service(output: Output, datadir: DataDir, facts: Struct, rows: l
     """Print a status with the state of the wallet service, which is null in JSON if the device has no client."""
     is_running = is_service_running(datadir)
     service = [] if is_running is None else [f"  {ServiceState(is_running).describe()}"]
-    _print(output, {**to_builtins(facts), "service_running": is_running}, [*rows, *service])
+    _print(output, datadir, {**to_builtins(facts), "service_running": is_running}, [*rows, *service])
 
 
-def _print(output: Output, facts: Facts, rows: list[str]) -> None:
-    output.give(facts, "\n".join(output.styled(output.amounts(row), _level(row)) for row in rows))
+def _print(output: Output, datadir: DataDir, facts: dict[str, object], rows: list[str]) -> None:
+    """Print a status with what is unsettled about the members. `roster` is null in JSON if that is not known."""
+    shown = members_if_known(datadir)
+    rows = [*rows, *(f"  {one_line(str(news))}" for news in member_news(shown))]
+    output.give(
+        {**facts, "roster": shown}, "\n".join(output.styled(output.amounts(row), _level(row)) for row in rows)
+    )
 
 
 def _level(row: str) -> Level:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
@@ -53,7 +53,8 @@ class PhoneWalletService:
     """Answers other devices' requests to show a wallet, hand out an address, pay or cancel.
 
     It only stores instructions. The wallet service's driver then requests and broadcasts them like any others.
-    `payers` names the nodes that may pay and cancel. None allows every node of the wallet.
+    `payers` names the nodes that may pay and cancel. None allows every node of the wallet. `barred()` returns the
+    identity keys of those that may only look, because the owner of this device has suspended them.
 
     An approver's phone may only view the wallet. All payments are requested under this client's name, so if an
     approver could pay, no policy could stop them from approving their own payment.
@@ -64,6 +65,7 @@ class PhoneWalletService:
     keys: Keys
     roster: Roster
     payers: Collection[str] | None = None
+    barred: Callable[[], Collection[bytes]] = frozenset
     _instructions: DeviceInstructions = field(default_factory=DeviceInstructions)
     _addresses: Tokens[payloads.AddressTaken | None] = field(default_factory=Tokens)
 
@@ -114,6 +116,12 @@ class PhoneWalletService:
             raise Refused(
                 f"{name} may not pay from this wallet; see `door.payers` in the coordinator's config.yaml",
                 code="not-a-payer",
+            )
+        # The nodes see only this client's name on a payment, so their own suspensions would not stop it.
+        if not isinstance(wish, _Reading) and sender in self.barred():
+            raise Refused(
+                f"{name} is suspended at the device that runs the wallet service; see `assent member list` there",
+                code="member-suspended",
             )
 
     def _instruct(

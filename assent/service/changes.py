@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from assent._client.records import wallets_of_client
 from assent._client.stamps import log_stamp
+from cluster.errors import AuthenticationError
+from cluster.process.device_connection import check_member
 from cluster.process.party import Party, opened
 from cluster.records.log import NO_WALLET
+from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 
 __all__ = ["LogWatch"]
@@ -21,6 +24,10 @@ class LogWatch:
         self._party: Party | None = None
         self._stamp = b""
         self.wallet_ids: set[bytes] = set()
+        self.roster: Roster | None = None
+        """The client's roster. It stays the same object until a link changes it."""
+        self.removal: AuthenticationError | None = None
+        """The error that says that the client has been removed, once it knows that."""
 
     def changed_wallets(self, *, all_of_them: bool = False) -> set[bytes]:
         """Return the wallets that are new or whose payments have changed; at first, or after an error, all."""
@@ -28,12 +35,22 @@ class LogWatch:
         records = set() if party is None or all_of_them or stamp == self._stamp else _read_new_records(party)
         changed = {wallet_id for wallet_id, kind in records if kind in _PAYMENT_KINDS}
         has_new_wallet = bool({wallet_id for wallet_id, _ in records} - self.wallet_ids - {NO_WALLET})
-        if party is None or all_of_them or has_new_wallet:
+        has_new_link = any(kind == "roster-link" for _, kind in records)
+        if party is None or all_of_them or has_new_wallet or has_new_link:
             with opened(self._datadir, "client") as party:
+                self._note_roster(party)
                 before, self.wallet_ids = self.wallet_ids, set(wallets_of_client(party).by_id)
             changed |= self.wallet_ids - before if has_new_wallet else self.wallet_ids
         self._party, self._stamp = party, stamp
         return changed
+
+    def _note_roster(self, party: Party) -> None:
+        if party.roster is not None and party.roster != self.roster:
+            self.roster = party.roster
+            try:
+                check_member(party)
+            except AuthenticationError as error:
+                self.removal = error
 
 
 def _read_new_records(party: Party) -> set[tuple[bytes, str]]:

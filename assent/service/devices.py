@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from concurrent.futures import Future
+from functools import partial
 
 from assent.events import Progress
 from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
+from assent.service.members import barred_parties
 from assent.service.tasks import TaskThread
 from cluster.errors import ClusterError, UsageError
 from cluster.keys.seed import Keys
 from cluster.process.config import read_config
 from cluster.process.control_socket import Deferred, Request
 from cluster.process.party import opened
+from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 
 __all__ = ["DeviceRequests"]
@@ -22,7 +25,11 @@ __all__ = ["DeviceRequests"]
 class DeviceRequests:
     """Answers requests one at a time in a thread of its own, since an answer may need a sync with the chain."""
 
-    def __init__(self, progress: Progress, datadir: DataDir, keys: Keys) -> None:
+    def __init__(
+        self, progress: Progress, datadir: DataDir, keys: Keys, roster: Callable[[], Roster | None]
+    ) -> None:
+        """`roster()` is the client's newest roster, or None if that has not been read yet."""
+        self._roster = roster
         self._progress, self._datadir, self._keys = progress, datadir, keys
         self._thread = TaskThread("devices")
         self._service: PhoneWalletService | None = None
@@ -72,7 +79,12 @@ class DeviceRequests:
             with opened(self._datadir, "client") as party:
                 roster = party.need_roster()
             payers = _payers(self._datadir)
-            self._service = PhoneWalletService(self._progress, self._datadir, self._keys, roster, payers)
+            barred = partial(barred_parties, self._datadir)
+            self._service = PhoneWalletService(
+                self._progress, self._datadir, self._keys, roster, payers, barred
+            )
+        elif (newest := self._roster()) is not None and newest.epoch >= self._service.roster.epoch:
+            self._service.roster = newest
         return self._service
 
 

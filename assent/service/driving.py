@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 
 from assent._client.records import wallets_of_client
 from assent._client.service_config import ServiceConfig, service_file
@@ -15,6 +16,7 @@ from assent.service.worker import WalletWorker
 from cluster.keys.seed import ConnectionKeys
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
+from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 
 __all__ = ["drive_wallet"]
@@ -26,7 +28,7 @@ _BUSY_LOOK_EVERY_S = 0.1
 
 
 class _Outdated(BaseException):
-    """The settings or the wallet database were replaced. Like an interrupt, this passes all error handling."""
+    """The settings, roster or wallet database were replaced. Like an interrupt, this passes all error handling."""
 
 
 def drive_wallet(
@@ -36,14 +38,16 @@ def drive_wallet(
     requests: OpenRequests,
     settings: ServiceConfig,
     wallet_id: bytes,
+    roster: Callable[[], Roster | None] = lambda: None,
 ) -> None:
-    """Drive a wallet's payments, and return once none needs it. Start over if config.yaml or the database changes.
+    """Drive a wallet's payments, and return once none needs it.
 
-    With a service.yaml this never returns, because programs wait for deposits.
+    It starts over if config.yaml, the database or `roster()` changes. With a service.yaml it never returns, because
+    programs wait for deposits.
     """
     while True:
         try:
-            return _drive_until_outdated(progress, datadir, keys, requests, settings, wallet_id)
+            return _drive_until_outdated(progress, datadir, keys, requests, settings, wallet_id, roster)
         except _Outdated:
             continue
 
@@ -55,12 +59,13 @@ def _drive_until_outdated(
     requests: OpenRequests,
     settings: ServiceConfig,
     wallet_id: bytes,
+    roster: Callable[[], Roster | None],
 ) -> None:
-    config, database = file_stamp(datadir.config_file), None
+    config, database, members = file_stamp(datadir.config_file), None, roster()
 
     def check_files() -> None:
         is_replaced = database is not None and file_id(datadir.coins_file(wallet_id)) != database
-        if is_replaced or file_stamp(datadir.config_file) != config:
+        if is_replaced or file_stamp(datadir.config_file) != config or roster() is not members:
             raise _Outdated
 
     def report(event: Event) -> None:

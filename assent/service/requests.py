@@ -49,7 +49,8 @@ class OpenRequests:
     """Sends and follows signing requests, and stores their signatures in the record log. Any thread may call it.
 
     The connection has a thread of its own, so a wallet that waits for its chain backend holds up no signature. It
-    is dropped after an error or a change of config.yaml. Its requests then have no news, and must be sent again.
+    is dropped after an error, or a change of config.yaml or of the roster. Its requests then have no news, and must be
+    sent again.
     """
 
     def __init__(self, progress: Progress, datadir: DataDir, keys: ConnectionKeys) -> None:
@@ -72,6 +73,10 @@ class OpenRequests:
         """Have the coordinators' messages handled. This does not wait."""
         if self.is_connected and self._polling.done():
             self._polling = self._thread.submit(self._poll)
+
+    def reconnect(self) -> None:
+        """Drop the connection, so that the next one goes to the coordinators of a new roster. This does not wait."""
+        self._thread.submit(self._disconnect)
 
     def send(self, subject: Subject, earlier: ClientRequest | None, life_s: int) -> None:
         """Store and send a new request, or resume the request `earlier`."""
@@ -202,7 +207,10 @@ class _Link:
             self.is_reported_down = True
             is_refused = states == {LinkState.REFUSED.value}
             code, reason = (
-                ("unknown-device", "does not know this device; is the roster the same?")
+                (
+                    "unknown-device",
+                    "does not know this device; is the roster the same, or was the device removed?",
+                )
                 if is_refused
                 else ("coordinator-unreachable", "cannot be reached; open payments wait for it")
             )

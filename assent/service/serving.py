@@ -23,13 +23,16 @@ from assent.service.delivery.destinations import start_deliveries
 from assent.service.devices import DeviceRequests
 from assent.service.driving import drive_wallet
 from assent.service.events import ServiceTrouble
+from assent.service.members import start_following
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
 from assent.service.status import StatusBoard
 from cluster.errors import StateError
 from cluster.keys.seed import Keys, Seed
 from cluster.process.control_socket import ControlServer, Deferred, Reply, Request
+from cluster.process.device_connection import check_member
 from cluster.process.party import opened
+from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 
 __all__ = ["serve"]
@@ -55,15 +58,20 @@ def serve(
 
     Raises:
         StateError: another wallet service runs for this client, or the data directory cannot be opened.
+        AuthenticationError: the client has been removed from the cluster.
     """
     with _only_service(datadir):
         with opened(datadir, "client") as party:
             keys = party.keys(seed)
+            if party.roster is not None:
+                check_member(party)
         settings = read_service_config(datadir)
         start_deliveries(progress, datadir, settings)
         start_completing(progress, datadir, keys)
-        requests, devices = OpenRequests(progress, datadir, keys), DeviceRequests(progress, datadir, keys)
+        start_following(progress, datadir, keys, settings)
+        requests = OpenRequests(progress, datadir, keys)
         wallets = _Wallets(progress, datadir, keys, requests, settings)
+        devices = DeviceRequests(progress, datadir, keys, wallets.roster)
 
         def answer(request: Request) -> Reply | Deferred:
             return wallets.status() if request.get("do") == "status" else devices.accept(request)
@@ -124,18 +132,29 @@ class _Wallets:
     def status(self) -> ServiceStatus:
         return self._board.status(self._threads, has_coordinator=self._requests.has_coordinator)
 
+    def roster(self) -> Roster | None:
+        return self._log.roster
+
     def start_workers(self) -> None:
         # While every wallet has a thread, the log can only tell of a new wallet.
         is_urgent = not self._log.wallet_ids <= self._threads.keys()
         if self._retry.is_due and (is_urgent or time.monotonic() >= self._read_at):
             self._read_at = time.monotonic() + _READ_EVERY_S
-            self._read_log()
+            self._follow_log()
         # A thread that is alive may be about to end without having seen the change, so the wallet stays listed.
         self._threads = {wallet: thread for wallet, thread in self._threads.items() if thread.is_alive()}
         for wallet_id in self._changed - self._threads.keys():
             self._changed.remove(wallet_id)
             self._threads[wallet_id] = Thread(target=self._work, args=(wallet_id,), daemon=True)
             self._threads[wallet_id].start()
+
+    def _follow_log(self) -> None:
+        before = self._log.roster
+        self._read_log()
+        if self._log.removal is not None:
+            raise self._log.removal
+        if before is not None and self._log.roster is not before:
+            self._requests.reconnect()
 
     def _read_log(self) -> None:
         all_of_them = time.monotonic() >= self._look_at_all_at
@@ -154,7 +173,13 @@ class _Wallets:
         while True:
             try:
                 drive_wallet(
-                    self._board.report, self._datadir, self._keys, self._requests, self._settings, wallet_id
+                    self._board.report,
+                    self._datadir,
+                    self._keys,
+                    self._requests,
+                    self._settings,
+                    wallet_id,
+                    self.roster,
                 )
                 return self._board.forget(wallet_id)
             except Exception as error:

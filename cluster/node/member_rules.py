@@ -45,14 +45,14 @@ def strictest_rule(profiles: Collection[Profile]) -> ChangeRule:
 
 def delay_of(change: Change, board: Board, profiles: Collection[Profile], trust: Trust, age_ms: int) -> Delay:
     """Return the delay for a proposal that this node has known for `age_ms`, given the votes on the board."""
-    if _is_minor(change.body.edits, board, profiles):
+    if is_minor(change.body.edits, board, profiles):
         return Delay()
     rule = strictest_rule(profiles)
     reasons = (*_objections(change, board, rule, trust), *_silences(change, board, rule, trust, age_ms))
     return Delay(rule.cooldown_ms, rule.contested_delay_ms, reasons)
 
 
-def _is_minor(edits: Edits, board: Board, profiles: Collection[Profile]) -> bool:
+def is_minor(edits: Edits, board: Board, profiles: Collection[Profile]) -> bool:
     """Return True if a change concerns only viewers, coordinators and clients that no policy tells apart."""
     current = board.history.current
     known = {**current.former, **current.members}

@@ -29,7 +29,7 @@ from cluster.transport.connector import LinkState
 from policy.profile.spend_words import Earlier
 from taproot import Spend
 
-__all__ = ["CONNECT_S", "ClientConnection", "CoordinatorLink", "PersonConnection"]
+__all__ = ["CONNECT_S", "ClientConnection", "CoordinatorLink", "PersonConnection", "check_member"]
 
 CONNECT_S = 15.0
 """How long to try connecting before the coordinator counts as unreachable."""
@@ -144,7 +144,8 @@ class _Connection:
             connected = connected or any(endpoint.connected() for endpoint in endpoints)
             if all(endpoint.state is LinkState.REFUSED for endpoint in endpoints):
                 raise AuthenticationError(
-                    f"{self.where} does not know this device; is the roster the same?", code="unknown-device"
+                    f"{self.where} does not know this device; is the roster the same, or was the device removed?",
+                    code="unknown-device",
                 )
             waited_s = time.monotonic() - started
             if not connected and waited_s > CONNECT_S:
@@ -252,6 +253,19 @@ class PersonConnection(_Connection):
         return endpoint.connected()
 
 
+def check_member(party: Party) -> None:
+    """Raise AuthenticationError if this device knows that it was removed, and none of its wallets still keeps it."""
+    board = party.need_board()
+    if board.me in board.history.removed and not any(
+        board.roster.counts_in(board.me, w) for w in board.charters
+    ):
+        raise AuthenticationError(
+            f"{party.config.name} has been removed from the cluster; use another device, or have the owners "
+            "add a new one (`assent member add`)",
+            code="device-removed",
+        )
+
+
 def _enrolled(party: Party, keys: ConnectionKeys, entries: Sequence[CoordinatorEntry]) -> Enrolled:
     return Enrolled(
         roster=party.need_roster(),
@@ -265,6 +279,9 @@ def _enrolled(party: Party, keys: ConnectionKeys, entries: Sequence[CoordinatorE
 
 def _coordinators(party: Party, name: str) -> list[CoordinatorEntry]:
     """Return the roster's coordinators in order, with the one called `name` first."""
+    check_member(party)
+    if party.need_board().history.links:  # an earlier connection of this command may have stored one
+        party.roster = party.need_board().roster
     entries = party.coordinators
     if not entries:  # rival changes have each removed one
         raise PeerError(

@@ -15,7 +15,7 @@ from cluster.admin.member_checks import check_proposal
 from cluster.admin.member_files import board_of
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
-from cluster.errors import ConfigError, PeerError, StateError, Waiting
+from cluster.errors import AuthenticationError, ConfigError, PeerError, StateError, Waiting
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
 from cluster.members.board import Board
@@ -75,7 +75,7 @@ def open_voter(datadir: DataDir, unlock: Callable[[DataDir], Seed], progress: Pr
 def check_changeable(shown: MembersShown) -> None:
     """Raise an error if this device has been removed, or no coordinator can pass a change on."""
     if shown.removed:
-        raise StateError(
+        raise AuthenticationError(
             f"{shown.me} has been removed from the cluster, and has no say", code="device-removed"
         )
     if not shown.can_change:

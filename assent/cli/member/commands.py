@@ -1,12 +1,256 @@
-"""The command group `assent member`."""
+"""The command group `assent member`, with the commands that need no newcomer."""
 
 from __future__ import annotations
 
+import sys
+from pathlib import Path
+
 import click
 
+from assent._client.boards import catch_up, known_members
+from assent._device.approvals import hex_prefix
+from assent._device.members.files import export_members, import_members
+from assent._device.members.reviewing import companions, review
+from assent._device.members.suspending import running_node, suspend_members
+from assent._device.members.voters import check_changeable
+from assent.cli.call import Call, common, passphrase_options
+from assent.cli.client import as_client
+from assent.cli.member.screens import change_text, members_text, show_review, warn_of_older_releases
+from assent.cli.member.voting import (
+    as_voter,
+    compare_fingerprint,
+    propose,
+    report_outcome,
+    spare_option,
+    yes_option,
+)
+from assent.cli.owner import confirm
+from assent.events import Level
+from cluster.admin.member_checks import change_with, member_named, removal, resumption
+from cluster.admin.member_replies import MembersShown
+from cluster.errors import AuthenticationError, PeerError, Refused, UsageError, one_line
+from cluster.process.config import read_config
+
 __all__ = ["member"]
+
+_names = click.argument("names", metavar="NAME...", nargs=-1, required=True)
+_change_id = click.argument("typed_id", metavar="[ID]", default="")
+_file = click.argument("file", type=click.Path(path_type=Path))
 
 
 @click.group()
 def member() -> None:
     """Show and change the people, clients, viewers and coordinators, or suspend any member."""
+
+
+@member.command("list")
+@common
+@passphrase_options
+@click.option("--no-sync", is_flag=True, help="Show what this device knows, without asking a coordinator.")
+def list_members(call: Call, *, no_sync: bool) -> None:
+    """List the members, and the open changes with what they wait for.
+
+    An approver or a client without a node first asks a coordinator, which needs the passphrase.
+
+    \b
+    Examples:
+      assent member list
+    """
+    datadir = call.locate()
+    shown, role = known_members(datadir), read_config(datadir).role
+    if role in {"person", "client"} and not no_sync and not shown.removed:
+        try:
+            shown = _fetched(call, role)
+        except (PeerError, AuthenticationError) as error:
+            if not isinstance(error, PeerError) and error.code != "unknown-device":
+                raise
+            call.output.talk(f"warning: this list may be outdated: {error}", Level.WARNING)
+    call.output.give(shown, members_text(shown))
+    warn_of_older_releases(call.output, shown)
+
+
+def _fetched(call: Call, role: str) -> MembersShown:
+    if role == "person":
+        with as_voter(call) as voter:
+            return voter.shown()
+    with as_client(call) as client:
+        return catch_up(client)
+
+
+@member.command()
+@common
+@passphrase_options
+@spare_option
+@yes_option
+@_names
+def remove(call: Call, *, names: tuple[str, ...], spares: tuple[str, ...], yes: bool) -> None:
+    """Propose to remove people, clients, viewers or coordinators. A person's clients are removed too.
+
+    On a node, this also suspends them there at once. The other owners then run `assent member approve`.
+
+    \b
+    Examples:
+      assent member remove laptop-client
+      assent member remove ben --spare drawer
+    """
+    with as_voter(call) as voter:
+        propose(call, voter, removal(voter.shown(), names, spares), yes=yes)
+
+
+@member.command()
+@common
+@passphrase_options
+@spare_option
+@yes_option
+@_names
+def resume(call: Call, *, names: tuple[str, ...], spares: tuple[str, ...], yes: bool) -> None:
+    """Propose to end a suspension. It takes as long as loosening a policy.
+
+    The suspension ends at each node whose owner has approved, after that node's delay.
+
+    \b
+    Examples:
+      assent member resume phone
+    """
+    with as_voter(call) as voter:
+        propose(call, voter, resumption(voter.shown(), names, spares), yes=yes)
+
+
+@member.command()
+@common
+@passphrase_options
+@click.option(
+    "--fingerprint",
+    "words",
+    default="",
+    metavar="WORDS",
+    help="The twelve words on the newcomer's screen (for scripts). Without it, you are asked for two.",
+)
+@yes_option
+@_change_id
+def approve(call: Call, *, typed_id: str, words: str, yes: bool) -> None:
+    """Approve a change of members. This always needs the passphrase.
+
+    ID comes from `assent member list`. At a terminal it may be left out if only one change is open. On a node,
+    approving a removal suspends the removed members there at once.
+
+    \b
+    Examples:
+      assent member approve
+      assent member approve 3f9a1c07
+    """
+    if not typed_id and (yes or not call.passphrase.asks):
+        raise UsageError(
+            "without a confirmation, give the change's ID; `assent member list` shows it", code="invalid-id"
+        )
+    prefix = _prefix(typed_id)
+    with as_voter(call) as voter:
+        shown = voter.shown()
+        check_changeable(shown)
+        change, changes = change_with(shown, prefix), voter.board().open
+        call.output.talk(change_text(change, with_advice=False))
+        if change.void or (proposal := changes.get(bytes.fromhex(change.id))) is None:
+            why = change.void or "it has just been made or withdrawn"
+            raise Refused(f"the change cannot be approved, because {why}", code="member-change-void")
+        show_review(call.output, review(voter, proposal.body.edits))
+        if change.adds and (words or change.answer != "approved"):
+            compare_fingerprint(call, voter, change.id, words)
+        confirm(call, "Approve this change?", "not approved", skip=yes)
+        voter.answer(proposal.id, yes=True)
+        report_outcome(call, voter, change.id, "approved")
+
+
+@member.command()
+@common
+@passphrase_options
+@_change_id
+def refuse(call: Call, *, typed_id: str) -> None:
+    """Refuse a change of members, or withdraw this device's own.
+
+    A refusal is no veto: it lengthens the delay, and every owner is told. Only an approver needs the passphrase.
+
+    \b
+    Examples:
+      assent member refuse 3f9a1c07
+    """
+    prefix = _prefix(typed_id)
+    with as_voter(call) as voter:
+        change = change_with(voter.shown(), prefix)
+        voter.answer(bytes.fromhex(change.id), yes=False)
+        report_outcome(
+            call, voter, change.id, "withdrawn" if change.own and not change.in_force else "refused"
+        )
+
+
+def _prefix(typed_id: str) -> str:
+    return typed_id and hex_prefix(typed_id, "assent member list")
+
+
+@member.command()
+@common
+@click.option(
+    "--whole-device",
+    is_flag=True,
+    help="Also suspend the client and coordinator on a node's device, or a person's clients.",
+)
+@_names
+def suspend(call: Call, *, names: tuple[str, ...], whole_device: bool) -> None:
+    """Stop this node from obeying a member, at once and without the passphrase.
+
+    This works at this node only, so run it on every node. Undoing it takes `assent member resume` and its delay.
+
+    \b
+    Examples:
+      assent member suspend phone
+      assent member suspend laptop --whole-device
+    """
+    node = running_node(call.locate())
+    before = node.members()
+    chosen = [member_named(before, name).name for name in names]
+    others = () if before.me in chosen else companions(before, chosen)
+    question = f"Also suspend {' and '.join(others)}?"
+    if others and (whole_device or (sys.stdin.isatty() and click.confirm(question, default=True, err=True))):
+        chosen += others
+    elif others:
+        call.output.talk(f"not suspended: {', '.join(others)}; --whole-device includes them", Level.WARNING)
+    shown, warnings = suspend_members(node, chosen)
+    call.output.give(
+        {"suspended": chosen, "warnings": warnings, "roster": shown},
+        f"suspended at {shown.me}: {', '.join(chosen)}",
+    )
+    call.output.talk("the other nodes go on as before until their owners run this command too")
+    for warning in warnings:
+        call.output.talk(f"warning: {one_line(warning)}", Level.WARNING)
+    warn_of_older_releases(call.output, shown)
+
+
+@member.command()
+@common
+@_file
+def export(call: Call, *, file: Path) -> None:
+    """Write the changes of members to a file, for a device that no coordinator reaches.
+
+    The file names the members, but holds no secret, and nobody can forge its content.
+
+    \b
+    Examples:
+      assent member export members.json
+    """
+    epoch = export_members(call.locate(), file)
+    call.output.give(
+        {"file": str(file), "epoch": epoch}, f"wrote epoch {epoch} and the open changes to {file}"
+    )
+
+
+@member.command("import")
+@common
+@_file
+def import_(call: Call, *, file: Path) -> None:
+    """Verify and store the changes of members in a file from `assent member export`.
+
+    \b
+    Examples:
+      assent member import members.json
+    """
+    shown = import_members(call.locate(), file)
+    call.output.give(shown, members_text(shown))

@@ -7,9 +7,9 @@ import signal
 import subprocess
 from collections.abc import Sequence
 from contextlib import suppress
+from typing import Protocol
 
-from assent.service.delivery.notices import Notice
-from assent.service.delivery.posting import NotDelivered, Poster, event_body
+from assent.service.delivery.posting import NotDelivered, Poster
 
 __all__ = ["publish", "run_command"]
 
@@ -26,6 +26,21 @@ _ENVIRONMENT = (
     "DBUS_SESSION_BUS_ADDRESS",
 )
 """All that a command inherits: enough for `mail` and `notify-send`, and no credentials of the service's environment."""
+
+
+class Notice(Protocol):
+    """What a channel sends: a line for a person, or JSON for a command."""
+
+    @property
+    def text(self) -> str:
+        """The line."""
+
+    @property
+    def needs_reply(self) -> bool:
+        """True if somebody is asked to approve or refuse."""
+
+    def body(self) -> bytes:
+        """Return the JSON, which includes the line."""
 
 
 def publish(poster: Poster, token: str, notice: Notice) -> None:
@@ -54,7 +69,7 @@ def run_command(command: Sequence[str], notice: Notice) -> None:
         raise NotDelivered(f"the command cannot be started ({(error.strerror or '').lower()})") from None
     with process:
         try:
-            process.communicate(event_body(notice.event, text=notice.text) + b"\n", _COMMAND_S)
+            process.communicate(notice.body() + b"\n", _COMMAND_S)
         except subprocess.TimeoutExpired:
             with suppress(OSError):
                 os.killpg(process.pid, signal.SIGKILL)

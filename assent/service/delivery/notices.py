@@ -12,6 +12,7 @@ from assent._client.payment_state.event_log import EventPayment, EventType, Wall
 from assent._client.payment_state.model import Attempt
 from assent._client.signing_events import APPROVER_CODES
 from assent._client.verdicts import NodeVerdict
+from assent.service.delivery.posting import event_body
 from cluster.errors import one_line
 from cluster.messages.states import UNPROVEN
 from cluster.records.payments import Role
@@ -37,6 +38,10 @@ class Notice(NamedTuple):
     event: WalletEvent
     text: str
     needs_reply: bool
+
+    def body(self) -> bytes:
+        """Return the event and its text as JSON."""
+        return event_body(self.event, text=self.text)
 
 
 def asked_in(event: WalletEvent) -> tuple[str, ...]:

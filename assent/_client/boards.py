@@ -1,0 +1,111 @@
+"""Reads and extends the roster changes of any party's data directory, whether or not its process runs."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from assent._client.session import ClientSession
+from assent.node import Node, process_of
+from cluster.admin.member_files import board_of, read_members_file
+from cluster.admin.member_replies import MembersShown
+from cluster.admin.member_views import AtNode, members_shown
+from cluster.errors import StateError
+from cluster.judge.suspensions import Suspensions
+from cluster.members.board import Board
+from cluster.members.exchange import Offer, accept
+from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
+from cluster.process.device_connection import now
+from cluster.process.party import Party, opened
+from cluster.records.journal import read
+from cluster.records.log import Body
+from cluster.storage.datadir import DataDir
+
+__all__ = ["catch_up", "known_board", "known_members", "node_beside", "store_members_file"]
+
+_CATCH_UP_S = 10.0
+
+
+def node_beside(client: DataDir) -> DataDir | None:
+    """Return the data directory of the node on a client's device, or None if the client is alone."""
+    device = DataDir(client.root.parent, client.network)
+    is_beside = device.beside("client").path == client.path and device.config_file.exists()
+    return device if is_beside and read_config(device).role == "node" else None
+
+
+def known_members(datadir: DataDir) -> MembersShown:
+    """Return the members as a party's process shows them, or else as its records have them. Nothing is sent."""
+    if _is_served(datadir):
+        return process_of(datadir).members()
+    with _with_roster(datadir) as party:
+        node = AtNode(_suspended(party)) if party.config.role == "node" else None
+        return members_shown(party.need_board(), node=node)
+
+
+def known_board(datadir: DataDir) -> Board:
+    """Return a party's links, proposals and votes, from its process or else from its records."""
+    if _is_served(datadir):
+        return board_of(process_of(datadir).export_members())
+    with _with_roster(datadir) as party:
+        return party.need_board()
+
+
+def store_members_file(datadir: DataDir, text: str) -> None:
+    """Verify and store what is new in a members file. A client or viewer takes only the links."""
+    if _is_served(datadir):
+        if read_config(datadir).role != "node":
+            raise StateError(
+                "a running coordinator learns changes from the nodes; import the file on a node, or stop it first",
+                code="datadir-in-use",
+            )
+        Node(datadir).members()  # an older process is reported here
+        Node(datadir).import_members(text)
+        return
+    with _with_roster(datadir) as party:
+        board = party.need_board()
+        offer = read_members_file(text, board)
+
+        def store(entry: Body) -> None:
+            party.append_records(entry)
+            board.apply(entry)
+
+        takes_all = party.config.role in {"node", "person", "coordinator"}
+        accept(board, offer if takes_all else Offer(offer.links), now().wall_ms, store)
+
+
+def catch_up(client: ClientSession) -> MembersShown:
+    """Fetch the links that a client lacks from its coordinator, and return the members."""
+    with client.line() as connection:
+        machine = connection.client
+        # A coordinator without changes sends nothing about them, so wait for its reply to another question.
+        search, step = machine.look_for_wallets(now(), os.urandom(32))
+        connection.send(step)
+        sync = machine.members
+        connection.wait(
+            lambda: (
+                search.answered and (sync.is_level(machine.coordinator) or machine.coordinator in sync.unable)
+            ),
+            _CATCH_UP_S,
+        )
+        return members_shown(machine.board, sync)
+
+
+def _is_served(datadir: DataDir) -> bool:
+    return read_config(datadir).role in {"node", "coordinator"} and bool(process_at(datadir.control_socket))
+
+
+@contextmanager
+def _with_roster(datadir: DataDir) -> Iterator[Party]:
+    with opened(datadir) as party:
+        party.need_roster()
+        yield party
+
+
+def _suspended(party: Party) -> set[bytes]:
+    suspensions = Suspensions(party.need_roster())
+    for record in party.standing:
+        if record.kind in {"suspended", "resumed"}:
+            suspensions.apply(read(record))
+    return suspensions.keys

@@ -1,0 +1,73 @@
+"""Says what is unsettled about the members, for `assent status`, `pending`, `doctor` and `member`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from assent._client.boards import known_members
+from cluster.admin.member_replies import MembersShown
+from cluster.errors import ClusterError
+from cluster.storage.datadir import DataDir
+
+__all__ = ["News", "member_news", "members_if_known", "older_releases"]
+
+
+class News(NamedTuple):
+    """One unsettled matter: a stable code, what is the case, and what to do."""
+
+    code: str
+    text: str
+    do: str
+
+    def __str__(self) -> str:
+        return f"{self.text}; {self.do}"
+
+
+def members_if_known(datadir: DataDir) -> MembersShown | None:
+    """Return the members, or None if there is no roster yet, or the running process cannot say."""
+    try:
+        return known_members(datadir)
+    except ClusterError:
+        return None
+
+
+def member_news(shown: MembersShown | None) -> Iterator[News]:
+    """Yield the open changes, suspensions, and what keeps the epoch from being obeyed everywhere."""
+    if shown is None:
+        return
+    if shown.removed:
+        yield News("device-removed", f"{shown.me} has been removed from the cluster", "use another device")
+        return
+    for change in shown.changes:
+        text = f"change of members {change.id[:16]} by {change.proposer} is open: {'; '.join(change.lines)}"
+        answer = "answer with `assent member approve` or `assent member refuse`"
+        yield News("member-change-open", text, answer if change.needs_answer else "see `assent member list`")
+    if shown.suspended:
+        text = f"suspended at this node: {', '.join(shown.suspended)}"
+        yield News("member-suspended", text, "`assent member resume` ends that")
+    if shown.unacknowledged:
+        text = (
+            f"{', '.join(shown.unacknowledged)} has not acknowledged epoch {shown.epoch}, "
+            "and may still obey removed members"
+        )
+        yield News(
+            "epoch-unacknowledged", text, "start or open it, or take it a file from `assent member export`"
+        )
+    if shown.changes or shown.epoch > 1:
+        yield from older_releases(shown)
+
+
+def older_releases(shown: MembersShown) -> Iterator[News]:
+    """Yield a warning about the nodes, and one about the coordinators, that run an older release."""
+    upgrade = "upgrade Assent there and restart it"
+    if shown.older_nodes:
+        text = (
+            f"node {', '.join(shown.older_nodes)} runs an older release: it ignores changes of members, "
+            "and keeps obeying a removed party"
+        )
+        yield News("older-release", text, upgrade)
+    if shown.older_coordinators:
+        effect = "it passes no change of members on" if shown.can_change else "members cannot be changed"
+        text = f"coordinator {', '.join(shown.older_coordinators)} runs an older release, so {effect}"
+        yield News("older-release", text, upgrade)

@@ -1,0 +1,54 @@
+"""Carries changes of members to another device in a file."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from assent._client.boards import known_board, known_members, store_members_file
+from cluster.admin.member_files import MAX_FILE_BYTES, read_members_file, write_members_file
+from cluster.admin.member_replies import MembersShown
+from cluster.errors import UsageError
+from cluster.members.exchange import Offer, accept
+from cluster.process.control_socket import process_at
+from cluster.process.device_connection import now
+from cluster.settings.user_files import read_user_file
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private
+
+__all__ = ["export_members", "import_members"]
+
+
+def export_members(datadir: DataDir, path: Path) -> int:
+    """Write this device's links, proposals and votes to a file, and return its epoch.
+
+    Only an earlier members file of this cluster is overwritten.
+    """
+    board = known_board(datadir)
+    if path.exists():
+        try:
+            read_members_file(read_user_file(path, max_bytes=MAX_FILE_BYTES), board)
+        except UsageError:
+            raise UsageError(
+                f"{path} exists, and is no members file of this cluster; choose another name",
+                code="file-exists",
+            ) from None
+    write_private(path, write_members_file(board).encode())
+    return board.history.current.number
+
+
+def import_members(datadir: DataDir, path: Path) -> MembersShown:
+    """Store what is new in a members file at each party of this device, and return the members.
+
+    Raises UsageError, with nothing stored, if the file is of another cluster or has a link that is not valid here.
+    """
+    content, trial = read_user_file(path, max_bytes=MAX_FILE_BYTES), known_board(datadir)
+    links = read_members_file(content, trial).links
+    # A link that lost to a rival may fork behind the final epoch, and is of no use.
+    useful = tuple(link for link in links if link.number > trial.history.final.number)
+    if faults := accept(trial, Offer(useful), now().wall_ms, trial.apply):
+        raise UsageError(f"{path}: {faults[0]}; export the file again", code="invalid-members-file")
+    client, coordinator = datadir.beside("client"), datadir.beside("coordinator")
+    beside = (client,) if process_at(coordinator.control_socket) else (client, coordinator)
+    for party in (datadir, *(other for other in beside if other.config_file.exists())):
+        store_members_file(party, content.decode())
+    return known_members(datadir)

@@ -1,0 +1,89 @@
+"""Prepares what an owner or approver must see and confirm before proposing or approving a change of members."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from msgspec import Struct
+
+from assent._device.losses import wallet_views
+from assent._device.members.voters import NodeVoter, Voter
+from assent.node import Node
+from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effects, effects
+from cluster.admin.member_replies import MembersShown
+from cluster.errors import Refused
+from cluster.joining.plan import client_name
+from cluster.members.board import Board
+from cluster.members.describing import fingerprint, lines
+from cluster.members.statements import Edits
+from cluster.messages.codec import encode
+from cluster.node.member_rules import is_minor
+from cluster.process.device_connection import now
+from cluster.roster.roster import digest
+
+__all__ = ["Review", "absent_nodes", "check_fingerprint", "known_policies", "review"]
+
+
+class Review(Struct, frozen=True):
+    """A change in words, with its effect on each wallet. `same` has the ids of others' equal open changes."""
+
+    lines: tuple[str, ...]
+    wallets: tuple[WalletEffect, ...]
+    same: tuple[str, ...]
+
+
+def review(voter: Voter, edits: Edits) -> Review:
+    """Describe a change. Raise Refused if it leaves a wallet no way to pay or to change its policies."""
+    board, now_ms = voter.board(), now().wall_ms
+    known = known_policies(voter.node) if isinstance(voter, NodeVoter) else {}
+    check_effects(board, edits, known, now_ms=now_ms)
+    same = (
+        change.id.hex()
+        for change in board.open.values()
+        if change.author != board.me and _essence(change.body.edits) == _essence(edits)
+    )
+    return Review(tuple(lines(edits, board)), effects(board, edits, known, now_ms=now_ms), tuple(same))
+
+
+def known_policies(node: Node) -> KnownPolicies:
+    """Return a running node's own policies, and those of its peers that it recognises."""
+    return {
+        view.name: {signer.name: signer.profile for signer in view.membership.nodes if signer.profile}
+        for view in wallet_views(node, node.status())
+    }
+
+
+def absent_nodes(voter: Voter, edits: Edits) -> tuple[str, ...]:
+    """Return the nodes that are not connected, if a change would wait for them. Only a node can tell."""
+    if not isinstance(voter, NodeVoter):
+        return ()
+    status, board = voter.node.status(), voter.board()
+    if is_minor(edits, board, [view.profile for view in wallet_views(voter.node, status)]):
+        return ()
+    spares = set(map(board.roster.name_of, edits.spares))
+    absent = (peer.name for peer in status.heads.peers if peer.hidden or peer.heard_s is None)
+    return tuple(name for name in absent if name not in spares)
+
+
+def check_fingerprint(board: Board, proposal_id: bytes, typed: Mapping[int, str]) -> None:
+    """Raise Refused unless the words from a newcomer's screen, by position from 0, are those of the proposal."""
+    words = fingerprint(proposal_id, digest(encode(board.history.first)))
+    if not typed or any(words[position] != word.strip().lower() for position, word in typed.items()):
+        raise Refused(
+            "these are not the words of this change, so it may add somebody else's key; nothing was approved; "
+            "compare them again, and if they still differ, run `assent member refuse`",
+            code="fingerprint-mismatch",
+        )
+
+
+def companions(shown: MembersShown, names: Iterable[str]) -> tuple[str, ...]:
+    """Return the clients and coordinators, not yet suspended, that share a device with these members."""
+    names = set(names)
+    # Pairing names a client and a coordinator after the node whose device they share.
+    beside = {*map(client_name, names), *(f"{name}-coordinator" for name in names)}
+    others = (m for m in shown.members if m.name not in names and not m.suspended and m.kind != "node")
+    return tuple(member.name for member in others if member.name in beside or member.person in names)
+
+
+def _essence(edits: Edits) -> tuple[object, ...]:
+    return edits.added, set(edits.removed), set(edits.resumed)

@@ -1,0 +1,46 @@
+"""Suspends members at a running node."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from assent._device.members.reviewing import known_policies
+from assent.node import Node
+from cluster.admin.member_checks import member_named
+from cluster.admin.member_effects import suspension_warnings
+from cluster.admin.member_files import board_of
+from cluster.admin.member_replies import MembersShown
+from cluster.errors import ClusterError, UsageError
+from cluster.process.device_connection import now
+from cluster.storage.datadir import DataDir
+
+__all__ = ["running_node", "suspend_members"]
+
+
+def running_node(datadir: DataDir) -> Node:
+    """Return the node of a data directory. Raise ConfigError if it is no node, and StateError if it is stopped."""
+    node = Node(datadir)
+    node.require_running()
+    return node
+
+
+def suspend_members(node: Node, names: Sequence[str]) -> tuple[MembersShown, tuple[str, ...]]:
+    """Suspend these members, and return the members with a warning for each wallet that cannot pay without them.
+
+    Raises UsageError, before anybody is suspended, for an unknown name or the node's own.
+    """
+    shown = node.members()
+    if shown.me in names:
+        raise UsageError(
+            f"{shown.me} is this node; suspend it at the other nodes, and run `assent freeze` here",
+            code="own-node",
+        )
+    # A successor and the predecessor that a wallet still keeps can have one name. The one that has left goes first.
+    kept = {member.name: member for member in shown.former if member.kept_in and not member.suspended}
+    for member in [kept.get(name) or member_named(shown, name) for name in names]:
+        shown = node.suspend_member(member.identity)
+    try:
+        board, known = board_of(node.export_members()), known_policies(node)
+    except ClusterError as error:
+        return shown, (f"cannot tell whether the wallets can still pay: {error}",)
+    return shown, tuple(suspension_warnings(board, shown.suspended or (), known, now_ms=now().wall_ms))

@@ -1,0 +1,104 @@
+"""The text of the members list, of one change, and of the approval screen."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from assent._client.member_news import older_releases
+from assent.cli.output import Output
+from assent.events import Level
+from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
+from cluster.errors import one_line
+from policy.profile.wording import duration
+
+if TYPE_CHECKING:
+    from assent._device.members.reviewing import Review
+
+__all__ = ["change_text", "members_text", "show_review", "warn_of_older_releases"]
+
+
+def members_text(shown: MembersShown) -> str:
+    """Return the epoch, the members and the open changes."""
+    state = "final" if shown.final else "not final"
+    rows = [f"epoch {shown.epoch} ({state}); a change needs the owners of {shown.quorum} nodes"]
+    if shown.removed:
+        rows.append(f"  {shown.me} has been REMOVED from the cluster")
+    if shown.unacknowledged:
+        rows.append(
+            f"  not acknowledged by {', '.join(shown.unacknowledged)}, which may obey removed members"
+        )
+    width = max(len(member.name) for member in (*shown.members, *shown.former))
+    rows += [_member_row(member, width, is_me=member.name == shown.me) for member in shown.members]
+    if shown.former:
+        rows += ["removed:", *(_member_row(member, width, is_me=False) for member in shown.former)]
+    return "\n\n".join(("\n".join(rows), *map(change_text, shown.changes)))
+
+
+def _member_row(member: MemberShown, width: int, *, is_me: bool) -> str:
+    notes = (
+        ", ".join(member.roles) if member.roles != (member.name,) else "",
+        member.person and f"of {member.person}",
+        one_line(member.endpoint),
+        "this device" if is_me else "",
+        "SUSPENDED at this node" if member.suspended else "",
+        *(f"does not count in wallet {wallet} yet" for wallet in member.not_counted_in),
+        *(f"STILL COUNTS in wallet {wallet}" for wallet in member.kept_in),
+    )
+    return f"  {member.name:<{width}}  {member.kind:<11}  {'; '.join(filter(None, notes))}".rstrip()
+
+
+def change_text(change: MemberChange, *, with_advice: bool = True) -> str:
+    """Return one open change: its edits, the answers, and what it waits for."""
+    rows = [f"change of members {change.id[:16]}, proposed by {change.proposer}"]
+    rows += [f"  {one_line(line)}" for line in change.lines]
+    rows += [f"  {row}" for row in _progress(change)]
+    if change.needs_answer and with_advice:
+        rows.append(f"  to answer: `assent member approve {change.id[:16]}` or `assent member refuse`")
+    return "\n".join(rows)
+
+
+def _progress(change: MemberChange) -> Iterator[str]:
+    answers = {
+        "approved by": change.approved,
+        "REFUSED by": change.refused,
+        "signed by": change.signed,
+        "no receipt from": change.no_receipt,
+    }
+    yield from (f"{verb} {', '.join(names)}" for verb, names in answers.items() if names)
+    if change.void:
+        yield f"VOID here: {change.void}"
+        return
+    yield from (f"waits for {what}" for what in change.waits_for)
+    if change.delay is not None and change.delay.wait_ms:
+        yield from _delay_rows(change.delay)
+
+
+def _delay_rows(delay: MemberDelay) -> Iterator[str]:
+    date = time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(delay.until_ms // 1000))
+    yield f"the delay ends on {date}, if this node keeps running"
+    if delay.reasons and delay.long_ms > delay.short_ms:
+        yield f"it takes {duration(delay.long_ms)} instead of {duration(delay.short_ms)} for as long as:"
+        yield from (f"  {reason}" for reason in delay.reasons)
+
+
+def show_review(output: Output, review: Review) -> None:
+    """Print who can do what with each wallet, before and after a change."""
+    for effect in review.wallets:
+        output.talk(f"wallet {effect.wallet}:")
+        for before, after in zip(effect.before, effect.after, strict=True):
+            if before == after:
+                output.talk(f"         {one_line(before)}")
+            else:
+                output.talk(f"  now    {one_line(before)}\n  after  {one_line(after)}", Level.WARNING)
+        if effect.assumed:
+            output.talk(f"  note: {effect.assumed}")
+        for warning in effect.warnings:
+            output.talk(f"  warning: {one_line(warning)}", Level.WARNING)
+
+
+def warn_of_older_releases(output: Output, shown: MembersShown) -> None:
+    """Name the nodes and coordinators that run an older release."""
+    for news in older_releases(shown):
+        output.talk(f"warning: {news}", Level.WARNING)

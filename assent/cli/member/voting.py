@@ -1,0 +1,130 @@
+"""The dialogues for proposing and approving a change of members, which several commands share."""
+
+from __future__ import annotations
+
+import secrets
+import sys
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+
+import click
+from msgspec.structs import replace
+
+from assent._device.members.reviewing import absent_nodes, check_fingerprint, review
+from assent._device.members.voters import Voter, open_voter
+from assent.cli.call import Call
+from assent.cli.member.screens import change_text, show_review, warn_of_older_releases
+from assent.cli.owner import confirm, unlock_node
+from assent.events import Level
+from cluster.admin.member_checks import spare_keys
+from cluster.admin.member_replies import MembersShown
+from cluster.errors import UsageError, one_line
+from cluster.members.statements import Edits
+from cluster.process.config import read_config
+
+__all__ = [
+    "as_voter", "compare_fingerprint", "is_interactive", "propose", "report_outcome", "spare_option",
+    "with_offered_spares", "yes_option",
+]  # fmt: skip
+
+FINGERPRINT_WORDS = 12
+_WORDS_ASKED = 2
+
+_RECEIPTS_S = 3.0
+"""Seconds to wait for the running nodes' receipts, so that the result names only those that are away."""
+
+yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
+
+spare_option = click.option(
+    "--spare",
+    "spares",
+    multiple=True,
+    metavar="NODE",
+    help="A node that is switched off or air-gapped, so that the short delay does not wait for it. Repeatable.",
+)
+
+
+def as_voter(call: Call) -> AbstractContextManager[Voter]:
+    """Open this node or approver's device for proposing and answering changes of members."""
+    datadir = call.locate()
+    if read_config(datadir).role == "node":
+        return open_voter(datadir, lambda place: unlock_node(call, place), call.output.report)
+    return open_voter(datadir, call.unlock, call.output.report)
+
+
+def is_interactive(call: Call, *, yes: bool) -> bool:
+    """Return True if a person at a terminal will be asked to confirm."""
+    return not yes and call.passphrase.asks and sys.stdin.isatty()
+
+
+def propose(call: Call, voter: Voter, edits: Edits, *, yes: bool) -> None:
+    """Show a change, have it confirmed, propose it, and print the result."""
+    voter.check(edits)
+    reviewed = review(voter, edits)
+    call.output.talk("\n".join(("you propose to", *(f"  {one_line(line)}" for line in reviewed.lines))))
+    show_review(call.output, reviewed)
+    for change_id in reviewed.same:
+        call.output.talk(
+            f"warning: the same change is open already, and approvals of two proposals do not add up; "
+            f"to join it instead, run `assent member approve {change_id[:16]}`",
+            Level.WARNING,
+        )
+    if is_interactive(call, yes=yes):
+        edits = with_offered_spares(voter, edits)
+    confirm(call, "Propose and approve this change?", "not proposed", skip=yes)
+    report_outcome(call, voter, voter.propose(edits).hex(), "proposed")
+
+
+def with_offered_spares(voter: Voter, edits: Edits) -> Edits:
+    """Ask of each node that is not connected whether it is a spare, and return the edits with those that are."""
+    question = "{} is not connected, and waiting for it makes the delay long. Is it a spare that stays off?"
+    names = [name for name in absent_nodes(voter, edits) if click.confirm(question.format(name), err=True)]
+    return replace(edits, spares=(*edits.spares, *spare_keys(voter.shown(), names)))
+
+
+def compare_fingerprint(call: Call, voter: Voter, change_id: str, words: str) -> None:
+    """Check the words on a newcomer's screen: all of `words`, or else two that the user is asked for.
+
+    They are never shown here, so they can only come from that screen.
+    """
+    if words:
+        typed = dict(enumerate(words.replace(",", " ").split()))
+        if len(typed) != FINGERPRINT_WORDS:
+            raise UsageError(f"--fingerprint needs all {FINGERPRINT_WORDS} words", code="invalid-fingerprint")
+    elif sys.stdin.isatty():
+        call.output.talk("Look at the newcomer's screen, or hear its words from them in person or on a call.")
+        asked = sorted(secrets.SystemRandom().sample(range(FINGERPRINT_WORDS), _WORDS_ASKED))
+        typed = {n: click.prompt(f"Word {n + 1} of the newcomer's fingerprint", err=True) for n in asked}
+    else:
+        raise UsageError(
+            "this change adds a member; give the words on the newcomer's screen with --fingerprint",
+            code="fingerprint-required",
+        )
+    check_fingerprint(voter.board(), bytes.fromhex(change_id), typed)
+
+
+def report_outcome(call: Call, voter: Voter, change_id: str, answer: str) -> None:
+    """Print this device's answer, and the state of the change after it."""
+    shown = voter.wait(_has_settled(change_id), _RECEIPTS_S)
+    change = next((change for change in shown.changes if change.id == change_id), None)
+    in_force = voter.board().linked(bytes.fromhex(change_id)) is not None
+    rows = [f"{answer} {change_id}"]
+    rows += [f"the change is in force: epoch {shown.epoch}"] if in_force else []
+    rows += [] if change is None else [change_text(change)]
+    rows += [f"suspended at this node: {', '.join(shown.suspended)}"] if shown.suspended else []
+    facts = {"id": change_id, "answer": answer, "in_force": in_force, "change": change, "roster": shown}
+    call.output.give(facts, "\n".join(rows))
+    if not shown.delivered and not in_force:
+        call.output.talk("warning: no coordinator has this yet; the node keeps trying", Level.WARNING)
+    warn_of_older_releases(call.output, shown)
+
+
+def _has_settled(change_id: str) -> Callable[[MembersShown], bool]:
+    def check(shown: MembersShown) -> bool:
+        change = next((change for change in shown.changes if change.id == change_id), None)
+        if change is None:
+            return True
+        is_complete = len(change.signed) >= shown.quorum and not change.in_force  # the link follows at once
+        return not is_complete and set(change.no_receipt) <= {*change.spares, *shown.older_nodes}
+
+    return check

@@ -1,0 +1,130 @@
+"""What a change of members does to each wallet, and the refusal of one that leaves no way to pay or to change.
+
+A device knows few policies besides its own. A change is refused only if the known ones prove the harm, because a
+wrong guess would keep a thief in the roster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
+
+from msgspec import Struct
+
+from cluster.errors import Refused
+from cluster.members.board import Board
+from cluster.members.epoch import with_members
+from cluster.members.statements import NO_EDITS, Edits
+from cluster.wallets.charter import Charter
+from cluster.wallets.parties import membership_of
+from policy.linting.losses import Abilities, Can, Membership, abilities
+from policy.linting.overview import overview
+from policy.profile.profile import Profile
+
+__all__ = ["KnownPolicies", "WalletEffect", "check_effects", "effects", "suspension_warnings"]
+
+KnownPolicies = Mapping[str, Mapping[str, Profile]]
+"""The policies that a device knows, by wallet name and then by node name."""
+
+
+class WalletEffect(Struct, frozen=True):
+    """Who can do what with a wallet. `before` and `after` match line by line, and `assumed` says what is not known."""
+
+    wallet: str
+    before: tuple[str, ...]
+    after: tuple[str, ...]
+    assumed: str
+    warnings: tuple[str, ...]
+
+
+def check_effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: int) -> None:
+    """Raise Refused if a change certainly locks a wallet or its policies, or makes a locked wallet worse."""
+    for charter in board.charters.values():
+        before, after = (_membership(board, charter, e, known) for e in (NO_EDITS, edits))
+        if before != after and before.profiles and (harm := _harm(before, after, now_ms)):
+            code, why = harm
+            raise Refused(
+                f"after this change, wallet {charter.name} {why}; replace the member instead, or only suspend it "
+                "(`assent member suspend`)",
+                code=code,
+            )
+
+
+def effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: int) -> tuple[WalletEffect, ...]:
+    """Return the effect on each wallet whose people or clients a change touches."""
+    found = []
+    for charter in board.charters.values():
+        before, after = (_membership(board, charter, e, known) for e in (NO_EDITS, edits))
+        if before != after:
+            lines = (_lines(before, now_ms), _lines(after, now_ms))
+            warnings = tuple(_guesses(before, after, board.roster.name_of(board.me), now_ms))
+            found.append(WalletEffect(charter.name, *lines, _assumed(before), warnings))
+    return tuple(found)
+
+
+def suspension_warnings(
+    board: Board, suspended: Collection[str], known: KnownPolicies, *, now_ms: int
+) -> Iterator[str]:
+    """Name each wallet that could not pay if every node suspended the parties with these names."""
+    for charter in board.charters.values():
+        wallet = _membership(board, charter, NO_EDITS, known)
+        if not wallet.profiles:
+            continue
+        whole, left = abilities(wallet, now_ms=now_ms), abilities(wallet, suspended, now_ms=now_ms)
+        if left.pay.can is Can.NO and (whole.pay.can is not Can.NO or _pays_less(whole, left)):
+            yield (
+                f"without {', '.join(suspended)}, wallet {charter.name} cannot pay every amount to a new payee "
+                f"({left.pay.why}); ending a suspension takes as long as loosening the policy"
+            )
+
+
+def _membership(board: Board, charter: Charter, edits: Edits, known: KnownPolicies) -> Membership:
+    ever = {key: member for epoch in board.history.epochs.values() for key, member in epoch.members.items()}
+    members = {key: m for key, m in ever.items() if board.roster.counts_in(key, charter.wallet_id)}
+    members |= {member.identity: member for member in edits.added}
+    staying = (member for key, member in members.items() if key not in edits.removed)
+    return membership_of(with_members(board.history.first, staying), charter, known.get(charter.name, {}))
+
+
+def _harm(before: Membership, after: Membership, now_ms: int) -> tuple[str, str] | None:
+    """Return an error code and the end of a sentence about the wallet, or None if the change is acceptable."""
+    was, left = abilities(before, now_ms=now_ms), abilities(after, now_ms=now_ms)
+    loses_rescue = left.rescue.can is Can.NO and was.rescue.can is not Can.NO
+    if left.is_locked and (not was.is_locked or _pays_less(was, left) or loses_rescue):
+        return "no-way-to-pay", f"would have no way to pay a new payee ({left.pay.why})"
+    spare_nodes = len(after.nodes) + len(after.outsiders) - after.threshold
+    if len(was.unchangeable) <= spare_nodes < len(left.unchangeable):
+        return "no-way-to-change", f"could never loosen the policies of {', '.join(left.unchangeable)}"
+    return None
+
+
+def _pays_less(was: Abilities, left: Abilities) -> bool:
+    return left.most_sats is not None and (was.most_sats is None or left.most_sats < was.most_sats)
+
+
+def _guesses(before: Membership, after: Membership, me: str, now_ms: int) -> Iterator[str]:
+    own = next((node.profile for node in before.nodes if node.name == me), None)
+    if own is None or not before.unknown:
+        return
+    nodes = tuple(replace(node, profile=node.profile or own) for node in before.nodes)
+    if harm := _harm(replace(before, nodes=nodes), replace(after, nodes=nodes), now_ms):
+        yield f"if the policy of {', '.join(before.unknown)} is like this node's, the wallet {harm[1]}"
+
+
+def _lines(wallet: Membership, now_ms: int) -> tuple[str, ...]:
+    people = (f"{person.name} ({', '.join(person.roles)})" for person in wallet.people)
+    return (
+        f"people: {', '.join(people) or 'none'}",
+        f"clients: {', '.join(client.name for client in wallet.clients) or 'none'}",
+        *(overview(wallet, now_ms=now_ms).lines() if wallet.profiles else ()),
+    )
+
+
+def _assumed(wallet: Membership) -> str:
+    if not wallet.profiles:
+        return "this device knows no policy of this wallet; each node checks that it can still pay before it approves"
+    if wallet.unknown:
+        return (
+            f"the policy of {', '.join(wallet.unknown)} is not known here, and might allow or refuse anything"
+        )
+    return ""
