@@ -84,7 +84,17 @@ class Handlers:
         self.keygen = KeygenHandler(roster, self.me, boot_id, vault)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
         wallets, self._log = self.keygen.wallets, records
-        self.heads = HeadHandler(roster, self.me, boot_id, judge, wallets, self.beats, anchored, records)
+        self.heads = HeadHandler(
+            roster,
+            self.me,
+            boot_id,
+            judge,
+            wallets,
+            self.beats,
+            anchored,
+            records,
+            lambda: self.members.board.history,
+        )
         self.signing = SigningHandler(roster, self.me, vault, judge, wallets, self.heads, self.beats, records)
         self.chain = ChainHandler(judge, wallets, self.signing.tickets, roster.network)
         self._trials = DryRunHandler(roster, self.me, judge, wallets, self.signing.tickets, self.heads)

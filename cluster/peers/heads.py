@@ -4,11 +4,14 @@ The log is compared with earlier log heads (number and hash of the newest record
 file, which is kept apart from the log. Without it, min(t, n-1) peers of each wallet must send back heads that
 this node signed, so a malicious peer can withhold evidence but not forge it. The node approves nothing until
 the check passes. If a head is missing from the log, the node stops signing until its owner intervenes.
+
+A reply's session id names the peer's roster epoch, or is zeros in the first. So a coordinator cannot pass on the
+reply and hide the roster links: a node that lost records resumes only once it knows that epoch.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
@@ -16,6 +19,7 @@ from msgspec.structs import replace
 from cluster.judge.judgement import Judge, Judgement
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
+from cluster.members.history import History
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import NO_ID, Decision, HeadAsk, HeadReply, Kind, SignedMessage
 from cluster.messages.statements import read_statement
@@ -78,6 +82,9 @@ class _QueryState:
     asked_ms: int | None = None
     attempts: int = 0
     answered: set[bytes] = field(default_factory=set)
+    epochs: dict[bytes, bytes] = field(default_factory=dict)
+    """The id of the roster epoch that each peer's reply named, unless that is the first."""
+    is_told: bool = False
     seen_lineage: int = 0
 
 
@@ -94,6 +101,7 @@ class HeadHandler:
         beats: BeatHandler,
         anchored: Anchored,
         chain: RecordLog,
+        history: Callable[[], History],
     ) -> None:
         self._roster = roster
         self._me = me
@@ -103,6 +111,7 @@ class HeadHandler:
         self._beats = beats
         self._anchored = anchored
         self._log = chain
+        self._history = history
         self._query = _QueryState()
         self._answering = ReplyLimiter(ANSWER_EVERY_MS)
         self._started = False
@@ -184,21 +193,36 @@ class HeadHandler:
 
     def moved(self) -> bool:
         """Return True if the progress or result of the rollback check has changed since the last call."""
-        status = (self.quarantine is not None, len(self._query.answered), self._vouched, self._rebuilt)
+        status = (self.quarantine is not None, len(self._counted()), self._vouched, self._rebuilt)
         moved, self._last_status = status != self._last_status, status
         return moved
 
     def missing(self) -> int:
         """Return how many more peers must reply to the rollback check before every wallet can sign."""
         if not self._wallets:
-            return 0 if self._query.answered or len(self._roster.nodes) == 1 else 1
+            return 0 if self._counted() or len(self._roster.nodes) == 1 else 1
         return max(self._replies_needed(wallet) for wallet in self._wallets.values())
 
     def silent(self) -> tuple[bytes, ...]:
         """Return the peers that have not answered this node's rollback check since it started."""
         members = {member.identity for wallet in self._wallets.values() for member in wallet.charter.members}
         asked = members or {node.identity for node in self._roster.nodes}
-        return tuple(sorted(asked - {self._me} - self._query.answered))
+        return tuple(sorted(asked - {self._me} - self._counted()))
+
+    def _ahead(self) -> set[bytes]:
+        """Return the peers that report an epoch unknown here. Suspending a peer that lies about it ends the wait."""
+        ahead = {peer for peer, epoch in self._query.epochs.items() if epoch not in self._history().epochs}
+        return ahead and ahead - self._judge.suspensions.keys
+
+    def _counted(self) -> set[bytes]:
+        return self._query.answered - self._ahead()
+
+    def _behind_text(self) -> str:
+        names = " and ".join(sorted(map(self._roster.name_of, self._ahead())))
+        return (
+            f"this node lacks a change of members that {names} reports; if the coordinator does not pass it on, use "
+            "`assent member export` there and `assent member import` here, or suspend a node whose report is false"
+        )
 
     def _proven(self, wallets: list[Wallet]) -> bool:
         if self._vouched:
@@ -210,7 +234,7 @@ class HeadHandler:
     def _replies_needed(self, wallet: Wallet) -> int:
         members = [member.identity for member in wallet.charter.members]
         needed = min(wallet.charter.t, len(members) - 1)
-        return needed - len(self._query.answered.intersection(members))
+        return needed - len(self._counted().intersection(members))
 
     # Messages.
 
@@ -219,7 +243,7 @@ class HeadHandler:
         inner = open_relayed(message.body, _RELAYED_KINDS, "about a head")
         check_peer(inner, self._me, self._roster, "head-stranger")
         if isinstance(inner.body, HeadReply):
-            self._receive(inner.header.sender, inner.body, turn)
+            self._receive(inner.header.sender, inner.body, inner.header.session_id, turn)
         elif isinstance(inner.body, HeadAsk):
             expired = inner.header.expires_at_ms + CLOCK_SKEW_MS < turn.now.wall_ms
             if not expired and self._answering.due(inner, inner.body.attempt, turn.now.monotonic_ms):
@@ -228,16 +252,20 @@ class HeadHandler:
     def _answer(self, asker: bytes, boot_id: bytes, turn: Turn) -> None:
         statements = self._beats.peers[asker].lives.statements
         reply = HeadReply(asker, boot_id, tuple(statement.letter for statement in statements))
+        history = self._history()
+        epoch = history.current.id if history.links else NO_ID
         for coordinator in turn.coordinators:
-            turn.send(Kind.HEAD_SAID, coordinator, reply)
+            turn.send(Kind.HEAD_SAID, coordinator, reply, session_id=epoch)
 
-    def _receive(self, peer: bytes, reply: HeadReply, turn: Turn) -> None:
+    def _receive(self, peer: bytes, reply: HeadReply, epoch: bytes, turn: Turn) -> None:
         """Check this node's log against the past positions that a peer recalls. Ignore replies to other queries."""
         if (reply.asker, reply.asker_boot_id) != (self._me, self._boot_id):
             return
         for signed in reply.statements:
             self.check_own_statement(peer, signed, turn)
         self._query.answered.add(peer)
+        if epoch != NO_ID:
+            self._query.epochs[peer] = epoch
 
     def check_own_statement(self, peer: bytes, signed: SignedMessage, turn: Turn) -> None:
         """Stop signing if this node's log lacks a record that it once reported, as `peer` proves with `signed`."""
@@ -302,8 +330,11 @@ class HeadHandler:
         if query.began_ms is None:
             query.began_ms = now_ms
         waited_ms = now_ms - query.began_ms
-        if self._rebuilt and (self._enough() or waited_ms >= REBUILT_MS):
+        if self._rebuilt and not self._ahead() and (self._enough() or waited_ms >= REBUILT_MS):
             self._start_lineage(turn)
+        if waited_ms >= REBUILT_MS and not query.is_told and self._ahead() and not self.settled:
+            query.is_told = True
+            turn.notify(Notice(self._me, "", self._behind_text(), UNPROVEN))
         if self._anchored.head is not None and self.quarantine is None and waited_ms >= OBJECTION_MS:
             self._vouched = True
         if self._enough() or (query.asked_ms is not None and now_ms - query.asked_ms < ASK_EVERY_MS):
@@ -325,7 +356,7 @@ class HeadHandler:
         waits = [] if self._enough() else [query.asked_ms + ASK_EVERY_MS]
         if self._anchored.head is not None and not self._vouched and self.quarantine is None:
             waits.append(query.began_ms + OBJECTION_MS)
-        if self._rebuilt:
+        if self._rebuilt and not self._ahead():
             waits.append(query.began_ms + REBUILT_MS)
         return min(waits, default=None)
 
@@ -333,13 +364,16 @@ class HeadHandler:
         """Resume signing at the owner's command, although the log may be an old backup. Budgets count as used
         up.
 
-        If `peer` is given, only trust that peer again. Raises ValueError if there is no suspicion to clear.
+        If `peer` is given, only trust that peer again. Raises ValueError if there is no suspicion to clear,
+        or if a peer has reported a change of members that this node lacks.
         """
         if peer != NO_ID:
             self._beats.trust(peer, turn)
             return
         if self.settled:
             raise ValueError("this node is not in quarantine, and its record log is confirmed")
+        if self._ahead():
+            raise ValueError(self._behind_text())
         self._start_lineage(turn)
 
     def _exhaust_budgets(self, turn: Turn) -> None:
