@@ -3,13 +3,14 @@
 A final transaction must verify, and each node that signed it must have a signing record. In the node's log,
 that record must come after the client's signed request and after the node's approval under its then active
 policy. The coordinator's signing order must hold a genuine, unexpired verdict from every signer, and those
-signers must form a quorum that meets the node's policy conditions.
+signers must form a quorum that meets the node's policy conditions. `cluster.audit.members` checks who was a member.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from cluster.audit.members import check_members
 from cluster.audit.record_logs import Entry, RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
@@ -59,6 +60,7 @@ def every_approval(run: Run) -> Result:
             _apply_entry(run, chain, entry, state, result)
     _check_finals(run, signed, result)
     _check_verdicts(run, result)
+    check_members(run, result)
     if unseen:
         result.gaps.append(f"{unseen:_} signing records cite a signing order that is in no transcript")
     result.gaps += [f"no database of {name}" for name in run.missing("node")]

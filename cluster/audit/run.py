@@ -5,11 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
+
 from cluster.audit.messages import Messages
 from cluster.audit.record_logs import ChainFile, RecordLog, entries_of, heads_of
 from cluster.audit.wallets import complete_wallets
+from cluster.members.copies import all_time_roster, verified_history
+from cluster.members.history import History
 from cluster.messages.codec import BadMessage, decode, header_of, open_inner
 from cluster.messages.kinds import Kind, SignedMessage
+from cluster.messages.members import Link
 from cluster.messages.transcripts import Transcript
 from cluster.records.clocks import BootRecord
 from cluster.records.heads import PeerDoubted, PeerHeads, QuarantineRecord
@@ -24,9 +29,10 @@ from cluster.records.journal import (
     UsedRecord,
 )
 from cluster.records.log import Body
+from cluster.records.members import LinkRecord
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, parse_request
-from cluster.roster.roster import Roster
+from cluster.roster.roster import Roster, RosterError
 from cluster.wallets.wallet import Wallet
 from policy.profile.profile import Profile
 
@@ -48,7 +54,11 @@ class SpokenFile:
 
 @dataclass(slots=True)
 class Run:
-    """All the data that the audit rules examine."""
+    """All the data that the audit rules examine.
+
+    `roster` has everybody who was ever a member. `history` has the valid roster links of all logs, and
+    `false_links` says what is wrong with each of the others.
+    """
 
     roster: Roster
     chains: tuple[RecordLog, ...]
@@ -56,6 +66,8 @@ class Run:
     wallets: dict[bytes, Wallet]
     transcripts: int
     read_texts: ReadTexts
+    history: History
+    false_links: dict[Link, str]
     _messages_of: dict[bytes, list[SignedMessage]] = field(default_factory=dict)
     _subjects: dict[tuple[bytes, int, int], Subject | str] = field(default_factory=dict)
     _used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
@@ -65,7 +77,11 @@ class Run:
         """Build the audit's input from databases and transcripts. Raise Unreadable if they do not belong together."""
         sources, spoken = tuple(chains), tuple(transcripts)
         entries = {source.file: entries_of(source) for source in sources}
-        roster = _roster([(file, e.body) for file, (valid, _) in entries.items() for e in valid])
+        bodies = [(file, e.body) for file, (valid, _) in entries.items() for e in valid]
+        history, false_links = _history(
+            _roster(bodies), [b.link for _, b in bodies if isinstance(b, LinkRecord)]
+        )
+        roster = all_time_roster(history)
         messages = Messages(roster)
         for transcript in spoken:
             messages.receive(transcript.file, transcript.transcript.frames)
@@ -81,7 +97,8 @@ class Run:
             identity = _owner(source, [e.body for e in valid], boots, roster)
             role, name = roster.role_of(identity), roster.name_of(identity)
             owned.append(RecordLog(source, identity, name, role, valid, heads_of(source), invalid))
-        run = cls(roster, tuple(owned), messages, complete_wallets(owned, messages), len(spoken), read_texts)
+        wallets = complete_wallets(owned, messages)
+        run = cls(roster, tuple(owned), messages, wallets, len(spoken), read_texts, history, false_links)
         run._note_requests()
         return run
 
@@ -178,9 +195,9 @@ class Run:
 
 
 def _roster(bodies: list[tuple[str, Body]]) -> Roster:
-    """Return the roster that the databases store, or raise Unreadable unless there is exactly one.
+    """Return the first roster that the databases store, or raise Unreadable unless there is exactly one.
 
-    A roster never changes. Accepting a second one would let a forger choose the cluster's members.
+    Only signed links change it. Accepting a second one would let a forger choose the cluster's members.
     """
     rosters: dict[bytes, tuple[str, Roster]] = {}
     for file, body in bodies:
@@ -199,6 +216,21 @@ def _roster(bodies: list[tuple[str, Body]]) -> Roster:
             text = "contain different rosters for the same cluster, so at least one is false"
             raise Unreadable(f"{file} and {other_file} {text}; leave out the database with the false one")
     return first
+
+
+def _history(first: Roster, links: list[Link]) -> tuple[History, dict[Link, str]]:
+    """Return the epochs that the valid links lead to, forks included, and the fault of each invalid link."""
+    history, faults = verified_history(first), dict[Link, str]()
+    for has_acks in (False, True):  # acknowledgements come last, since a final epoch would hide its forks
+        for link in dict.fromkeys(links):
+            try:
+                news = history.verified(link if has_acks else replace(link, acknowledgements=()))
+            except RosterError as error:
+                faults.setdefault(link, str(error))
+                continue
+            if news is not None:
+                history.add(news)
+    return history, faults
 
 
 def _evidence(body: Body) -> tuple[SignedMessage, ...]:
