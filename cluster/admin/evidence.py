@@ -13,8 +13,11 @@ from cluster.admin.requests import GetEvidence
 from cluster.errors import StateError, UsageError
 from cluster.evidence.file import write_evidence
 from cluster.evidence.proof import FORKED, MAX_INDEX, Evidence
-from cluster.messages.codec import encode, open_inner
-from cluster.messages.kinds import Kind, SignedMessage
+from cluster.members.board import Board
+from cluster.members.copies import all_time_roster, verified_history, with_history
+from cluster.members.history import History
+from cluster.messages.codec import encode, header_of, open_inner
+from cluster.messages.kinds import NO_ID, Kind, SignedMessage
 from cluster.records.heads import PeerDoubted
 from cluster.records.journal import ComplaintRecord, RequestRecord, read
 from cluster.records.log import Record
@@ -55,15 +58,19 @@ class EvidenceHandler:
         """Return the evidence whose id starts with the request's `id`, or the whole list if `id` is empty."""
         prefix = GetEvidence.from_json(request).id
         complaints = [complaint for complaint in self._complaints() if complaint.evidence]
+        board = Board.of(self._records(), NO_ID)
+        history = verified_history(self._roster.first) if board is None else board.history
+        everybody = all_time_roster(history)
         if not prefix:
-            return EvidenceList([self._facts(complaint) for complaint in complaints])
+            return EvidenceList([_facts(complaint, everybody) for complaint in complaints])
         matches = [complaint for complaint in complaints if _id(complaint).startswith(prefix)]
         if len(matches) != 1:
             raise UsageError(
                 f"{len(matches)} pieces of evidence have an id that starts with {prefix}; see `assent evidence list`",
                 code="ambiguous-id" if matches else "unknown-id",
             )
-        return EvidenceFile(**asdict(self._facts(matches[0])), file=self._file(matches[0]).decode())
+        file = self._file(matches[0], history)
+        return EvidenceFile(**asdict(_facts(matches[0], everybody)), file=file.decode())
 
     def _complaints(self) -> list[ComplaintRecord]:
         complaints: list[ComplaintRecord] = []
@@ -76,16 +83,7 @@ class EvidenceHandler:
                 complaints.append(ComplaintRecord(entry.at_ms, entry.node, FORKED, messages))
         return complaints
 
-    def _facts(self, complaint: ComplaintRecord) -> EvidenceShown:
-        return EvidenceShown(
-            id=_id(complaint),
-            about=self._roster.name_of(complaint.about),
-            role=self._roster.role_of(complaint.about),
-            code=_kind(complaint),
-            at_ms=complaint.at_ms,
-        )
-
-    def _file(self, complaint: ComplaintRecord) -> bytes:
+    def _file(self, complaint: ComplaintRecord, history: History) -> bytes:
         header = open_inner(complaint.evidence[-1], *Kind).header
         with_backup, messages = self._held(header.wallet_id), tuple(dict.fromkeys(complaint.evidence))
         if complaint.code != FORKED:
@@ -96,7 +94,10 @@ class EvidenceHandler:
                 code="unknown-wallet",
             )
         receive, change = (min(index, MAX_INDEX) for index in with_backup.wallet.next_indexes)
-        evidence = Evidence(_kind(complaint), with_backup.backup, receive, change, messages)
+        backup = with_backup.backup
+        if not all(history.first.role_of(header_of(signed.letter).sender) for signed in messages):
+            backup = with_history(backup, history)
+        evidence = Evidence(_kind(complaint), backup, receive, change, messages)
         return write_evidence(evidence, self._roster.name_of(complaint.about))
 
     def _request(self, request_id: bytes) -> tuple[SignedMessage, ...]:
@@ -108,6 +109,16 @@ class EvidenceHandler:
                 if open_inner(entry.request, Kind.REQUEST).header.request_id == request_id:
                     return (entry.request,)
         return ()
+
+
+def _facts(complaint: ComplaintRecord, roster: Roster) -> EvidenceShown:
+    return EvidenceShown(
+        id=_id(complaint),
+        about=roster.name_of(complaint.about),
+        role=roster.role_of(complaint.about),
+        code=_kind(complaint),
+        at_ms=complaint.at_ms,
+    )
 
 
 def _kind(complaint: ComplaintRecord) -> str:

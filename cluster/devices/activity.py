@@ -108,7 +108,9 @@ def _read_entry(entry: ActivityEntry, wallet: Wallet, roster: Roster) -> ListedR
     header, body = message.header, message.body
     assert isinstance(body, Request)
     is_ours = (header.cluster_id, header.wallet_id) == (roster.cluster_id, wallet.wallet_id)
-    if not is_ours or roster.client(header.sender) is None:
+    # A transaction that was signed before its client was removed can still be broadcast.
+    is_signed_before = entry.final is not None and roster.has_left(header.sender)
+    if not is_ours or not (roster.client(header.sender) or is_signed_before):
         raise BadMessage("request-stranger", "the request is not from a client of this cluster and wallet")
     subject = read_once(wallet, body, header.sender)
     if not subject.request_id == header.request_id == entry.request_id:

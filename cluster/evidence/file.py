@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.evidence.proof import Evidence
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import SignedMessage
+from cluster.messages.members import Link
 from cluster.wallets.backup import Backup
 
 __all__ = ["FORMAT", "MAX_FILE_BYTES", "VERSION", "EvidenceError", "read_evidence", "write_evidence"]
@@ -16,17 +18,20 @@ FORMAT = "assent-evidence"
 """The value of the file's `format` field."""
 
 VERSION = 1
-"""The file format version."""
+"""The format version of a file whose messages all come from members of the first epoch."""
+
+LINKED_VERSION = 2
+"""The format version of a file with roster links."""
 
 MAX_FILE_BYTES = 8 * 1024 * 1024
-"""Size limit of a file: slightly more than the largest request and order, in hex."""
+"""Size limit of a file: more than the largest request and order and the roster links, in hex."""
 
 
 class EvidenceError(ValueError):
     """An evidence file is malformed, too large or of an unsupported version."""
 
 
-class _File(Struct, frozen=True, forbid_unknown_fields=True):
+class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The JSON form of evidence. `about` names the accused for the reader, and is not verified."""
 
     format: str
@@ -37,19 +42,23 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True):
     next_receive: int
     next_change: int
     letters: tuple[tuple[str, str], ...]
+    epoch: int = 1
+    links: tuple[str, ...] = ()
 
 
 def write_evidence(evidence: Evidence, about: str) -> bytes:
     """Serialise evidence as JSON. `about` is the name of the accused."""
     file = _File(
         FORMAT,
-        VERSION,
+        LINKED_VERSION if evidence.wallet.links else VERSION,
         evidence.kind,
         about,
-        encode(evidence.wallet).hex(),
+        encode(evidence.wallet.with_links(())).hex(),
         evidence.next_receive,
         evidence.next_change,
         tuple((signed.letter.hex(), signed.signature.hex()) for signed in evidence.letters),
+        evidence.wallet.epoch,
+        tuple(encode(link).hex() for link in evidence.wallet.links),
     )
     return msgspec.json.format(msgspec.json.encode(file), indent=2) + b"\n"
 
@@ -62,9 +71,10 @@ def read_evidence(data: bytes) -> Evidence:
         file = msgspec.json.decode(data, type=_File)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise EvidenceError(f"this is not an evidence file ({error})") from None
-    if (file.format, file.version) != (FORMAT, VERSION):
+    if (file.format, file.version) != (FORMAT, LINKED_VERSION if file.links else VERSION):
         raise EvidenceError(
-            f"unsupported evidence format {file.format} {file.version}; this program reads {FORMAT} {VERSION}"
+            f"unsupported evidence format {file.format} {file.version}; this program reads {FORMAT} {VERSION}, "
+            f"and {LINKED_VERSION} with roster links"
         )
     try:
         messages = tuple(
@@ -73,6 +83,9 @@ def read_evidence(data: bytes) -> Evidence:
         )
         wallet = decode(bytes.fromhex(file.wallet), Backup)
         evidence = Evidence(file.kind, wallet, file.next_receive, file.next_change, messages)
-        return decode(encode(evidence), Evidence)
+        linked = wallet.with_links(
+            tuple(decode(bytes.fromhex(link), Link) for link in file.links), file.epoch
+        )
+        return replace(decode(encode(evidence), Evidence), wallet=linked)
     except (ValueError, OverflowError) as error:
         raise EvidenceError(f"the evidence file is damaged ({error})") from None

@@ -2,7 +2,8 @@
 
 Every proof rests on the culprit's own signature. Everything else is recomputed: the wallet from its recovery
 data, the request from its PSBT, and the session from all the nonces. A missing, late or expired message proves
-nothing. Only the roster is taken from the file on trust, so users must compare its fingerprint with their own.
+nothing. Only the first roster is taken from the file on trust, so users must compare its fingerprint with their
+own. Signed roster links name those who joined later, and a member answers for its messages even after leaving.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Annotated, TypeVar
 
 from msgspec import Meta, Struct
 
+from cluster.members.copies import all_time_roster, history_of
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     Code,
@@ -126,7 +128,7 @@ def prove(evidence: Evidence) -> Finding:
 
 def _read(evidence: Evidence) -> _Case:
     try:
-        roster = evidence.wallet.read_roster()
+        roster = all_time_roster(history_of(evidence.wallet))
         wallet = evidence.wallet.read_wallet()
     except BackupError as error:
         raise NotProven(str(error)) from None
