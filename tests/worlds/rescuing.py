@@ -12,6 +12,7 @@ from worlds.spends import RESCUE, STRANGER, sweep
 from cluster.coordinator.rescue import RescueCoordinator
 from cluster.devices.person import Person
 from cluster.machine.step import Outgoing, Step
+from cluster.members.board import Board
 from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import (
     Kind,
@@ -59,8 +60,8 @@ class RescueWorld(PolicedWorld):
             vault, judge = seat.vault, self.watch.judges[name]
             assert vault is not None
             seat.machine = Node(
-                roster=self.roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=boot_id,
-                vault=vault, judge=judge, records=seat.chain, anchored=seat.anchor,
+                roster=seat.machine.roster, roster_digest=self.roster_digest, identity=seat.identity,
+                boot_id=boot_id, vault=vault, judge=judge, records=seat.chain, anchored=seat.anchor,
                 rescuers=(self.seats[self.gatherer].identity.public,),
             )  # fmt: skip
             self.perform(name, seat.machine.start(self.now, self.entropy()))
@@ -69,13 +70,14 @@ class RescueWorld(PolicedWorld):
 class Rescue:
     """A rescue coordinator that exchanges messages with a world's nodes directly, bypassing the network."""
 
-    def __init__(self, world: RescueWorld, wallet: Wallet, psbt: bytes) -> None:
+    def __init__(self, world: RescueWorld, wallet: Wallet, psbt: bytes, board: Board | None = None) -> None:
         self.world = world
         self.said: list[Outgoing] = []
         self._wire: deque[tuple[str | None, Outgoing]] = deque()
         self.public = world.seats[world.gatherer].identity.public
         self.machine = RescueCoordinator(
-            roster=world.roster, roster_digest=world.roster_digest,
+            roster=board.roster if board else world.roster, roster_digest=world.roster_digest,
+            links=board.history.links.values() if board else (),
             identity=world.seats[world.gatherer].identity, boot_id=world.entropy()[:16], wallet=wallet,
         )  # fmt: skip
         self.carry(self.machine.start(world.now, world.entropy()))

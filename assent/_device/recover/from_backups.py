@@ -86,8 +86,7 @@ def recover_from_backups(
     seed.wipe()
     for name, content in files.items():
         write_private(datadir.backup_file(name), content)
-    _report_next_steps(config, datadir, progress)
-    progress(EpochRestored(history.current.number))
+    _report_next_steps(config, datadir, history.current.number, progress)
     report_incomplete(backups, "node", progress)
     return RecoveredNode(
         *recovered_fields(config, datadir),
@@ -121,8 +120,9 @@ def _backup_files(paths: Sequence[Path], backups: Sequence[Read], history: Histo
     return files
 
 
-def _report_next_steps(config: Config, datadir: DataDir, progress: Progress) -> None:
+def _report_next_steps(config: Config, datadir: DataDir, epoch: int, progress: Progress) -> None:
     progress(RestoredFromBackups())
+    progress(EpochRestored(epoch))
     report_anchor(config, datadir, progress)
     if not config.anchor and (path := anchor_beside(datadir)):
         progress(AnchorSuggested(anchor_command(path, datadir)))

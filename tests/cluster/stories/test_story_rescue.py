@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import pytest
 from worlds.evil import EvilCoordinator, signed_by
+from worlds.members import MemberWorld
 from worlds.rescuing import HOUR_MS, POLICY, Rescue, RescueWorld, gathered, kinds, lost, said_by
 from worlds.spends import RESCUE, STRANGER, payment, sweep
 
 from cluster.audit.messages import Messages
 from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import Kind, NonceRequest, Propose, Request, SignedMessage, StatusQuery, Verdict
+from cluster.node.owner_commands import QuarantineEnded
 from cluster.requests.subject import describe
 from cluster.wallets.wallet import Wallet
 
@@ -141,3 +143,28 @@ def test_the_recovery_coordinator_hears_nothing_but_its_rescue() -> None:
         assert not step.send
         assert rescue.machine.complaints.counts[message_signer.public, "rescue-only"] >= 1
     assert len(rescue.machine.signing.jobs.whole) == 1
+
+
+class LaterRescueWorld(RescueWorld, MemberWorld):
+    """A world whose members can change before a rescue."""
+
+
+@pytest.mark.parametrize("knows_links", [True, False], ids=["newest backup", "first backup"])
+def test_a_rescue_needs_no_backup_of_the_nodes_epoch(knows_links: bool) -> None:
+    world = LaterRescueWorld(POLICY)
+    wallet = world.make_wallet()
+    world.vote(world.propose_members("node0", world.edits(world.newcomer("till", "viewer"))), "node1")
+    assert world.epochs() == {2}
+    world.settle(6_000)
+    for name in ("coord", "client", "node2"):
+        world.stop(name)
+    world.open("node0", "node0", "node1")
+    for name in ("node0", "node1"):
+        world.answer(name, QuarantineEnded())
+    rescue = Rescue(world, wallet, sweep(wallet, RESCUE), world.board("node0") if knows_links else None)
+    rescue.greet("node0", "node1")
+    rescue.answer("node0")
+    rescue.answer("node1")
+    for _ in range(3):
+        rescue.tick()
+    assert rescue.state == "final"
