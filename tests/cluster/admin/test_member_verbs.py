@@ -1,0 +1,137 @@
+"""A node's control requests about members, and the view that every device builds."""
+
+import pytest
+from worlds.members import DAY_MS, HOUR_MS, MemberWorld
+
+from cluster.admin import member_requests as requests
+from cluster.admin.member_checks import change_with, removal, resumption
+from cluster.admin.member_files import board_of, write_members_file
+from cluster.admin.member_views import members_shown
+from cluster.admin.node_handler import NodeHandler
+from cluster.admin.proofs import proof_of
+from cluster.admin.requests import Decide, GetChallenge
+from cluster.errors import ClusterError
+from cluster.messages.codec import encode
+
+COMPANY = """\
+schema: 1
+name: company
+network: regtest
+limits: {amount: {sent: unlimited}, velocity: unlimited}
+tiers:
+  - {name: treasurers, when: {pays_only: anyone}, then: {ask: {people: {treasurer: 2}}}}
+change: {people: {treasurer: 2}, cooldown: 48h}
+"""
+
+
+@pytest.fixture
+def world():
+    world = MemberWorld(COMPANY, people=dict.fromkeys(("ann", "ben", "eve"), ("treasurer",)))
+    world.make_wallet()
+    world.settle()
+    return world
+
+
+def call(world, name, request, *, as_owner=False, **more):
+    handler = NodeHandler(world.node(name), b"", world.watch.judges[name])
+    fields = request.to_json() | more
+    if as_owner:
+        challenge = handler.handle(GetChallenge().to_json(), world.now, world.entropy())[0].challenge
+        fields = proof_of({**fields, "challenge": challenge}, world.seats[name].identity.sign)
+    reply, step = handler.handle(fields, world.now, world.entropy())
+    if step is not None:
+        world.perform(name, step)
+        world.settle()
+    return reply
+
+
+def shown(world, name="node0"):
+    return call(world, name, requests.ListMembers())
+
+
+def code_of(act):
+    with pytest.raises(ClusterError) as raised:
+        act()
+    return raised.value.code
+
+
+def remove(world, *names):
+    edits = encode(removal(shown(world), names))
+    return bytes.fromhex(call(world, "node0", requests.ProposeMembers(edits), as_owner=True).id)
+
+
+def test_only_the_passphrase_proposes_and_approves_but_anybody_at_the_socket_refuses(world):
+    edits = encode(world.edits(removed=["ben"]))
+    assert (
+        code_of(lambda: call(world, "node0", requests.ProposeMembers(edits), token="00"))
+        == "challenge-expired"
+    )
+    change = remove(world, "ben")
+    approval = requests.AnswerMembers(change, True)
+    assert code_of(lambda: call(world, "node1", approval, token="00")) == "challenge-expired"
+    assert (
+        code_of(lambda: call(world, "node1", Decide(change, True), as_owner=True)) == "command-not-applicable"
+    )
+    assert shown(world).changes[0].approved == ("node0",)
+    call(world, "node2", requests.AnswerMembers(change, False))
+    assert call(world, "node1", approval, as_owner=True).suspended == ("ben",)
+    [listed] = shown(world).changes
+    assert (listed.approved, listed.refused) == (("node0", "node1"), ("node2",))
+    assert "node2 refused it" in listed.delay.reasons
+    assert 0 < 14 * DAY_MS - listed.delay.wait_ms < HOUR_MS
+
+
+def test_a_node_and_an_approver_show_the_same_change_and_then_the_same_epoch(world):
+    change = remove(world, "ben")
+    world.vote(change, "ann", "eve", "node1")
+    [at_node], [at_eve] = shown(world, "node2").changes, members_shown(world.board("eve")).changes
+    assert at_node.approved == at_eve.approved == ("ann", "eve", "node0", "node1")
+    assert (at_node.needs_answer, at_eve.needs_answer, at_node.delay.reasons) == (True, False, ())
+    world.stop("node2")
+    world.wait(14 * DAY_MS)
+    world.look_up("eve")
+    for view in (shown(world), members_shown(world.board("eve"))):
+        assert (view.epoch, view.final, view.unacknowledged, view.changes) == (2, False, ("node2",), ())
+        assert [member.name for member in view.former] == ["ben"]
+    assert code_of(lambda: removal(shown(world), ["ben"])) == "member-removed"
+    assert code_of(lambda: change_with(shown(world), change.hex())) == "unknown-id"
+
+
+def test_bad_input_has_a_stable_code_and_changes_nothing(world):
+    view = shown(world)
+    assert code_of(lambda: removal(view, ["nobody"])) == "unknown-member"
+    assert code_of(lambda: removal(view, ["node1"])) == "node-not-removable"
+    assert code_of(lambda: removal(view, ["ben"], ["ann"])) == "invalid-spare"
+    assert code_of(lambda: resumption(view, ["ben"])) == "member-not-suspended"
+    assert code_of(lambda: remove(world, "coord")) == "invalid-member-change"
+    assert code_of(lambda: call(world, "node0", requests.ImportMembers("[]"))) == "invalid-members-file"
+    assert world.board("node0").is_empty
+    remove(world, "ben")
+    assert code_of(lambda: remove(world, "eve")) == "member-change-open"
+    assert shown(world).suspended == ("ben",)
+    world.propose_members("node1", world.edits(removed=["eve"]))
+    assert code_of(lambda: change_with(shown(world), "")) == "ambiguous-id"
+
+
+def test_a_file_brings_a_node_that_no_coordinator_reaches_into_the_epoch(world):
+    world.stop("node2")
+    world.vote(world.propose_members("node0", world.edits(world.newcomer("dora", "client"))), "node1")
+    world.stop("coord")
+    world.restart("node2")
+    copy = call(world, "node0", requests.ExportMembers())
+    assert members_shown(board_of(copy)).members == shown(world).members
+    assert shown(world, "node2").epoch == 1
+    assert call(world, "node2", requests.ImportMembers(copy.file)).epoch == 2
+    assert world.node("node2").roster.role_of(world.key("dora")) == "client"
+    foreign = requests.ImportMembers(write_members_file(MemberWorld(COMPANY).board("node0")))
+    assert code_of(lambda: call(world, "node2", foreign)) == "foreign-members-file"
+
+
+def test_older_releases_are_named_and_an_older_coordinator_stops_changes(world):
+    board, sync = world.board("node0"), world.node("node0").members.sync
+    sync.older[world.key("coord")] = (world.key("node2"), world.key("ann"))
+    assert (shown(world).older_nodes, shown(world).can_change) == (("node2",), True)
+    alone = type(sync)(board, with_statements=lambda _: True)
+    alone.unable.add(world.key("coord"))
+    view = members_shown(board, alone)
+    assert (view.older_coordinators, view.can_change) == (("coord",), False)
