@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from cluster.coordinator.job import Job
 from cluster.coordinator.keygens import Stage
 from cluster.machine.step import Now
+from cluster.members.statements import Answer
 from cluster.messages.kinds import Decision, SignedMessage
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
@@ -25,13 +26,19 @@ MOST = 256
 
 
 def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[bytes]]:
-    """Map each pending request, proposed wallet and policy change to the identity keys that have yet to reply."""
+    """Map each pending request, proposed wallet and change of policy or members to those who have yet to reply."""
     persons = frozenset(person.identity for person in coordinator.roster.people)
     pending = dict(coordinator.policies.awaited(now))
     for keygen in coordinator.keygen.makings.values():
         if keygen.stage == Stage.PROPOSED and keygen.expires_at_ms > now.wall_ms:
             members = frozenset(member.identity for member in keygen.charter.members)
             pending[keygen.digest] = members - keygen.consents.keys()
+    voters = persons | {node.identity for node in coordinator.roster.nodes}
+    for change in coordinator.board.open.values():
+        votes = coordinator.board.votes(change.id).items()
+        pending[change.id] = voters - {
+            author for author, vote in votes if vote.body.answer is not Answer.NONE
+        }
     for job in islice(coordinator.signing.jobs.open(), MOST):
         request_id = job.subject.request_id
         people = (

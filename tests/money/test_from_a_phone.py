@@ -316,6 +316,20 @@ def test_a_device_changes_only_its_own_payments(counter):
     assert code_of(counter, DraftCancel(other.id), "node2") == "not-a-payer"
 
 
+def test_a_suspended_device_may_only_look_and_an_unreadable_node_stops_everybody(counter):
+    own, drafted = start(counter), counter(RENT)
+    counter.wallet_service.barred = lambda: {counter.world.seats["node1"].identity.public}
+    for wish in (TRANSFER, DraftCancel(own.id), Pay(drafted.token)):
+        assert code_of(counter, wish) == "member-suspended"
+    assert counter(GetBalance())
+
+    def unreadable():
+        raise StateError("the node cannot say", code="invalid-record")
+
+    counter.wallet_service.barred = unreadable
+    assert code_of(counter, DraftCancel(own.id), "node2") == "invalid-record"
+
+
 def test_a_device_has_a_limited_number_of_unsigned_payments(counter, monkeypatch):
     monkeypatch.setattr("assent.phone.instructions.MAX_OPEN", 1)
     start(counter)

@@ -81,7 +81,7 @@ def test_a_suspension_warns_only_if_the_rest_cannot_pay(company):
 
 @pytest.mark.parametrize(("policy", "code"), [(BY_BOARD, "no-way-to-change"), (NEEDS_THREE, None)])
 def test_the_last_way_to_change_is_kept_and_a_locked_wallet_can_still_change_members(policy, code):
-    world = MemberWorld(policy, people={"ann": ("board",), "ben": ("intern",)}, client_of="ben")
+    world = MemberWorld(BY_BOARD, people={"ann": ("board",), "ben": ("intern",)}, client_of="ben")
     name = world.make_wallet().charter.name
     known = {name: dict.fromkeys(world.node_names, profile_of_text(policy))}
     assert refusal(world, world.edits(removed=["ann"]), known, "node0") == code

@@ -2,6 +2,7 @@
 
 import pytest
 from worlds.members import DAY_MS, HOUR_MS, MemberWorld
+from worlds.world import World
 
 from cluster.admin import member_requests as requests
 from cluster.admin.member_checks import change_with, removal, resumption
@@ -10,6 +11,7 @@ from cluster.admin.member_views import members_shown
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_of
 from cluster.admin.requests import Decide, GetChallenge
+from cluster.coordinator.awaited import awaited
 from cluster.errors import ClusterError
 from cluster.messages.codec import encode
 
@@ -87,6 +89,7 @@ def test_a_node_and_an_approver_show_the_same_change_and_then_the_same_epoch(wor
     [at_node], [at_eve] = shown(world, "node2").changes, members_shown(world.board("eve")).changes
     assert at_node.approved == at_eve.approved == ("ann", "eve", "node0", "node1")
     assert (at_node.needs_answer, at_eve.needs_answer, at_node.delay.reasons) == (True, False, ())
+    assert awaited(world.coordinator, world.now)[change] == {world.key("node2"), world.key("ben")}
     world.stop("node2")
     world.wait(14 * DAY_MS)
     world.look_up("eve")
@@ -123,7 +126,7 @@ def test_a_file_brings_a_node_that_no_coordinator_reaches_into_the_epoch(world):
     assert shown(world, "node2").epoch == 1
     assert call(world, "node2", requests.ImportMembers(copy.file)).epoch == 2
     assert world.node("node2").roster.role_of(world.key("dora")) == "client"
-    foreign = requests.ImportMembers(write_members_file(MemberWorld(COMPANY).board("node0")))
+    foreign = requests.ImportMembers(write_members_file(World().node("node0").members.board))
     assert code_of(lambda: call(world, "node2", foreign)) == "foreign-members-file"
 
 
