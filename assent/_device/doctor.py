@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing
 from enum import StrEnum
 from pathlib import Path
@@ -16,7 +16,9 @@ from assent._client.backup_copies import has_complete_copy_outside, has_copy_out
 from assent._client.service_config import read_service_config, service_file
 from assent._client.sync_progress import SyncProgress
 from assent._device.anchors import is_on_data_disk
+from assent._device.losses import OnlyCoordinator, PoliciesUnknown, WalletView, wallet_views
 from assent._device.processes import ServiceState, is_service_running
+from assent._device.profile_files import wall_ms
 from assent._device.service_settings import RESTART_ADVICE, needs_restart, settings_fault
 from assent.events import Progress
 from assent.node import Node
@@ -31,6 +33,7 @@ from cluster.storage.datadir import DataDir
 from cluster.transport.connector import LinkState
 from cluster.walletdb.backends import connect_backends
 from cluster.wallets.backup import read_backup
+from policy.linting.losses import Can, abilities, single_losses
 
 __all__ = ["Problem", "ProblemCode", "find_problems"]
 
@@ -56,6 +59,8 @@ class ProblemCode(StrEnum):
     NO_POLICY = "no-policy"
     NO_BACKUP_ELSEWHERE = "no-copy-outside"
     BACKUP_COPY_OUTDATED = "copy-outdated"
+    SINGLE_LOSS = "single-loss"
+    NO_RESCUE = "no-rescue"
     ONE_MACHINE = "one-machine"
     CHAIN_UNREACHABLE = "chain-away"
 
@@ -83,7 +88,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     problems: list[Problem] = []
     if config.role == "node":
         problems += _check_anchor(datadir, config)
-        problems += _check_node(Node(datadir), config)
+        problems += _check_node(Node(datadir), config, progress)
     problems += _check_service_settings(datadir if config.role == "client" else datadir.beside("client"))
     problems += _check_service(datadir, progress)
     problems += _check_backend(datadir, progress)
@@ -143,7 +148,7 @@ def _check_anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:
         yield Problem(ProblemCode.ANCHOR_ON_DATA_DISK, text, fix)
 
 
-def _check_node(node: Node, config: Config) -> Iterator[Problem]:
+def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Problem]:
     if not node.is_running():
         text = "this node is not running, so it cannot sign"
         yield Problem(ProblemCode.STOPPED, text, "start it with `assent run`")
@@ -159,6 +164,7 @@ def _check_node(node: Node, config: Config) -> Iterator[Problem]:
         text = "this node has no active policy, so it refuses every request"
         yield Problem(ProblemCode.NO_POLICY, text, "set one with `assent policy set FILE`")
     yield from _check_backups(node.datadir, status)
+    yield from _check_losses(list(wallet_views(node, status)), progress)
     if status.wallets and not config.coordinators:
         yield from _check_separate_machines(node, status.wallets[0].name)
 
@@ -211,6 +217,31 @@ def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
                 f"make a new copy with `assent backup show --wallet {wallet.name} --out FILE`, then run "
                 "`assent backup check FILE`",
             )
+
+
+def _check_losses(views: Sequence[WalletView], progress: Progress) -> Iterator[Problem]:
+    """Yield each single loss that locks a wallet, and each missing rescue. Report what no owner can mend as events."""
+    for view in views:
+        for lock in single_losses(view.membership, now_ms=wall_ms()):
+            yield Problem(ProblemCode.SINGLE_LOSS, f"wallet {view.name}: {lock.text}", lock.mend)
+        yield from _check_rescue(view)
+        if view.membership.unknown:
+            progress(PoliciesUnknown(view.name, view.membership.unknown))
+    if views and len(coordinators := views[0].roster.coordinators) == 1:
+        progress(OnlyCoordinator(coordinators[0].name))
+
+
+def _check_rescue(view: WalletView) -> Iterator[Problem]:
+    fix = (
+        "run `assent policy upgrade --rescue-to ADDRESS` on each device, with an address of another wallet; for "
+        "a policy of your own, see `assent pages rescue-everything`"
+    )
+    rescue = abilities(view.membership, now_ms=wall_ms()).rescue
+    if not view.profile.rescue_scripts and not view.profile.receive_only.value:
+        text = f"wallet {view.name} has no rescue address at this node, so it cannot be swept in an emergency"
+        yield Problem(ProblemCode.NO_RESCUE, text, fix)
+    elif rescue.can is Can.NO:
+        yield Problem(ProblemCode.NO_RESCUE, f"wallet {view.name} cannot be rescued ({rescue.why})", fix)
 
 
 def _check_separate_machines(node: Node, wallet: str) -> Iterator[Problem]:

@@ -19,8 +19,9 @@ PROBLEMS_FOUND = 3
 def doctor(call: Call) -> None:
     """Check this device for problems, and say how to fix each one.
 
-    On a node, this checks the anchor file (rollback detection), connections, clock, policy and backups. On a node or a
-    client, it checks the chain backend and the wallet service. The exit code is 3 if there is a problem.
+    On a node, this checks the anchor file (rollback detection), connections, clock, policy and backups, whether
+    there is a rescue address, and whether the loss of one device or person would lock a wallet. On a node or a client,
+    it checks the chain backend and the wallet service. The exit code is 3 if there is a problem.
 
     \b
     Examples:

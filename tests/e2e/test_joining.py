@@ -106,7 +106,12 @@ def test_the_doctor_names_what_is_left_to_do(synced_wallet: SyncedWallet) -> Non
     synced_wallet.wakes("home", "phone")
     done = devices.run("phone", "doctor", "--json")
     found = {one["code"]: one["do"] for one in json.loads(done.stdout)["found"]}
-    assert {"anchor-beside", "no-copy-outside", "one-machine"} <= set(found)
+    assert {"anchor-beside", "no-copy-outside", "one-machine", "no-rescue"} <= set(found)
+    assert "single-loss" not in found
+    assert "is the only coordinator" in done.stderr
+    linted = devices.run("phone", "policy", "lint", "--json")
+    assert (linted.returncode, json.loads(linted.stdout)["errors"]) == (0, 0)
+    assert "policy of home" not in done.stderr + linted.stdout
     assert done.returncode == 3
     disks = (disk for disk in map(Path, ("/dev/shm", "/var/tmp")) if disk.is_dir())
     if other := next((disk for disk in disks if disk.stat().st_dev != devices.root.stat().st_dev), None):
