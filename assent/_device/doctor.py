@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import closing
 from enum import StrEnum
 from pathlib import Path
@@ -15,8 +15,8 @@ from assent._client.backend_advice import uses_private_chain
 from assent._client.backup_copies import has_complete_copy_outside, has_copy_outside
 from assent._client.service_config import read_service_config, service_file
 from assent._client.sync_progress import SyncProgress
+from assent._device import losses
 from assent._device.anchors import is_on_data_disk
-from assent._device.losses import OnlyCoordinator, PoliciesUnknown, WalletView, wallet_views
 from assent._device.processes import ServiceState, is_service_running
 from assent._device.profile_files import wall_ms
 from assent._device.service_settings import RESTART_ADVICE, needs_restart, settings_fault
@@ -88,7 +88,8 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     problems: list[Problem] = []
     if config.role == "node":
         problems += _check_anchor(datadir, config)
-        problems += _check_node(Node(datadir), config, progress)
+        problems += _check_node(Node(datadir), config)
+        problems += _check_losses(Node(datadir), progress)
     problems += _check_service_settings(datadir if config.role == "client" else datadir.beside("client"))
     problems += _check_service(datadir, progress)
     problems += _check_backend(datadir, progress)
@@ -148,7 +149,7 @@ def _check_anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:
         yield Problem(ProblemCode.ANCHOR_ON_DATA_DISK, text, fix)
 
 
-def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Problem]:
+def _check_node(node: Node, config: Config) -> Iterator[Problem]:
     if not node.is_running():
         text = "this node is not running, so it cannot sign"
         yield Problem(ProblemCode.STOPPED, text, "start it with `assent run`")
@@ -164,7 +165,6 @@ def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Prob
         text = "this node has no active policy, so it refuses every request"
         yield Problem(ProblemCode.NO_POLICY, text, "set one with `assent policy set FILE`")
     yield from _check_backups(node.datadir, status)
-    yield from _check_losses(list(wallet_views(node, status)), progress)
     if status.wallets and not config.coordinators:
         yield from _check_separate_machines(node, status.wallets[0].name)
 
@@ -219,19 +219,20 @@ def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
             )
 
 
-def _check_losses(views: Sequence[WalletView], progress: Progress) -> Iterator[Problem]:
+def _check_losses(node: Node, progress: Progress) -> Iterator[Problem]:
     """Yield each single loss that locks a wallet, and each missing rescue. Report what no owner can mend as events."""
+    views = list(losses.wallet_views(node, node.status())) if node.is_running() else []
     for view in views:
         for lock in single_losses(view.membership, now_ms=wall_ms()):
             yield Problem(ProblemCode.SINGLE_LOSS, f"wallet {view.name}: {lock.text}", lock.mend)
         yield from _check_rescue(view)
         if view.membership.unknown:
-            progress(PoliciesUnknown(view.name, view.membership.unknown))
+            progress(losses.PoliciesUnknown(view.name, view.membership.unknown))
     if views and len(coordinators := views[0].roster.coordinators) == 1:
-        progress(OnlyCoordinator(coordinators[0].name))
+        progress(losses.OnlyCoordinator(coordinators[0].name))
 
 
-def _check_rescue(view: WalletView) -> Iterator[Problem]:
+def _check_rescue(view: losses.WalletView) -> Iterator[Problem]:
     fix = (
         "run `assent policy upgrade --rescue-to ADDRESS` on each device, with an address of another wallet; for "
         "a policy of your own, see `assent pages rescue-everything`"
