@@ -1,7 +1,7 @@
 """Summarises all nodes' policies as one table that shows who must approve which payments.
 
 A payment uses the first row that matches it. A row lists the fewest approvals that could get it signed. Rules
-that the table cannot show (such as delays, pre-approvals and deny rules) are ignored, so the real policies may
+that the table cannot show (such as plain delays, pre-approvals and deny rules) are ignored, so the real policies may
 be stricter than the table, but never looser.
 """
 
@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from policy.profile.profile import Profile, Tier
 from policy.profile.values import Destinations
 from policy.profile.windows import Velocity
 
-__all__ = ["Approvers", "Row", "Scope", "approval_table"]
+__all__ = ["Approvers", "Row", "Scope", "Wait", "approval_table"]
 
 Roles = tuple[tuple[str, int], ...]
 """The number of approvers needed from each role."""
@@ -48,11 +48,20 @@ class Approvers:
 
 
 @dataclass(frozen=True, slots=True)
+class Wait:
+    """A delay that applies unless the nodes in `roles` are all among the signers."""
+
+    roles: tuple[str, ...]
+    delay_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class Row:
     """A table row: payments in `scope` need any one of the approver sets in `alternatives`, or are refused if none."""
 
     scope: Scope
     alternatives: tuple[Approvers, ...]
+    wait: Wait | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,25 +70,27 @@ class _Demand:
 
     owner: bool = False
     roles: Roles = ()
+    wait: Wait | None = None
 
 
 def approval_table(policies: Mapping[str, Profile | None], threshold: int) -> tuple[Row, ...]:
     """Return a table of who must approve which payments for `threshold` nodes to sign.
 
-    The last row matches all remaining payments. A node with an unknown policy (None) is assumed to sign
-    everything. It might ignore spending budgets too, so the table then shows none.
+    Each tier that asks nobody gets a row, and the last row matches all remaining payments. A node with an unknown
+    policy (None) is assumed to sign everything. It might ignore spending budgets too, so the table then shows none.
     """
     has_budgets = all(policy is not None for policy in policies.values())
     tiers = [tier for policy in policies.values() if policy is not None for tier in _tiers(policy)]
-    scopes = sorted({Scope(), *(_scope(tier, has_budgets) for tier in tiers)}, key=_narrowest_first)
+    unattended = [tier for tier in tiers if tier.then.ask is None]
+    scopes = sorted({Scope(), *(_scope(tier, has_budgets) for tier in unattended)}, key=_narrowest_first)
     rows: list[Row] = []
     for index, scope in enumerate(scopes):
         demands = {
             name: _Demand() if policy is None else _demand(policy, scope, scopes[:index], has_budgets)
             for name, policy in policies.items()
         }
-        row = Row(scope, _alternatives(demands, threshold))
-        while rows and rows[-1].alternatives == row.alternatives and scope.covers(rows[-1].scope):
+        row = Row(scope, _alternatives(demands, threshold), _common_wait(demands, threshold))
+        while rows and replace(rows[-1], scope=scope) == row and scope.covers(rows[-1].scope):
             rows.pop()
         rows.append(row)
     return tuple(rows)
@@ -121,7 +132,8 @@ def _demand(policy: Profile, scope: Scope, earlier: Sequence[Scope], has_budgets
         if tier_scope in earlier:
             continue
         if not (tier.then.refuse or tier.then.freeze):
-            demands.append(_Demand() if ask is None else _Demand(ask.owner, ask.people.groups))
+            demand = _Demand() if ask is None else _Demand(ask.owner, ask.people.groups)
+            demands.append(replace(demand, wait=_wait(tier)))
         if (
             tier_scope.covers(scope)
             and not tier.unless
@@ -130,7 +142,25 @@ def _demand(policy: Profile, scope: Scope, earlier: Sequence[Scope], has_budgets
             break  # every such payment fits this tier, so none reaches a later one
     if not demands:
         return None
-    return _Demand(all(demand.owner for demand in demands), _common([demand.roles for demand in demands]))
+    waits = {demand.wait for demand in demands}
+    return _Demand(
+        all(demand.owner for demand in demands),
+        _common([demand.roles for demand in demands]),
+        waits.pop() if len(waits) == 1 else None,
+    )
+
+
+def _wait(tier: Tier) -> Wait | None:
+    if tier.quorum is None or tier.or_after_ms is None:
+        return None
+    return Wait(tuple(sorted(tier.quorum.roles)), tier.or_after_ms)
+
+
+def _common_wait(demands: Mapping[str, _Demand | None], threshold: int) -> Wait | None:
+    """Return the wait on which some member of every possible quorum insists, if a node can be left out at all."""
+    waits = [demand.wait for demand in demands.values() if demand is not None]
+    unavoidable = (wait for wait in waits if wait and len(waits) - waits.count(wait) < threshold)
+    return next(unavoidable, None) if len(waits) > threshold else None
 
 
 def _common(demands: Sequence[Roles]) -> Roles:

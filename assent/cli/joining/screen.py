@@ -23,6 +23,7 @@ from cluster.joining.pairing import Compare
 from cluster.joining.plan import ONE_OWNER
 from cluster.joining.summary import policy_words
 from cluster.wallets.backup import qr_text
+from policy.profile.wording import duration
 
 __all__ = [
     "MARK",
@@ -139,6 +140,8 @@ def table_lines(rows: Sequence[Row]) -> list[str]:
     for row in rows:
         lines += _row_lines([["-" * width] for width in _COLUMN_WIDTHS])
         who = ", or ".join(map(_approvers, row.alternatives)) or "always refused"
+        if row.wait is not None:
+            who += f"; without {' or '.join(row.wait.roles)}, only after {duration(row.wait.delay_ms)}"
         lines += _row_lines([_limits(row.scope), _payees(row.scope), [who]])
     return lines
 

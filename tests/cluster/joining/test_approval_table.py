@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from worlds.pairings import READY
 
-from cluster.joining.approval_table import Approvers, approval_table
+from cluster.joining.approval_table import Approvers, Wait, approval_table
 from cluster.settings.files import profile_of_text
 
 NOBODY = (Approvers(),)
@@ -46,6 +46,17 @@ def test_treasurers_are_shown_together_with_any_way_around_them():
         (Approvers(TREASURERS), *owners(2, "cd")),
     )
     assert rows(2, a="company", b="drawer")[-1] == (None, (Approvers(TREASURERS, 1, ("b",)),))
+
+
+def test_a_couple_is_told_that_the_spare_stands_in_after_a_wait_only_if_that_is_so():
+    def waits(threshold, **policies):
+        profiles = {name: text and profile_of_text(READY[text]) for name, text in policies.items()}
+        return [row.wait for row in approval_table(profiles, threshold)]
+
+    wait = Wait(("ann", "bob"), 3 * 86_400_000)
+    assert waits(2, ann="couple", bob="couple", spare="couple-spare") == [None, wait, wait]
+    assert waits(2, ann="couple", bob="couple") == [None] * 3
+    assert not any(waits(2, ann=None, bob="couple", spare="drawer")), "ann and the spare need not wait"
 
 
 def test_the_amounts_come_from_the_policies():

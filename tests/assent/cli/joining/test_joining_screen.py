@@ -245,7 +245,11 @@ def summaries(monkeypatch, set_up, nodes=3, threshold=2, treasurers=0, rescue=""
     ("set_up", "counts", "words"),
     [
         ("solo", (3, 2, 0), ["any two devices"]),
-        ("couple", (3, 2, 0), ["any two devices", "One partner with the spare can take all"]),
+        (
+            "couple",
+            (3, 2, 0),
+            ["any two devices", "One partner with the spare can take all", "only after 3d"],
+        ),
         ("company", (5, 3, 3), ["any three nodes", "bind only honest nodes"]),
         ("shop", (3, 2, 0), ["any two devices", "The till is added later, and never counts"]),
     ],
