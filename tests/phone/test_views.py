@@ -24,6 +24,7 @@ from worlds.pairings import READY
 from worlds.spends import STRANGER
 
 from cluster.joining.earlier_policies import EARLIER_POLICIES
+from cluster.joining.mainnet import ACKNOWLEDGEMENT, WARNING, check_acknowledgement
 from cluster.phone.upgrading import offered_upgrades
 from cluster.requests.subject import request_number
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
@@ -325,7 +326,7 @@ def test_only_one_window_holds_the_share(handler: Callable[..., Viewer], looked:
 def test_joining_from_the_invitation_to_the_first_address(browser: Browser, looked: Look) -> None:
     world = Home(SOLO)
     world.make_wallet(name="savings")
-    stage = {**MEMBER, "stage": "new", "name": "", "wallet": ""}
+    stage = {**MEMBER, "stage": "new", "name": "", "wallet": "", "network": "mainnet"}
     words = [f"word{number}" for number in range(1, 25)]
     names = ["home", "phone", "offline"]
     lines = ["Pays up to 200_000sat to anyone by itself.", "Asks the owner before it pays more."]
@@ -333,7 +334,10 @@ def test_joining_from_the_invitation_to_the_first_address(browser: Browser, look
         "wallet": "savings",
         "threshold": 2,
         "names": names,
-        "network": "regtest",
+        "network": "mainnet",
+        "true_threshold": "True threshold: any two devices can spend everything.",
+        "rescue": "bc1p0xlxvlhemja6c4dqv22uapctqupfhlxm9h8z3k2e72q4k9hcz7vqzk5jj0",
+        "warnings": ["Losing home locks the wallet."],
         "common": ["opera", "lunar", "gift"],
         "own": ["velvet", "cabin"],
         "asked": ["offline"],
@@ -358,16 +362,28 @@ def test_joining_from_the_invitation_to_the_first_address(browser: Browser, look
         return plan
 
     seated = threading.Event()
-    look = {"network": "regtest", "names": ["home"], "wanted": 3, "host": "home"}
+    look = {"network": "mainnet", "names": ["home"], "wanted": 3, "host": "home"}
+    look["mainnet"] = {"warning": WARNING, "sentence": ACKNOWLEDGEMENT}
+
+    def acknowledge(*, typed: str, **_: object) -> object:
+        check_acknowledgement(typed)
+        del look["mainnet"]
+        return {}
+
     worker = Worker(
         world,
         {"state": lambda: stage, "look": lambda **_: look, "create": create, "sit": sit, "agree": agree},
     )
+    worker.acts["acknowledge"] = acknowledge
     server = Server(worker)
     phone = browser.phone(server.url)
     phone.sees("Make this phone a signer")
     looked(phone, "join-uninvited")
     phone.type("The invitation", "https://phone.example/#j=home.example:7712/abcd-efgh")
+    phone.press("Continue")
+    phone.sees("This wallet is for real money")
+    looked(phone, "join-mainnet")
+    phone.type("To go on", ACKNOWLEDGEMENT)
     phone.press("Continue")
     phone.sees("home invites this phone")
     looked(phone, "join-invited")
@@ -387,6 +403,8 @@ def test_joining_from_the_invitation_to_the_first_address(browser: Browser, look
     seated.set()
     phone.sees("Approve “savings”?")
     looked(phone, "join-plan")
+    for text in (plan["true_threshold"], plan["rescue"], *plan["warnings"]):
+        assert "".join(text.split()) in "".join(phone.text.split())
     phone.type("Confirmation code shown on offline", "tiny wheels")
     phone.press("Approve with face")
     phone.reads("Read the marked policy")
@@ -397,6 +415,7 @@ def test_joining_from_the_invitation_to_the_first_address(browser: Browser, look
     phone.type("Confirmation code shown on offline", "Tiny wheel")
     phone.press("Approve with face")
     phone.sees("“savings” is ready")
+    phone.reads("finished the checklist")
     looked(phone, "join-ready")
     assert "abcd" not in str(phone.run("location.href")), "the invitation does not stay in the address bar"
     phone.close()
