@@ -17,6 +17,7 @@ from assent._client.service_config import read_service_config, service_file
 from assent._client.sync_progress import SyncProgress
 from assent._device import losses
 from assent._device.anchors import is_on_data_disk
+from assent._device.policy_upgrade import report_upgrade
 from assent._device.processes import ServiceState, is_service_running
 from assent._device.profile_files import wall_ms
 from assent._device.service_settings import RESTART_ADVICE, needs_restart, settings_fault
@@ -89,6 +90,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     if config.role == "node":
         problems += _check_anchor(datadir, config)
         problems += _check_node(Node(datadir), config)
+        report_upgrade(Node(datadir), progress)
         problems += _check_losses(Node(datadir), progress)
     problems += _check_service_settings(datadir if config.role == "client" else datadir.beside("client"))
     problems += _check_service(datadir, progress)

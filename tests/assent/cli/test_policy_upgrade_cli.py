@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from worlds.homely import AT_NODE, PASS, Home
 
-from assent._device.policy_upgrade import UpgradeAvailable, report_upgrade
+from assent._device.doctor import find_problems
+from assent._device.policy_upgrade import UpgradeAvailable
 from assent.cli.commands import run
-from assent.node import Node
 from cluster.joining.earlier_policies import EARLIER_POLICIES
 from cluster.node.owner_commands import PolicyProposed
 from cluster.settings.payees import with_payee
@@ -43,8 +43,8 @@ def upgrade(capsys):
 
 def has_upgrade(home):
     events = []
-    report_upgrade(Node(home.datadir), events.append)
-    return events == [UpgradeAvailable()]
+    find_problems(home.datadir, events.append)
+    return UpgradeAvailable() in events
 
 
 def pending(home):
