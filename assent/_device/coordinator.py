@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable
-from contextlib import AbstractContextManager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -12,7 +11,7 @@ from pathlib import Path
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party
 from cluster.process.sandbox import deny_reading
-from cluster.process.serving_coordinator import PhoneServices
+from cluster.process.serving_coordinator import OpenPhones
 from cluster.storage.datadir import DataDir
 
 __all__ = ["hide_device_secrets", "phone_services"]
@@ -36,7 +35,7 @@ def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
 
 def phone_services(
     party: Party, listen: str | None, *, serves_page: bool, on_failed_notification: Callable[[str], None]
-) -> Callable[[], AbstractContextManager[PhoneServices]] | None:
+) -> OpenPhones | None:
     """Return a function that starts a coordinator's services for phones, or None if none is configured.
 
     The services are the gateway (the server that phones connect to) and push notifications. `listen` and

@@ -49,12 +49,15 @@ def gateway_address(gateway: GatewayConfig, network: str) -> GatewayAddress:
 
 @contextmanager
 def open_phones(
-    gateway: GatewayConfig | None, party: Party, trouble: Callable[[str], None]
+    gateway: GatewayConfig | None,
+    party: Party,
+    trouble: Callable[[str], None],
+    relay: Callable[[bytes], bytes | None],
 ) -> Iterator[PhoneServices]:
     """Run a coordinator's services for phones while the `with` block runs.
 
     Push notifications always run. The server that phones connect to runs only if `gateway` is given. `trouble`
-    is called with the error text whenever a notification fails.
+    is called with the error text whenever a notification fails. `relay` answers invited phones.
     """
     roster = party.need_roster()
     names = {peer.identity: peer.name for peer in (*roster.nodes, *roster.clients, *roster.people)}
@@ -65,7 +68,7 @@ def open_phones(
             push = Push(party.datadir.path / PUSH_FILE, _contact(gateway.page_url), gateway.push_services)
             parcels, phone_request = PhoneBackups(party.datadir.path), partial(call_service, party.datadir)
             phones = stack.enter_context(
-                Phones(address, party.part.identity, names, push, parcels, phone_request)
+                Phones(address, party.part.identity, names, push, parcels, phone_request, relay)
             )
         push_notifier = PushNotifier(names, tell=party.config.tell, push=push, on_trouble=trouble)
         stack.callback(push_notifier.close)

@@ -109,6 +109,12 @@ class MembersProposal(Struct, frozen=True):
     id: str
 
 
+class InvitationSent(Struct, frozen=True):
+    """`sent` is False if the coordinator is not connected, or runs an older release."""
+
+    sent: bool
+
+
 class BoardCopy(Struct, frozen=True):
     """What a board is rebuilt from: its device's identity key, the first roster, the charters, and a members file."""
 

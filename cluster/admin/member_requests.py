@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.admin.member_replies import BoardCopy, MembersProposal, MembersShown
+from cluster.admin.member_replies import BoardCopy, InvitationSent, MembersProposal, MembersShown
 from cluster.admin.request_fields import Flag, Hex, Id, Text
 from cluster.admin.requests import Request
 
@@ -39,6 +39,14 @@ class SuspendMember(Request[MembersShown], frozen=True, tag="suspend-member"):
     """Suspend the party with this identity key at this node. It cannot release funds, so it needs no proof."""
 
     member: Id
+
+
+class OpenInvitation(Request[InvitationSent], frozen=True, tag="open-invitation"):
+    """Ask a coordinator to relay an invitation. It needs no proof, because only a proposal can add anybody."""
+
+    coordinator: Id
+    secret: Hex
+    inviter_key: Id
 
 
 MEMBER_REQUESTS = (ListMembers, ExportMembers, ImportMembers, ProposeMembers, AnswerMembers, SuspendMember)

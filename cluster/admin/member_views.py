@@ -62,7 +62,7 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
         older_nodes=_names(board, filter(roster.node, older)),
         older_coordinators=_names(board, (key for key in coordinators if key in unable)),
         can_change=is_reached or not any(key in unable for key in coordinators),
-        delivered=sync is not None and any(map(sync.is_level, coordinators)),
+        delivered=sync is not None and (sync.is_carried or any(map(sync.is_level, coordinators))),
     )
 
 

@@ -11,6 +11,7 @@ from cluster.gateway.address import GatewayAddress
 from cluster.gateway.calls import CallEndpoint
 from cluster.gateway.connections import PhoneConnections
 from cluster.gateway.messages import Members, MessageEndpoint
+from cluster.gateway.pairing import PairingEndpoint
 from cluster.gateway.phone_backups import PhoneBackups
 from cluster.gateway.push import Push
 from cluster.messages.types import SignedMessage
@@ -30,10 +31,12 @@ class Phones:
         push: Push,
         parcels: PhoneBackups,
         phone_request: Callable[[bytes], bytes],
+        relay: Callable[[bytes], bytes | None],
     ) -> None:
         """Start listening, and admit the identity keys in `names`. Raise ConfigError if listening fails.
 
-        `phone_request` forwards a phone's request to this device's wallet and returns the reply.
+        `phone_request` forwards a phone's request to this device's wallet and returns the reply. `relay` answers an
+        invited phone's encrypted message, or returns None.
         """
         self._names, self._push = dict(names), push
         self._connections = PhoneConnections()
@@ -47,6 +50,7 @@ class Phones:
                     "/keep": CallEndpoint(
                         self._members, lambda phone, parcel: parcels.keep(names[phone], parcel)
                     ),
+                    "/table": PairingEndpoint(relay),
                     "/kept": CallEndpoint(None, lambda _, ticket: parcels.give(ticket)),
                 }
             )

@@ -16,17 +16,17 @@ from cluster.errors import UsageError
 from cluster.keys.seed import TransportKey
 from curve import tagged_hash
 
-__all__ = ["SECRET_BYTES", "Invitation"]
+__all__ = ["CODE_LENGTH", "HOST_PORT", "MISREAD", "SECRET_BYTES", "Invitation", "unwrapped"]
 
 SECRET_BYTES = 16
 
 _CHECK_BITS = 12
 _GROUP = 4
-_CODE_LENGTH = 28
+CODE_LENGTH = 28
 """The length of the base32 part: 128 bits of secret and 12 of checksum, at five bits per character."""
 
-_HOST_PORT = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z.-]+):[0-9]{1,5}")
-_MISREAD = str.maketrans({"0": "o", "1": "l", "8": "b"})
+HOST_PORT = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z.-]+):[0-9]{1,5}")
+MISREAD = str.maketrans({"0": "o", "1": "l", "8": "b"})
 """Maps digits that base32 does not use to the characters that they are mistaken for."""
 _DASHES = re.compile("[\u2010-\u2015\u2212]")
 _DECORATION = re.compile("[`'\"“”„‘’«»<>()*$\u00ad\u200b-\u200f\u2060\ufeff]")
@@ -62,23 +62,23 @@ class Invitation:
 
     def __str__(self) -> str:
         number = int.from_bytes(self.secret, "big") << _CHECK_BITS | _checksum(self.secret)
-        text = base64.b32encode((number << 4).to_bytes(18, "big")).decode().lower()[:_CODE_LENGTH]
-        return f"{self.where}/{'-'.join(text[at : at + _GROUP] for at in range(0, _CODE_LENGTH, _GROUP))}"
+        text = base64.b32encode((number << 4).to_bytes(18, "big")).decode().lower()[:CODE_LENGTH]
+        return f"{self.where}/{'-'.join(text[at : at + _GROUP] for at in range(0, CODE_LENGTH, _GROUP))}"
 
     @classmethod
     def read(cls, text: str) -> Invitation:
         """Parse an invitation that was pasted, scanned or typed. Raise UsageError if it is malformed."""
-        where, slash, code = _unwrapped(text).rpartition("/")
-        if not slash or not _HOST_PORT.fullmatch(where):
+        where, slash, code = unwrapped(text).rpartition("/")
+        if not slash or not HOST_PORT.fullmatch(where):
             raise UsageError(
                 "invalid invitation; copy all of it, which looks like 192.168.1.20:7711/abcd-efgh-...",
                 code="invalid-invitation",
             )
-        characters = code.replace("-", "").lower().translate(_MISREAD)
-        characters = characters[:_CODE_LENGTH] + characters[_CODE_LENGTH:].rstrip(".,;:!?")
-        if len(characters) != _CODE_LENGTH:
+        characters = code.replace("-", "").lower().translate(MISREAD)
+        characters = characters[:CODE_LENGTH] + characters[CODE_LENGTH:].rstrip(".,;:!?")
+        if len(characters) != CODE_LENGTH:
             raise UsageError(
-                f"the invitation has {len(characters)} characters after the /, expected {_CODE_LENGTH}; copy it again",
+                f"the invitation has {len(characters)} characters after the /, expected {CODE_LENGTH}; copy it again",
                 code="invitation-length",
             )
         try:
@@ -97,7 +97,7 @@ class Invitation:
         return cls(where, secret)
 
 
-def _unwrapped(text: str) -> str:
+def unwrapped(text: str) -> str:
     """Return the invitation in a pasted message, without whitespace."""
     plain = _DECORATION.sub("", _DASHES.sub("-", text))
     return "".join(_LEADING_WORDS.sub("", plain, count=1).split())

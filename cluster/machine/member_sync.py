@@ -45,6 +45,8 @@ class MemberSync:
         """The nodes of an older release, as each coordinator lists them."""
         self.unable: set[bytes] = set()
         """The peers whose `Hello` showed that they cannot read roster changes."""
+        self.carried: frozenset[Held] | None = None
+        """The inventory of a coordinator that is not in the roster yet, if the process exchanges items with one."""
         self._with_statements = with_statements
         self._peers: dict[bytes, _Peer] = {}
         self._catalogues: dict[bool, tuple[int, dict[Held, Item], frozenset[Held]]] = {}
@@ -108,7 +110,17 @@ class MemberSync:
     def has_left(self, proposal_id: bytes) -> bool:
         """Return True unless this machine has a vote on the proposal that no peer is known to have stored."""
         vote = self.board.votes(proposal_id).get(self.board.me)
-        return vote is None or any(held_statement(vote) in (p.inventory or ()) for p in self._peers.values())
+        inventories = (self.carried, *(peer.inventory for peer in self._peers.values()))
+        return vote is None or any(held_statement(vote) in (inventory or ()) for inventory in inventories)
+
+    def is_able(self, key: bytes) -> bool:
+        """Return True if a peer has shown that its release knows changes of the roster."""
+        return key in self._peers
+
+    @property
+    def is_carried(self) -> bool:
+        """True if a coordinator that is not in the roster yet holds the same items as this machine."""
+        return self.carried is not None and self.carried == self._catalogue(self.board.me)[1]
 
     def _catalogue(self, key: bytes) -> tuple[dict[Held, Item], frozenset[Held]]:
         with_statements = self._with_statements(key)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from cluster.errors import ConfigError, StateError, WrongPassphrase
+from cluster.errors import ConfigError, StateError, Waiting, WrongPassphrase
 from cluster.keys.sealed import NONCE_BYTES, SALT_BYTES, KdfCost, seal, unseal
 from cluster.keys.seed import Keys, Seed
 from cluster.members.board import Board
@@ -112,7 +112,9 @@ class Party:
         return digest(self.roster_exact)
 
     def need_roster(self) -> Roster:
-        """Return the accepted roster. Raise StateError if there is none yet."""
+        """Return the accepted roster. Raise StateError if there is none yet, or Waiting on a newcomer."""
+        if self.roster is None and self.datadir.pending_file.exists():
+            raise Waiting("this device is not a member yet; `assent join` says more", code="member-pending")
         if self.roster is None:
             raise StateError(
                 "no roster has been accepted yet; run `assent roster accept FILE`", code="no-roster"

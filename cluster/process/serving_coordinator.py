@@ -36,7 +36,6 @@ from cluster.storage.archive import Archive
 from cluster.transport import (
     BothLinks,
     CoordinatorEndpoint,
-    CoordinatorLinks,
     Links,
     listening_at,
 )
@@ -45,7 +44,7 @@ from cluster.wallets.backup import backup_of
 if TYPE_CHECKING:  # imported late, so that a process loads neither another role's machine nor unused features
     from cluster.coordinator.coordinator import Coordinator
 
-__all__ = ["PhoneServices", "PhoneLinks", "serve_coordinator"]
+__all__ = ["OpenPhones", "PhoneServices", "PhoneLinks", "serve_coordinator"]
 
 
 LOOK_MS = 1_000
@@ -72,6 +71,10 @@ class PhoneServices:
     ring: Callable[[Mapping[bytes, frozenset[bytes]]], None]
 
 
+OpenPhones = Callable[[Callable[[bytes], bytes | None]], AbstractContextManager[PhoneServices]]
+"""Opens the services for phones. Its argument answers an invited phone's encrypted message (`Relay.answer_phone`)."""
+
+
 def serve_coordinator(
     party: Party,
     keys: Keys,
@@ -80,7 +83,7 @@ def serve_coordinator(
     on_record: Callable[[Sequence[Record]], None] = lambda records: None,
     on_reach: Callable[[str, str], None] = lambda node, reach: None,
     transcript: Path | None = None,
-    beside: Callable[[], AbstractContextManager[PhoneServices]] | None = None,
+    beside: OpenPhones | None = None,
 ) -> int:
     """Run a coordinator until it is stopped, and return the signal number, or 0.
 
@@ -88,7 +91,10 @@ def serve_coordinator(
     optional gateway and notifier.
     """
     from cluster.admin.coordinator_handler import CoordinatorHandler
+    from cluster.process.relay import Relay, RelayingLinks
     from cluster.process.service_calls import ServiceCalls, call_service
+
+    relay = Relay()  # invitations outlast a change of the roster
 
     def assemble(stack: ExitStack) -> Assembled:
         roster = party.need_roster()
@@ -107,10 +113,8 @@ def serve_coordinator(
             shared=[client.transport for client in (*roster.clients, *roster.viewers)],
         )
         stack.callback(endpoint.close)
-        links: Links = CoordinatorLinks(
-            endpoint, {identity: peer.transport for identity, peer in peers.items()}
-        )
-        services = None if beside is None else stack.enter_context(beside())
+        links: Links = RelayingLinks(endpoint, coordinator.board, relay)
+        services = None if beside is None else stack.enter_context(beside(relay.answer_phone))
         gateway = None if services is None else services.phones
         if gateway is not None:
             links = BothLinks(gateway, links)

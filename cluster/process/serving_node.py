@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from cluster.errors import StateError
 from cluster.keys.seed import Keys
 from cluster.machine.step import ApprovalPrompt, Notice, Now, Step
 from cluster.messages.kinds import NO_ID
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
+from cluster.process.control_socket import Reply
 from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
+from cluster.process.late_imports import LateImports
 from cluster.process.machine_copies import CopyWatch
+from cluster.process.ownership import HOME, PACKAGES
 from cluster.process.party import Party, active_policies
 from cluster.process.serving import (
     Assembled,
@@ -54,6 +59,8 @@ if TYPE_CHECKING:  # imported late, so that a process loads neither another role
     JudgeOf = Callable[[Roster, bytes, RecordLog], Judge]
 
 __all__ = ["anchor_of", "node_of", "policy_judge", "serve_node"]
+
+CARRIER_LOOK_S = 0.3
 
 NOBODY: Mapping[bytes, str] = {}
 """The default for `rescuers`: no member of the roster is coordinating an emergency sweep."""
@@ -128,11 +135,18 @@ def serve_node(
         def do(act: Callable[[Now, bytes], Step]) -> None:
             driver.do(act)
 
+        look_at_carrier = _carrier_watch(party, node, keys, do, stack)
+        report_links = _link_watch(roster, endpoints, on_link)
+
+        def look_at_links() -> None:
+            report_links()
+            look_at_carrier()
+
         driver = Driver(
             node,
             memory,
             links,
-            on_turn=_polling_watches(watch, chain, node, do, _link_watch(roster, endpoints, on_link)),
+            on_turn=_polling_watches(watch, chain, node, do, look_at_links),
             on_question=on_question,
             on_notice=on_notice,
             on_carried=memory.tell,
@@ -147,6 +161,7 @@ def serve_node(
 
         others = {
             "evidence": lambda request: _evidence_of_node(party, node).handle(request),
+            "open-invitation": partial(_open_invitation, node, links),
             **lending(sessions),
         }
         handler = answers(driver, admin, connections, others)
@@ -191,6 +206,39 @@ def _link_watch(
                 report(roster.name_of(identity), state)
 
     return look
+
+
+def _carrier_watch(
+    party: Party,
+    node: Node,
+    keys: Keys,
+    do: Callable[[Callable[[Now, bytes], Step]], object],
+    stack: ExitStack,
+) -> Callable[[], None]:
+    """Return a callback that exchanges roster changes with a new coordinator, once the owner has named one."""
+    carrier, due_s, imports = None, 0.0, LateImports(HOME, PACKAGES)
+
+    def look() -> None:
+        nonlocal carrier, due_s
+        if time.monotonic() < due_s:
+            return
+        due_s = time.monotonic() + CARRIER_LOOK_S
+        if carrier is None and party.datadir.carrier_file.exists():
+            with suppress(StateError), imports.guarded():  # after an upgrade on disk, this needs a restart
+                from cluster.process.carrier import NodeCarrier
+
+                carrier = NodeCarrier(party.datadir, node, keys.transport().secret, party.config.socks)
+                stack.callback(carrier.close)
+        if carrier is not None:
+            carrier.look(do)
+
+    return look
+
+
+def _open_invitation(node: Node, links: NodeLinks, request: Mapping[str, object]) -> Reply:
+    from cluster.process.inviting import open_invitation
+
+    return open_invitation(node.members.sync, links, request)
 
 
 def _trouble(chain: ChainWatch | None) -> dict[str, object]:

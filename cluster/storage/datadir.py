@@ -111,6 +111,16 @@ class DataDir:
         return self.path / "shown-ids"
 
     @property
+    def pending_file(self) -> Path:
+        """The file that exists while this party has been invited to a cluster, but is not a member yet."""
+        return self.path / "pending"
+
+    @property
+    def carrier_file(self) -> Path:
+        """The file with the address of a coordinator that is used for changes of the roster until its link counts."""
+        return self.path / "new-coordinator"
+
+    @property
     def backup_dir(self) -> Path:
         """The directory of recovery data and descriptors, which the owner should copy elsewhere."""
         return self.path / "backup"

@@ -107,7 +107,7 @@ def _phone_gateway(
     from cluster.gateway.pairing import PairingEndpoint
 
     return gateway_address(config, datadir.network).open(
-        {"/table": PairingEndpoint(invitation.secret, receive)}
+        {"/table": PairingEndpoint.of_invitation(invitation.secret, receive)}
     )
 
 

@@ -26,7 +26,7 @@ def test_a_phone_sits_with_ordinary_devices() -> None:
     home, offline, phone = three(invitation)
     at = table(invitation, home)
     seal = PairingSeal(invitation.secret)
-    talk = PairingEndpoint(invitation.secret, lambda message: at.receive(message, 0))
+    talk = PairingEndpoint.of_invitation(invitation.secret, lambda message: at.receive(message, 0))
     with (
         GatewayServer("127.0.0.1", 0, handlers={"/table": talk}) as gateway,
         open_gateway(gateway.port, "/table") as line,
@@ -48,7 +48,7 @@ def test_a_phone_sits_with_ordinary_devices() -> None:
 
 def test_without_the_invitation_nobody_is_heard() -> None:
     heard: list[bytes] = []
-    talk = PairingEndpoint(b"s" * 16, lambda message: heard.append(message) or b"")
+    talk = PairingEndpoint.of_invitation(b"s" * 16, lambda message: heard.append(message) or b"")
     sealed = PairingSeal(b"t" * 16).question(b"hello", os.urandom(24))
     own = PairingSeal(b"s" * 16).answer(b"hello", os.urandom(24))
     with GatewayServer("127.0.0.1", 0, handlers={"/table": talk}) as gateway:

@@ -1,0 +1,21 @@
+"""Answers the control request with which a node's owner asks a coordinator to relay an invitation."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from cluster.admin.member_requests import OpenInvitation
+from cluster.machine.member_sync import MemberSync
+from cluster.messages.codec import encode
+from cluster.messages.unsigned import UNSIGNED, Invite
+from cluster.process.control_socket import Reply
+from cluster.transport import Links
+
+__all__ = ["open_invitation"]
+
+
+def open_invitation(sync: MemberSync, links: Links, request: Mapping[str, object]) -> Reply:
+    """Send the request to the coordinator, unless it has not shown that its release can read it."""
+    asked = OpenInvitation.from_json(request)
+    letter = encode(Invite(asked.secret, asked.inviter_key))
+    return {"sent": sync.is_able(asked.coordinator) and links.send(asked.coordinator, letter, UNSIGNED)}

@@ -1,0 +1,63 @@
+"""The file in which a newcomer keeps its plan and proposal until its link counts.
+
+It is empty from the creation of the data directory until the confirmation codes have been typed.
+"""
+
+from __future__ import annotations
+
+import time
+
+from cluster.errors import StateError, Waiting
+from cluster.joining.admission.plan import Pending
+from cluster.members.board import Board
+from cluster.messages.codec import decode, encode
+from cluster.process.party import Party
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import read_private, write_private
+
+__all__ = ["enter_roster", "load_pending", "still_pending", "store_pending"]
+
+
+def store_pending(datadir: DataDir, pending: Pending | None) -> None:
+    """Mark a data directory as a newcomer's, and store what has been agreed, if anything."""
+    write_private(datadir.pending_file, b"" if pending is None else encode(pending))
+
+
+def load_pending(datadir: DataDir) -> Pending | None:
+    """Return what a newcomer has agreed, or None. Raise StateError if the file is malformed."""
+    data = read_private(datadir.pending_file) if datadir.pending_file.exists() else b""
+    try:
+        return decode(data, Pending) if data else None
+    except ValueError as error:
+        raise StateError(f"{datadir.pending_file} is malformed: {error}", code="malformed-progress") from None
+
+
+def enter_roster(party: Party, pending: Pending, board: Board) -> bool:
+    """Store the roster and return True if the links on `board` make this party a member. Else change nothing."""
+    if party.roster is None:
+        links = tuple(board.history.links.values())
+        records = pending.records(party.part.identity, links, time.time_ns() // 1_000_000)
+        if not records:
+            return False
+        party.append_records(*records)
+        party.load_roster()
+    party.datadir.pending_file.unlink(missing_ok=True)
+    return True
+
+
+def still_pending(datadir: DataDir, why: str = "") -> Waiting:
+    """Return the error that every command gives on a newcomer's device. `why` says what could not be checked."""
+    pending = load_pending(datadir)
+    if pending is None:
+        return Waiting(
+            "this device has not finished joining; ask for a new invitation, and run `assent join` with it",
+            code="member-pending",
+        )
+    change = pending.plan.proposal_id.hex()[:8]
+    state = "waits for approvals or a delay" if pending.proposal else "may not have been proposed"
+    return Waiting(
+        f"this device is not a member yet{f' ({why})' if why else ''}: change {change} {state}, fingerprint: "
+        f"{' '.join(pending.fingerprint())}; if `assent member list` on a node does not show it, "
+        "run `assent join` with a new invitation",
+        code="member-pending",
+    )
