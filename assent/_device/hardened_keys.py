@@ -17,7 +17,8 @@ def load_keys(party: Party, open_seed: Callable[[], Seed], on_swap_risk: Callabl
     The process's memory is locked first. If that fails, `on_swap_risk` is called with the reason, and loading
     continues. Once the seed is decrypted, the process's memory use is capped.
     """
-    party.need_roster()
+    if not party.datadir.pending_file.exists():  # a new coordinator runs before it has a roster
+        party.need_roster()
     raise_descriptors()
     if fault := lock_memory(MEMORY_BYTES):
         on_swap_risk(fault)

@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from assent._client.member_news import members_if_known
 from assent._device.json_log import as_text
+from assent._device.pending import enter_if_admitted
 from assent._device.program import started
 from assent._device.service_settings import settings_fault
 from assent.events import Event, Level, Progress
@@ -166,7 +167,8 @@ def parties_of(datadir: DataDir) -> dict[str, DataDir]:
             code="wrong-role",
         )
     if role != "node":
-        return {role: datadir}
+        coordinator = datadir.beside("coordinator")  # a newcomer that replaced both has one beside its client
+        return {**({"coordinator": coordinator} if coordinator.config_file.exists() else {}), role: datadir}
     parties = {
         "coordinator": datadir.beside("coordinator"),
         "node": datadir,
@@ -193,7 +195,7 @@ class _Service:
         """Start the process. If one is running already, or service.yaml is invalid, look again later."""
         if self._client is None or self.process is not None:
             return
-        if process_at(self._client.control_socket) or not self._has_valid_settings(self._client):
+        if process_at(self._client.control_socket) or not self._may_start(self._client):
             signal.alarm(_TAKE_OVER_S)
             return
         self._started_at = time.monotonic()
@@ -201,6 +203,12 @@ class _Service:
             self.process = _spawn("client", self._client, "--seed-fd", self._seed)
         except OSError as error:
             self._start_later(f"it could not be started ({error.strerror})")
+
+    def _may_start(self, client: DataDir) -> bool:
+        try:
+            return enter_if_admitted(client) and self._has_valid_settings(client)
+        except ClusterError:
+            return False  # a command may have the data directory
 
     def _has_valid_settings(self, client: DataDir) -> bool:
         earlier, self._fault = self._fault, settings_fault(client)

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
-from msgspec import Struct
+from msgspec import Struct, field
 
 from assent._device.locating import NETWORKS, find_datadir
 from assent.cli.output import Output
@@ -40,6 +40,11 @@ class PassphraseSource(Struct, frozen=True):
 
     file: Path | None = None
     descriptor: int | None = None
+    kept: list[bytes] = field(default_factory=list)
+    """The passphrase, once `Call.keep_passphrase` has verified it."""
+
+    def __repr__(self) -> str:
+        return "PassphraseSource(...)"
 
     @property
     def asks(self) -> bool:
@@ -48,6 +53,8 @@ class PassphraseSource(Struct, frozen=True):
 
     def read(self, prompt: str = "Passphrase", *, confirm: bool = False) -> bytes:
         """Read or prompt for the passphrase. Raise UsageError if that is impossible."""
+        if self.kept and not confirm:
+            return self.kept[0]
         if self.file is not None:
             return _normalised(read_private(self.file, max_bytes=MAX_PASSPHRASE_BYTES))
         if self.descriptor is not None:
@@ -96,15 +103,28 @@ class Call(Struct, frozen=True):
     output: Output
     datadir: Path | None
     network: str | None
-    passphrase: PassphraseSource = PassphraseSource()
+    passphrase: PassphraseSource = field(default_factory=PassphraseSource)
 
-    def locate(self, role: str = "") -> DataDir:
+    def locate(self, role: str = "", *, may_be_pending: bool = False) -> DataDir:
         """Return the data directory that `--datadir` and `--network` select.
 
         A device may keep separate directories for its client and its coordinator. Pass `client` or
         `coordinator` as `role` to get that directory if it exists.
+
+        Unless it `may_be_pending`, a newcomer's device first becomes a member, or raises Waiting if it cannot yet.
         """
-        return find_datadir(self.datadir, self.network, role)
+        datadir = find_datadir(self.datadir, self.network, role)
+        if not may_be_pending and datadir.pending_file.exists():
+            from assent._device.pending import require_member
+
+            require_member(datadir, self.keep_passphrase)
+        return datadir
+
+    def keep_passphrase(self, datadir: DataDir) -> Seed:
+        """Like `unlock`, but the rest of this command does not read the passphrase again."""
+        passphrase, seed = self.open_seed(datadir)
+        self.passphrase.kept[:] = [passphrase]
+        return seed
 
     def locate_if_any(self, role: str = "") -> DataDir | None:
         """Return the selected data directory, or None if `--datadir` was omitted and no default directory exists."""

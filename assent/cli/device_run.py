@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import click
 
+from assent._device.pending import has_pending_coordinator
 from assent._device.processes import in_background, is_service_running, log_file, run_device, stop_device
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.process_log import with_log_format
@@ -46,7 +47,8 @@ def device_run(call: Call, *, background: bool) -> None:
       assent run --background
       assent run --passphrase-file /run/credentials/passphrase
     """
-    _run(call, call.locate(), background=background)
+    datadir = call.locate(may_be_pending=True)
+    _run(call, datadir if has_pending_coordinator(datadir) else call.locate(), background=background)
 
 
 @click.group()
@@ -138,5 +140,5 @@ def stop(call: Call) -> None:
     Examples:
       assent stop
     """
-    roles = stop_device(call.locate())
+    roles = stop_device(call.locate(may_be_pending=True))
     call.output.give({"stopped": roles}, f"stopped: {_named(roles)}")

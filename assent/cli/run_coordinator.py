@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
@@ -14,6 +15,9 @@ from assent.cli.run import with_transcript
 from assent.log import Log
 from cluster.process.defaults import DEFAULT_GATEWAY
 from cluster.process.party import opened
+
+if TYPE_CHECKING:
+    from cluster.process.serving import Ready, Serving
 
 __all__ = ["coordinator"]
 
@@ -62,7 +66,7 @@ def coordinator_run(
     from cluster.process.serving_coordinator import serve_coordinator
 
     check_backend()
-    log, datadir = Log("coordinator"), call.locate("coordinator")
+    log, datadir = Log("coordinator"), call.locate("coordinator", may_be_pending=True)
     if seed_fd is not None and (fault := hide_device_secrets(datadir, NETWORKS)):
         log.warning("sandbox unavailable: this process can read the device's sealed seed", why=fault)
     with opened(datadir, "coordinator") as party:
@@ -75,16 +79,28 @@ def coordinator_run(
         # `assent run` has decrypted the seed already, and passes it through a pipe.
         open_seed = partial(call.unlock, datadir) if seed_fd is None else partial(handed_seed, seed_fd)
         keys = load_keys(party, open_seed, partial(log_swap_risk, log))
-        signal_number = serve_coordinator(
+        on_ready: Serving = partial(report_ready, call, log=log)
+        signal_number = 0
+        if datadir.pending_file.exists():
+            from cluster.process.pending_coordinator import carry_until_admitted
+
+            log.info("not a member yet, so only changes of members are passed on")
+            signal_number = carry_until_admitted(party, keys, on_ready)
+            on_ready = partial(_log_admitted, log)
+        signal_number = signal_number or serve_coordinator(
             party,
             keys,
-            lambda facts: report_ready(call, facts, log),
+            on_ready,
             on_record=partial(log_records, log),
             on_reach=partial(_log_reach, log),
             transcript=transcript,
             beside=beside,
         )
     log_stop(log, signal_number)
+
+
+def _log_admitted(log: Log, facts: Ready) -> None:
+    log.info("now a member, and serving", where=", ".join(facts.where))
 
 
 def _log_reach(log: Log, node: str, reach: str) -> None:

@@ -90,6 +90,8 @@ class DeviceRequests:
 
 def _payers(client: DataDir) -> Collection[str] | None:
     """Return the nodes that may pay according to the gateway on the client's device, or None if all may."""
-    coordinator = DataDir(client.root.parent, client.network).beside("coordinator")
+    coordinator = client.beside("coordinator")  # on a device that replaced a coordinator and a client
+    if not coordinator.config_file.exists():
+        coordinator = DataDir(client.root.parent, client.network).beside("coordinator")
     gateway = read_config(coordinator).door if coordinator.config_file.exists() else None
     return None if gateway is None else gateway.payers

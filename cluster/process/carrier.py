@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster.errors import ClusterError
 from cluster.joining.admission.invitation import CoordinatorAddress
+from cluster.keys.seed import ConnectionKeys
 from cluster.machine.step import Now, Step
 from cluster.members.board import Board
 from cluster.members.carrying import is_awaited, members_for
@@ -20,6 +22,8 @@ from cluster.messages.codec import encode
 from cluster.messages.members import Held
 from cluster.messages.unsigned import UNSIGNED, Carried, read_unsigned
 from cluster.node.owner_commands import MembersImported
+from cluster.process.party import Party
+from cluster.records.log import Body
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
 from cluster.transport import NodeEndpoint, is_onion
@@ -28,7 +32,7 @@ from cluster.transport.connector import LinkState
 if TYPE_CHECKING:
     from cluster.node.node import Node
 
-__all__ = ["Carrier", "NodeCarrier", "named_carrier", "name_carrier"]
+__all__ = ["Carrier", "NodeCarrier", "carry", "ONION_REPLY_S", "named_carrier", "name_carrier"]
 
 ASK_EVERY_S = 0.3
 REPLY_S = 5.0
@@ -70,31 +74,45 @@ class Carrier:
             self._endpoint.send(encode(Carried(members_for(self._board, self.inventory))), UNSIGNED)
         return offers
 
-    def exchange(self, store: Store) -> bool:
-        """Exchange items until neither side gains any. Return False if the coordinator is silent or refuses."""
+    def exchange(self, store: Store) -> None:
+        """Exchange items until neither side gains any, or the coordinator is silent or refuses this device."""
         patience_s = ONION_REPLY_S if is_onion(self.address.endpoint) else REPLY_S
         deadline, before = time.monotonic() + patience_s, None
         while time.monotonic() < deadline and self._endpoint.state is not LinkState.REFUSED:
             for offer in self.poll():
                 accept(self._board, offer, time.time_ns() // 1_000_000, store)
                 if before == (self._board.version, self.inventory):
-                    return True
+                    return
                 if before is None or before[0] != self._board.version:
                     deadline = time.monotonic() + patience_s
                 before = (self._board.version, self.inventory)
             time.sleep(0.02)
-        return self.inventory is not None
 
     @property
-    def is_needed(self) -> bool:
-        """False once the coordinator is in the roster, or has replied although no open change adds it."""
-        if any(entry.transport == self.address.key for entry in self._board.roster.coordinators):
-            return False
-        return self.inventory is None or is_awaited(self._board, self.address.key)
+    def is_connected(self) -> bool:
+        """True while the connection is up."""
+        return self._endpoint.connected()
 
     def close(self) -> None:
         """Close the connection."""
         self._endpoint.close()
+
+
+def carry(party: Party, keys: ConnectionKeys) -> frozenset[Held] | None:
+    """Exchange a device's changes with its named coordinator, and return that one's inventory, or None if silent."""
+    address, board = named_carrier(party.datadir), party.need_board()
+    if address is None:
+        return None
+
+    def store(entry: Body) -> None:
+        party.append_records(entry)
+        board.apply(entry)
+
+    with closing(Carrier(address, board, keys.transport().secret, party.config.socks)) as carrier:
+        carrier.exchange(store)
+    if not is_awaited(board, address.key):
+        party.datadir.carrier_file.unlink(missing_ok=True)
+    return carrier.inventory
 
 
 class NodeCarrier:
@@ -104,6 +122,7 @@ class NodeCarrier:
         self._datadir, self._node = datadir, node
         self._connect = partial(Carrier, board=node.members.board, secret_key=secret_key, socks=socks)
         self._carrier: Carrier | None = None
+        self._was_awaited = False
 
     def look(self, do: Callable[[Callable[[Now, bytes], Step]], object]) -> None:
         """Give the node what has arrived, without waiting. `do` is `Driver.do`."""
@@ -114,7 +133,7 @@ class NodeCarrier:
             if offer != Offer() or sync.carried != carrier.inventory:
                 sync.carried = carrier.inventory
                 do(partial(self._node.answer, MembersImported(offer)))
-        if not carrier.is_needed:
+        if self._is_over(carrier):
             self._datadir.carrier_file.unlink(missing_ok=True)
             self.close()
 
@@ -123,6 +142,16 @@ class NodeCarrier:
         if self._carrier is not None:
             self._carrier.close()
         self._carrier = self._node.members.sync.carried = None
+        self._was_awaited = False
+
+    def _is_over(self, carrier: Carrier) -> bool:
+        """Return True once the coordinator is in the roster, or its change has ended and it could be told so."""
+        members, key = self._node.members, carrier.address.key
+        if is_awaited(members.board, key):
+            self._was_awaited = True
+            return False
+        is_listed = any(entry.transport == key for entry in members.board.roster.coordinators)
+        return is_listed or members.sync.is_carried or (self._was_awaited and not carrier.is_connected)
 
     def _current(self) -> Carrier | None:
         address = named_carrier(self._datadir)

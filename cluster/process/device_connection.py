@@ -19,6 +19,7 @@ from cluster.errors import AuthenticationError, PeerError, StateError
 from cluster.keys.seed import ConnectionKeys
 from cluster.machine.clock_skew import ClockSkew
 from cluster.machine.step import Now, Step
+from cluster.messages.members import Held
 from cluster.process.driver import Driver, Machine, Memory, system_clock
 from cluster.process.party import Party
 from cluster.records.log import Record
@@ -220,7 +221,8 @@ class PersonConnection(_Connection):
 
         During an emergency sweep, `gatherer` is the sweep's temporary coordinator, and only it is contacted.
         """
-        self._party, self.datadir = party, party.datadir
+        self._party, self.datadir, self._keys = party, party.datadir, keys
+        carried = self._carried() if gatherer is None else None
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
         try:
             self.person = Person(
@@ -230,7 +232,20 @@ class PersonConnection(_Connection):
             )
         except ValueError as error:
             raise StateError(f"{party.datadir.database}: {error}", code="invalid-record") from None
+        self.person.members.carried = carried
         super().__init__(self.person, party.store, keys, entries, party.config.socks)
+
+    def carry(self) -> None:
+        """Exchange changes of members with the new coordinator that the owner has named, if any."""
+        if self.datadir.carrier_file.exists():
+            self.person.members.carried = self._carried()
+
+    def _carried(self) -> frozenset[Held] | None:
+        if not self.datadir.carrier_file.exists():
+            return None
+        from cluster.process.carrier import carry
+
+        return carry(self._party, self._keys)
 
     def rounds(self) -> Iterator[None]:
         """Yield once per reachable coordinator, after switching to it. Asking only one would let it hide requests."""

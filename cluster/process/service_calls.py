@@ -25,7 +25,10 @@ ANSWER_S = 50
 
 def call_service(coordinator: DataDir, request: bytes) -> bytes:
     """Send a device's signed request to the wallet service beside this coordinator, and return the signed answer."""
-    client = DataDir(coordinator.root.parent, coordinator.network).beside("client")
+    device = DataDir(coordinator.root.parent, coordinator.network)
+    client = device.beside("client")
+    if not client.path.exists() and device.beside("coordinator").path == coordinator.path:
+        client = device  # a device that replaced a coordinator and a client has no node
     try:
         reply = control_call(client.control_socket, {"errand": request.hex()}, ANSWER_S)
     except StateError:

@@ -52,6 +52,7 @@ if TYPE_CHECKING:  # imported late, so that a process loads neither another role
     from cluster.judge.policy_judge import PolicyJudge
     from cluster.node.node import Node
     from cluster.node.vault import Vault
+    from cluster.process.carrier import NodeCarrier
     from cluster.process.chain_watch import ChainWatch
     from cluster.records.past import RecordLog
     from cluster.state_store.mirror import Mirror
@@ -159,7 +160,7 @@ def serve_node(
             store = {"state_store": mirror.facts(party.store.height)}
             return {"links": states, **store, "machine_copies_heard": watch.listens, **_trouble(chain)}
 
-        others = {
+        others: dict[str, Callable[[Mapping[str, object]], Reply]] = {
             "evidence": lambda request: _evidence_of_node(party, node).handle(request),
             "open-invitation": partial(_open_invitation, node, links),
             **lending(sessions),
@@ -216,7 +217,8 @@ def _carrier_watch(
     stack: ExitStack,
 ) -> Callable[[], None]:
     """Return a callback that exchanges roster changes with a new coordinator, once the owner has named one."""
-    carrier, due_s, imports = None, 0.0, LateImports(HOME, PACKAGES)
+    carrier: NodeCarrier | None = None
+    due_s, imports = 0.0, LateImports(HOME, PACKAGES)
 
     def look() -> None:
         nonlocal carrier, due_s
@@ -225,9 +227,9 @@ def _carrier_watch(
         due_s = time.monotonic() + CARRIER_LOOK_S
         if carrier is None and party.datadir.carrier_file.exists():
             with suppress(StateError), imports.guarded():  # after an upgrade on disk, this needs a restart
-                from cluster.process.carrier import NodeCarrier
+                from cluster.process import carrier as late
 
-                carrier = NodeCarrier(party.datadir, node, keys.transport().secret, party.config.socks)
+                carrier = late.NodeCarrier(party.datadir, node, keys.transport().secret, party.config.socks)
                 stack.callback(carrier.close)
         if carrier is not None:
             carrier.look(do)

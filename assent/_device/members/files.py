@@ -5,12 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 
 from assent._client.boards import known_board, known_members, store_members_file
+from assent._device.pending import enter_if_admitted
 from cluster.admin.member_files import MAX_FILE_BYTES, read_members_file, write_members_file
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError
 from cluster.members.exchange import Offer, accept
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
+from cluster.process.pending import still_pending
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
@@ -41,7 +43,10 @@ def import_members(datadir: DataDir, path: Path) -> MembersShown:
 
     Raises UsageError, with nothing stored, if the file is of another cluster or has a link that is not valid here.
     """
-    content, trial = read_user_file(path, max_bytes=MAX_FILE_BYTES), known_board(datadir)
+    content = read_user_file(path, max_bytes=MAX_FILE_BYTES)
+    if not enter_if_admitted(datadir, content):
+        raise still_pending(datadir)
+    trial = known_board(datadir)
     links = read_members_file(content, trial).links
     # A link that lost to a rival may fork behind the final epoch, and is of no use.
     useful = tuple(link for link in links if link.number > trial.history.final.number)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Protocol
 
 from assent._client.approver import LOOK_S, approver_connection
@@ -30,6 +30,7 @@ DELIVERY_S = 10.0
 """Seconds to wait until a coordinator has stored a proposal or vote."""
 
 _POLL_S = 0.1
+_PROMPT_S = 2.0
 
 
 class Voter(Protocol):
@@ -44,8 +45,8 @@ class Voter(Protocol):
     def check(self, edits: Edits) -> None:
         """Raise the error that `propose` would raise for these edits, without needing the passphrase."""
 
-    def propose(self, edits: Edits) -> bytes:
-        """Propose and approve a change, wait for a coordinator to store it, and return its id."""
+    def propose(self, edits: Edits, *, wait: bool = True) -> bytes:
+        """Propose and approve a change, `wait` for a coordinator to store it, and return its id."""
 
     def answer(self, proposal_id: bytes, *, yes: bool) -> None:
         """Approve or refuse a change, or withdraw this device's own, and wait for a coordinator to store that."""
@@ -55,14 +56,20 @@ class Voter(Protocol):
 
 
 @contextmanager
-def open_voter(datadir: DataDir, unlock: Callable[[DataDir], Seed], progress: Progress) -> Iterator[Voter]:
-    """Yield the voter of a running node or an approver's device. A node calls `unlock` only to propose or approve."""
+def open_voter(
+    datadir: DataDir, unlock: Callable[[DataDir], Seed], progress: Progress, *, needs_coordinator: bool = True
+) -> Iterator[Voter]:
+    """Yield the voter of a running node or an approver's device. A node calls `unlock` only to propose or approve.
+
+    Without `needs_coordinator`, an approver goes on with what it knows if no coordinator answers.
+    """
     role = read_config(datadir).role
     if role == "node":
         yield NodeVoter(Node(datadir), lambda: _signer(unlock(datadir), datadir))
     elif role == "person":
         with approver_connection(datadir, unlock, progress) as (connection, _):
-            voter = ApproverVoter(connection)
+            is_served = needs_coordinator and not datadir.carrier_file.exists()
+            voter = ApproverVoter(connection) if is_served else UnservedVoter(connection)
             voter.catch_up()
             yield voter
     else:
@@ -108,11 +115,11 @@ class NodeVoter:
         listed = {change.id for change in shown.changes}
         check_proposal(board, edits, (change for change in board.open.values() if change.id.hex() in listed))
 
-    def propose(self, edits: Edits) -> bytes:
+    def propose(self, edits: Edits, *, wait: bool = True) -> bytes:
         """Propose and approve a change, and return its id."""
         self.check(edits)
         proposal = self.node.propose_members(edits, self._get_signer())
-        self.wait(lambda shown: shown.delivered, DELIVERY_S)
+        self.wait(lambda shown: shown.delivered, DELIVERY_S if wait else 0)
         return bytes.fromhex(proposal.id)
 
     def answer(self, proposal_id: bytes, *, yes: bool) -> None:
@@ -167,10 +174,10 @@ class ApproverVoter:
         check_changeable(self.shown())
         check_proposal(board, edits, (c for c in board.open.values() if not c.body.edits.resumed))
 
-    def propose(self, edits: Edits) -> bytes:
+    def propose(self, edits: Edits, *, wait: bool = True) -> bytes:
         """Propose and approve a change, and return its id. Raise Waiting if no coordinator stores it."""
         self.check(edits)
-        self._send(lambda at, entropy: self._person.propose_members(edits, at, entropy))
+        self._send(lambda at, entropy: self._person.propose_members(edits, at, entropy), wait=wait)
         return self.board().proposals[self.board().me].id
 
     def answer(self, proposal_id: bytes, *, yes: bool) -> None:
@@ -182,18 +189,40 @@ class ApproverVoter:
         self._connection.wait(lambda: until(self.shown()), timeout_s)
         return self.shown()
 
-    def _send(self, act: Callable[[Now, bytes], Step]) -> None:
+    def _send(self, act: Callable[[Now, bytes], Step], *, wait: bool = True) -> None:
         try:
             step = act(now(), os.urandom(32))
         except ValueError as error:
             raise StateError(str(error), code="command-not-applicable") from None
         self._connection.send(step)
-        if not self.wait(lambda shown: shown.delivered, DELIVERY_S).delivered:
+        if wait and not self.wait(lambda shown: shown.delivered, DELIVERY_S).delivered:
             raise Waiting(
                 "your answer is stored on this device, but no coordinator has confirmed it; "
                 "`assent member list` sends it again",
                 code="reply-undelivered",
             )
+
+
+class UnservedVoter(ApproverVoter):
+    """Votes on an approver's device whose coordinators may all be lost, through the new one that its owner named."""
+
+    def catch_up(self) -> None:
+        """Exchange changes and votes with the roster's coordinators, if the first answers promptly."""
+        with suppress(PeerError):
+            if self._connection.wait(
+                lambda: self._person.members.is_able(self._person.coordinator), _PROMPT_S
+            ):
+                super().catch_up()
+
+    def wait(self, until: Callable[[MembersShown], bool], timeout_s: float) -> MembersShown:
+        """Return the members once `until` holds for them, or at the timeout."""
+        deadline = time.monotonic() + timeout_s
+        while True:
+            self._connection.carry()
+            self._connection.poll()
+            if until(shown := self.shown()) or time.monotonic() >= deadline:
+                return shown
+            time.sleep(_POLL_S)
 
 
 def _signer(seed: Seed, datadir: DataDir) -> Signer:

@@ -75,6 +75,8 @@ def device_parties(datadir: DataDir, roles: Collection[Role] = ()) -> list[DataD
     if Role.NODE in parties:
         beside = {Role.COORDINATOR: datadir.beside("coordinator"), Role.SERVICE: datadir.beside("client")}
         parties |= {role: party for role, party in beside.items() if _is_party(party, role)}
+    elif Role.SERVICE in parties and _is_party(datadir.beside("coordinator"), Role.COORDINATOR):
+        parties[Role.COORDINATOR] = datadir.beside("coordinator")
     if missing := sorted(set(roles) - parties.keys()):
         raise ConfigError(
             f"{datadir.path}: this device has no {missing[0]}; it has: {', '.join(parties)}",

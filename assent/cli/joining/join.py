@@ -5,9 +5,14 @@ from __future__ import annotations
 import click
 
 from assent._device.joining.join import JoinOptions, join_wallet
-from assent.cli.call import Call, common, passphrase_options
+from assent._device.joining.progress import Progress, load_progress
+from assent._device.members.entering import EnterOptions
+from assent.cli.call import NETWORKS, Call, common, passphrase_options
+from assent.cli.joining.entering import enter, show_again
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
+from cluster.joining.admission.invitation import MemberInvitation
+from cluster.storage.datadir import DataDir
 
 __all__ = ["join"]
 
@@ -34,17 +39,45 @@ __all__ = ["join"]
     metavar="HOST:PORT",
     help="SOCKS5 proxy to use if the invitation has a .onion address (default: Tor at 127.0.0.1:9050).",
 )
+@click.option(
+    "--bind",
+    default="",
+    metavar="ADDRESS:PORT",
+    help="For a new coordinator: the local address to listen at, if it differs from the invitation's (NAT).",
+)
 @click.argument("invitation", default="")
-def join(call: Call, *, treasurer: bool, kdf_memory: int | None, socks: str, invitation: str) -> None:
-    """Add this device to a wallet that another device is creating.
+def join(
+    call: Call, *, treasurer: bool, kdf_memory: int | None, socks: str, bind: str, invitation: str
+) -> None:
+    """Add this device to a wallet that another device is creating, or to a running cluster.
 
-    INVITATION is the text that `assent start` shows on that device; you are prompted if you omit it. If this command is
-    interrupted, run it again to resume.
+    INVITATION is the text that `assent start` or `assent member add` shows on that device; you are prompted if you omit
+    it. If this command is interrupted, run it again to resume. On a device that waits for the owners to approve it,
+    this shows the fingerprint again.
 
     \b
     Examples:
       assent join 192.168.1.20:7711/mdea-vflc-y5sx-gfzp-faqm-s256-u5ox
       assent join --treasurer
     """
+    if not invitation:
+        datadirs = [
+            DataDir.locate(call.datadir, network)
+            for network in ([call.network] if call.network else NETWORKS)
+        ]
+        if pending := next((datadir for datadir in datadirs if datadir.pending_file.exists()), None):
+            show_again(call, pending)
+            return
+        if not any(load_progress(datadir, "node", Progress) for datadir in datadirs):
+            invitation = TerminalOwner(call).invitation()
+    if (to_cluster := MemberInvitation.read(invitation)) is not None:
+        enter(
+            call,
+            to_cluster,
+            EnterOptions(
+                call.datadir, call.network, socks, bind and f"tcp://{bind.removeprefix('tcp://')}", kdf_memory
+            ),
+        )
+        return
     options = JoinOptions(call.datadir, call.network, invitation, treasurer, socks, kdf_memory)
     show_wallet(call.output, join_wallet(options, TerminalOwner(call), call.output.report))

@@ -17,6 +17,7 @@ from assent.cli.output import Output
 from assent.cli.terminal import btc_and_sat
 from assent.events import Level
 from cluster.errors import one_line
+from cluster.joining.admission import steps
 from cluster.joining.approval_table import Approvers, Row, Scope
 from cluster.joining.mainnet import MAINNET
 from cluster.joining.pairing import Compare
@@ -184,7 +185,7 @@ def _approvers(approvers: Approvers) -> str:
     return " and ".join(parts) or "nobody"
 
 
-def code_lines(comparison: Compare) -> list[str]:
+def code_lines(comparison: Compare | steps.Compare) -> list[str]:
     """Return two lines of words with which owners check that no device was impersonated during pairing.
 
     The first line must match on every device. The second is this device's own confirmation code.

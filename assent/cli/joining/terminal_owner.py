@@ -13,14 +13,14 @@ from assent._device.joining.rescue_address import NO_RESCUE
 from assent.cli.call import Call
 from assent.cli.joining.screen import code_lines, custom_policy_lines, invite_lines, plan_lines, warning_lines
 from assent.cli.mainnet import typed_acknowledgement
-from assent.cli.output import words_table
+from assent.cli.output import Output, words_table
 from assent.cli.seed_phrase import CLEAR
 from assent.events import Level
 from cluster.errors import UsageError
 from cluster.keys.seed import Seed
 from cluster.storage.datadir import DataDir
 
-__all__ = ["TerminalOwner"]
+__all__ = ["TerminalOwner", "ask_for_code"]
 
 _COUNT_PROMPTS = {
     Count.DEVICES: "How many devices, including this one",
@@ -136,10 +136,15 @@ class TerminalOwner:
 
     def confirmation_code(self, name: str, *, is_retry: bool) -> str | None:
         """Prompt for the confirmation code that the device `name` shows. Return None if the user types `no`."""
-        if is_retry:
-            self._talk(f"That is not the code expected from {name}. Check its screen again.", Level.WARNING)
-        typed = _prompt(f"Confirmation code shown on {name} (or no)")
-        return None if typed.strip().lower() == "no" else typed
+        return ask_for_code(self._call.output, name, is_retry=is_retry)
+
+
+def ask_for_code(output: Output, name: str, *, is_retry: bool) -> str | None:
+    """Prompt for the confirmation code that the device `name` shows. Return None if the user types `no`."""
+    if is_retry:
+        output.talk(f"That is not the code expected from {name}. Check its screen again.", Level.WARNING)
+    typed = _prompt(f"Confirmation code shown on {name} (or no)")
+    return None if typed.strip().lower() == "no" else typed
 
 
 def _prompt(question: str, default: str | None = None) -> str:

@@ -1,4 +1,4 @@
-"""The command group `assent member`, with the commands that need no newcomer."""
+"""The command group `assent member`."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from assent._device.members.suspending import running_node, suspend_members
 from assent._device.members.voters import check_changeable
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
+from assent.cli.member import inviting
 from assent.cli.member.screens import change_text, members_text, show_review, warn_of_older_releases
 from assent.cli.member.voting import (
     as_voter,
@@ -41,6 +42,11 @@ _file = click.argument("file", type=click.Path(path_type=Path))
 @click.group()
 def member() -> None:
     """Show and change the people, clients, viewers and coordinators, or suspend any member."""
+
+
+member.add_command(inviting.add)
+member.add_command(inviting.replace)
+member.add_command(inviting.connect)
 
 
 @member.command("list")
@@ -252,5 +258,5 @@ def import_(call: Call, *, file: Path) -> None:
     Examples:
       assent member import members.json
     """
-    shown = import_members(call.locate(), file)
+    shown = import_members(call.locate(may_be_pending=True), file)
     call.output.give(shown, members_text(shown))

@@ -44,12 +44,12 @@ spare_option = click.option(
 )
 
 
-def as_voter(call: Call) -> AbstractContextManager[Voter]:
+def as_voter(call: Call, *, needs_coordinator: bool = True) -> AbstractContextManager[Voter]:
     """Open this node or approver's device for proposing and answering changes of members."""
     datadir = call.locate()
     if read_config(datadir).role == "node":
         return open_voter(datadir, lambda place: unlock_node(call, place), call.output.report)
-    return open_voter(datadir, call.unlock, call.output.report)
+    return open_voter(datadir, call.unlock, call.output.report, needs_coordinator=needs_coordinator)
 
 
 def is_interactive(call: Call, *, yes: bool) -> bool:

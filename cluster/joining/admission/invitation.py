@@ -71,7 +71,7 @@ class CoordinatorAddress:
         key = _read_key(characters)
         if key is None or not HOST_PORT.fullmatch(where):
             raise UsageError(
-                "invalid coordinator address; copy all of it from `assent member list` on a device that has the change",
+                "invalid coordinator address; copy all of it from the screen of `assent join` on the new coordinator",
                 code="invalid-coordinator-address",
             )
         return cls(f"tcp://{where}", key)

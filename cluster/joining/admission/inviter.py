@@ -28,7 +28,7 @@ from cluster.joining.pairing import Abort, Send
 from cluster.joining.plan import commitment
 from cluster.members.board import Board
 from cluster.members.exchange import next_serial
-from cluster.members.statements import Edits, Proposal, statement_id
+from cluster.members.statements import Edits, Proposal
 from cluster.messages.codec import encode
 from cluster.messages.members import Statement
 from curve import tagged_hash
@@ -131,13 +131,17 @@ class Inviter(Comparing):
         ):
             self._follow(said, self.plan)
 
-    def proposed(self, proposal: Statement) -> None:
-        """Pass on the signed proposal. Raise Refused if another command has proposed since the plan was fixed."""
-        if self.plan is None or statement_id(proposal) != self.plan.proposal_id:
+    def check_unchanged(self, board: Board) -> None:
+        """Raise Refused if a proposal on this newer copy of the board would not be the one in the plan."""
+        newest = board.proposals.get(board.me)
+        if newest is not None and newest.body.serial >= self._serial:
             raise Refused(
                 "another command on this device proposed a change meanwhile; invite the newcomer again",
                 code="admission-overtaken",
             )
+
+    def proposed(self, proposal: Statement) -> None:
+        """Pass on the signed proposal. The newcomer checks it against the plan."""
         self._said = replace(self._said, proposal=proposal)
 
     def cancel(self) -> None:

@@ -1,0 +1,69 @@
+"""The workflow of `assent member connect`: reach a new coordinator that is not in this device's roster."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from assent._client.boards import known_board
+from assent._device.pending import require_member
+from assent.node import Node
+from cluster.errors import ConfigError, PeerError
+from cluster.joining.admission.invitation import CoordinatorAddress
+from cluster.keys.seed import Seed
+from cluster.members.board import Board
+from cluster.members.carrying import is_awaited
+from cluster.process.carrier import ONION_REPLY_S, carry, name_carrier
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+from cluster.transport import check_endpoint, is_onion
+
+__all__ = ["connect_coordinator"]
+
+CONNECT_S = 15.0
+
+
+def connect_coordinator(
+    datadir: DataDir, address: CoordinatorAddress, unlock: Callable[[DataDir], Seed]
+) -> None:
+    """Fetch the changes that a coordinator has, and keep using it for them until its own link counts.
+
+    Raises PeerError if it does not answer with a change that adds it.
+    """
+    check_endpoint(address.endpoint)
+    role = read_config(datadir).role
+    if role == "coordinator":
+        raise ConfigError(
+            "a coordinator learns changes from the nodes; run this on a node", code="wrong-role"
+        )
+    if role == "node":
+        Node(datadir).members()  # a stopped or older process is reported here
+    name_carrier(datadir, address)
+    if datadir.pending_file.exists():
+        require_member(datadir, unlock)
+    elif role == "node":
+        _await_node(datadir, address)
+    else:
+        seed = unlock(datadir)
+        with opened(datadir) as party:
+            carry(party, party.keys(seed))
+    if not _knows(known_board(datadir), address):
+        datadir.carrier_file.unlink(missing_ok=True)
+        raise PeerError(
+            f"no new coordinator of this cluster answers at {address.endpoint}; check that `assent run` is running "
+            "there, and that this device can reach it",
+            code="coordinator-unreachable",
+        )
+
+
+def _await_node(datadir: DataDir, address: CoordinatorAddress) -> None:
+    deadline = time.monotonic() + (ONION_REPLY_S if is_onion(address.endpoint) else CONNECT_S)
+    while not _knows(known_board(datadir), address) and time.monotonic() < deadline:
+        time.sleep(0.2)
+
+
+def _knows(board: Board, address: CoordinatorAddress) -> bool:
+    return is_awaited(board, address.key) or any(
+        c.transport == address.key for c in board.roster.coordinators
+    )

@@ -1,0 +1,80 @@
+"""What `assent join` does on a device that is invited to a running cluster."""
+
+from __future__ import annotations
+
+from assent._device.members.entering import Applicant, EnterOptions, applicant_at, enter_cluster
+from assent._device.pending import require_member
+from assent.cli.call import Call
+from assent.cli.joining.codes import TerminalCodes
+from assent.cli.joining.terminal_owner import TerminalOwner
+from assent.cli.output import Output, words_table
+from cluster.errors import Waiting, one_line
+from cluster.joining.admission.invitation import MemberInvitation
+from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
+
+__all__ = ["enter", "show_again"]
+
+_FIRST_COMMAND = {
+    "person": "`assent requests` lists the payments to approve",
+    "client": "`assent wallet take` fetches the wallets",
+    "viewer": "`assent wallet take` fetches the wallets",
+    "coordinator": "`assent run` serves the cluster",
+}
+
+
+class _TerminalNewcomer(TerminalOwner, TerminalCodes):
+    """The prompts of a set-up, and the screen with the codes. Implements `NewcomerOwner`."""
+
+
+def enter(call: Call, invitation: MemberInvitation, options: EnterOptions) -> None:
+    """Answer an invitation, and show the fingerprint that the other approvers ask for."""
+    _show(call.output, enter_cluster(invitation, options, _TerminalNewcomer(call), call.output.report))
+
+
+def show_again(call: Call, datadir: DataDir) -> None:
+    """Show the fingerprint again, or that this device has become a member."""
+    applicant = applicant_at(datadir)
+    try:
+        require_member(datadir, call.unlock)
+    except Waiting:
+        if applicant is None:
+            raise
+        _show(call.output, applicant)
+        return
+    config = read_config(datadir)
+    facts = {"member": True, "name": config.name, "network": datadir.network, "datadir": str(datadir.path)}
+    call.output.give(facts, f"{config.name} is now a member; {_FIRST_COMMAND[config.role]}")
+
+
+def _show(output: Output, applicant: Applicant) -> None:
+    datadir = applicant.datadir
+    state = "is proposed" if applicant.is_proposed else "may not have been proposed"
+    rows = [f"change of members {applicant.change_id[:16]} {state}:"]
+    rows += [f"  {one_line(line)}" for line in applicant.lines]
+    rows += [
+        "",
+        "Whoever approves it is asked for words of this fingerprint:",
+        "",
+        words_table(applicant.fingerprint),
+    ]
+    if applicant.address:
+        rows += ["", "If no other coordinator is left, they first run:", ""]
+        rows += [f"    assent member connect {applicant.address}"]
+    facts = {
+        "member": False,
+        "name": applicant.name,
+        "network": datadir.network,
+        "datadir": str(datadir.path),
+    }
+    change = {
+        "id": applicant.change_id,
+        "fingerprint": applicant.fingerprint,
+        "proposed": applicant.is_proposed,
+    }
+    output.give({**facts, **change, "coordinator_address": applicant.address}, "\n".join(rows))
+    running = "Keep this device's coordinator running (`assent run`). " if applicant.address else ""
+    output.talk(
+        f"\n{running}This device is a member once the owners have approved and any delay has passed; then "
+        f"{_FIRST_COMMAND[read_config(datadir).role]}. `assent join` shows this again."
+    )
