@@ -20,6 +20,7 @@ from cluster.errors import ClusterError
 from cluster.joining.earlier_policies import EARLIER_POLICIES
 from cluster.joining.set_ups import ready_policy
 from cluster.judge.profiles import Texts
+from cluster.members.copies import newest_roster
 from cluster.messages.states import Stage
 from cluster.roster.roster import NodeEntry, Roster
 from cluster.wallets.backup import read_backup
@@ -73,7 +74,7 @@ def wallet_views(node: Node, status: NodeStatus) -> Iterator[WalletView]:
         if wallet.stage != Stage.COMPLETE or policy_for(wallet.name, status.policies) is None:
             continue
         backup = read_backup(node.backup(wallet.name).file.encode())[0]
-        roster, own = backup.read_roster(), profile_of(active_texts(node.datadir, wallet.name), "the policy")
+        roster, own = newest_roster(backup), profile_of(active_texts(node.datadir, wallet.name), "the policy")
         digests = {peer.name: (peer.policies or {}).get(wallet.name, "") for peer in status.heads.peers}
         known = {
             entry.name: recognise(digests.get(entry.name, ""), entry, roster, own) for entry in roster.nodes

@@ -30,8 +30,6 @@ class _Known:
     board: Board
     suspended: set[bytes] = field(default_factory=set)
     approved: set[bytes] = field(default_factory=set)
-    signed: set[bytes] = field(default_factory=set)
-    """The ids of the links that it had signed."""
 
 
 def check_members(run: Run, result: Result) -> None:
@@ -68,8 +66,6 @@ def _apply(run: Run, entry: Entry, known: _Known) -> None:
             known.approved.add(proposal_id)
         case ProposalAnswered(proposal_id=proposal_id) | ProposalSeen(proposal_id=proposal_id):
             known.approved.discard(proposal_id)
-        case LinkSigned() as signed:
-            known.signed.add(link_id(signed.parent, signed.number, signed.proposal_id))
         case _:
             pass
 
@@ -107,9 +103,7 @@ def _link_fault(signed: LinkSigned, known: _Known) -> str:
         return "signed a change of members that its owner had not approved"
     history = known.board.history
     parent = history.epochs.get(signed.parent)
-    is_late = known.board.linked(signed.proposal_id) == link_id(
-        signed.parent, signed.number, signed.proposal_id
-    )
+    is_late = known.board.linked(signed.proposal_id) == _id_of_signed(signed)
     if parent is not None and not parent.follows(history.final) and not is_late:
         return f"signed a change of members that forks behind epoch {history.final.number}, which it knew to be final"
     return ""
@@ -118,8 +112,11 @@ def _link_fault(signed: LinkSigned, known: _Known) -> str:
 def _check_own_signatures(run: Run, chain: RecordLog, known: _Known, result: Result) -> None:
     """Report each link with this node's signature for which its log shows no decision to sign."""
     has_lost = any(isinstance(entry.body, RecoveredRecord | QuarantineRecord) for entry in chain.entries)
+    # A node that lost a disk has several logs, and its decision may be in any of them.
+    decisions = (signed for log in run.chains_of(chain.identity) for _, signed in log.of(LinkSigned))
+    decided = set(map(_id_of_signed, decisions))
     for key, link in run.history.links.items():
-        if key in known.signed or chain.identity not in _nodes(link):
+        if key in decided or chain.identity not in _nodes(link):
             continue
         text = f"signed the link to epoch {link.number}, but its log has no record of its owner's approval"
         stored = known.board.history.links.get(key)
@@ -147,6 +144,10 @@ def _check_forks(run: Run, result: Result) -> None:
             f"signed a link to epoch {epoch.number} that forks behind the final epoch {history.final.number}"
         )
         result.findings += [Finding(name, _file_with(run, epoch), text) for name in names]
+
+
+def _id_of_signed(signed: LinkSigned) -> bytes:
+    return link_id(signed.parent, signed.number, signed.proposal_id)
 
 
 def _nodes(link: Link) -> set[bytes]:

@@ -59,6 +59,11 @@ class Outcome:
         known = rule in lies and finding.text.startswith(lies[rule])
         return finding.party == "coord" and known and self.faults["evil coordinator"] > 0
 
+    def _expects(self, gap: str) -> bool:
+        """Return True for a gap that a lost database explains, or a link signed with a compromised node's key."""
+        name, _, text = gap.partition(": ")
+        return self.losses.expects(gap) or (name in self.evil and text.startswith("signed the link"))
+
     @property
     def faulty(self) -> str:
         """A one-line description of the violation, or ""."""
@@ -67,7 +72,7 @@ class Outcome:
             return f"{rule}: {finding.line}"
         if self.losses.wrong:
             return self.losses.wrong
-        gaps = [gap for r in self.report.results for gap in r.gaps if not self.losses.expects(gap)]
+        gaps = [gap for r in self.report.results for gap in r.gaps if not self._expects(gap)]
         if gaps:
             return f"not proven: {gaps[0]}"
         if self.requests < least_requests(self.seed) or self.faults.total() < FAULTS:
