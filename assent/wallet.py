@@ -12,7 +12,7 @@ from typing import NoReturn, Self, TextIO
 from assent._calls import UnlockedKeys, check_seconds, check_type, locate, passphrase_required, with_outcome
 from assent._client import holdings
 from assent._client.addresses import NewAddress, keyed_address, new_address
-from assent._client.client_device import reject_node
+from assent._client.client_device import reject_node, reject_viewer
 from assent._client.dry_run import Preview
 from assent._client.export import csv_lines
 from assent._client.holdings import Balance, HistoryEntry, Utxo
@@ -75,6 +75,8 @@ class Wallet:
     ) -> Self:
         """Open a wallet. Without the passphrase it can read, watch and hand out addresses, but not spend.
 
+        A viewer never spends, and its passphrase is ignored.
+
         `network` and `name` are needed only if there are several. `progress` gets each `Event`, in the thread of the
         call that it belongs to.
         """
@@ -87,7 +89,7 @@ class Wallet:
         with opened(client, "client") as party:
             party.need_roster()
             known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
-        keys = None if passphrase is None else UnlockedKeys(client, passphrase, party)
+        keys = None if passphrase is None or party.is_viewer else UnlockedKeys(client, passphrase, party)
         return cls(client, known, keys, progress)
 
     @property
@@ -320,6 +322,8 @@ class Wallet:
         keys = self._keys
         self._check_open()
         if keys is None:
+            with opened(self._datadir, "client") as party:
+                reject_viewer(party, "make or change payments")
             raise passphrase_required("Wallet")
         return keys
 

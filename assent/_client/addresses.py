@@ -11,6 +11,7 @@ import time
 
 from msgspec import Struct
 
+from assent._client.lanes import receiving_lane, start_lane
 from assent._client.payment_state.address_keys import index_of_key
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
@@ -26,7 +27,6 @@ from cluster.records.payments import MAX_KEY_CHARS, AddressKeyRecord
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import MAX_LABEL_CHARS
-from cluster.wallets.lanes import Lane
 from cluster.wallets.wallet import Wallet
 from taproot import RECEIVE, PublicWallet, WalletPath
 
@@ -176,16 +176,20 @@ def process_address(datadir: DataDir, name: str, index: int | None) -> tuple[str
 def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) -> AddressWindow:
     """Mark all receive addresses below `next_receive` and all change addresses below `next_change` as used.
 
-    Return the range of addresses that the client's wallet `name` now scans.
+    Return the range of addresses that the client's wallet `name` now scans. A later client or viewer that has no
+    indexes of its own yet gets them, from `next_receive` on.
     """
     with opened(datadir, "client") as party:
-        wallet = require_complete(wallet_of(wallets_of_client(party), name).wallet)
+        entry = wallet_of(wallets_of_client(party), name)
+        wallet = require_complete(entry.wallet)
         try:
             wallet = wallet.with_claimed_use(next_receive, next_change)
         except ValueError as error:
             raise UsageError(str(error)) from None
         record = UsedRecord(time.time_ns() // 1_000_000, *wallet.next_indexes)
         party.append_records(record, wallet_id=wallet.wallet_id)
+        if next_receive:
+            start_lane(party, entry, next_receive, record.at_ms)
     with WalletDb.opened(datadir, wallet) as book, book.writing():
         book.scans.recheck_handed_out()  # other software may have handed them out long ago
     return address_window(wallet)
@@ -241,7 +245,7 @@ def _hand_out_for_key(party: Party, wallet: SyncedWallet, key: str, *, for_progr
 
 def _next_index(party: Party, entry: Proposed, book: WalletDb) -> int:
     unused = max(entry.next_address, require_complete(entry.wallet).next_receive, book.next_index(RECEIVE))
-    return Lane.of(party.need_roster(), party.part.identity).first(unused)
+    return receiving_lane(party, entry).first(unused)
 
 
 def _check_some_are_left(party: Party, entry: Proposed, book: WalletDb, advice: str) -> None:

@@ -115,7 +115,7 @@ class VerifiedCopy:
 
 def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
     """Return a wallet's backup from a client's records, or from the running node or coordinator."""
-    if read_config(datadir).role != "client":
+    if not read_config(datadir).is_client_or_viewer:
         reply = process_of(datadir).backup(name)
         return ExportedBackup(reply.wallet, reply.stage, reply.file.encode())
     with opened(datadir, "client") as party:
@@ -142,7 +142,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     copy, wallet = read_backup_file(path)
     swaps = swaps_of_file(progress, path)
     role, name, stage = read_config(datadir).role, wallet.charter.name, "verified"
-    if role == "client":
+    if role in {"client", "viewer"}:
         name = _import_wallet(datadir, path, copy, wallet, progress)
         give_client(swaps, wallet, datadir)
     else:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError
 from cluster.process.config import read_config
-from cluster.process.party import opened
+from cluster.process.party import Party, opened
 from cluster.roster.roster import ClientEntry, Roster
 from cluster.storage.datadir import DataDir
 
-__all__ = ["client_device", "first_client", "reject_node", "roster_of_node"]
+__all__ = ["client_device", "first_client", "reject_node", "reject_viewer", "roster_of_node"]
 
 _UNNAMED = "the device that has the wallet's client"
 
@@ -20,6 +20,16 @@ def reject_node(datadir: DataDir) -> None:
         raise ConfigError(
             f"{datadir.path}: this device is a signing node without a client; "
             f"run this command on {client_device(datadir)}",
+            code="wrong-role",
+        )
+
+
+def reject_viewer(party: Party, action: str = "do that") -> None:
+    """Raise ConfigError if the roster lists this party as a viewer."""
+    if party.is_viewer:
+        raise ConfigError(
+            f"{party.config.name} is a viewer, which only reads the wallet and hands out addresses; "
+            f"it cannot {action}, so use an owner's device",
             code="wrong-role",
         )
 

@@ -87,7 +87,7 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
         roster, clocks = client.party.need_roster(), connection.client.clocks_apart(now())
         wall_ms = now().wall_ms
         status = ClusterStatus(
-            role="client",
+            role=client.party.config.role,
             name=client.party.config.name,
             network=roster.network,
             coordinator=connection.where,

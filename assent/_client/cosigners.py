@@ -119,7 +119,7 @@ def import_on_client(client: ClientSession, wallet_name: str, psbt: bytes, leaf:
 
 def _load_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
     """Return a wallet and its roster, even if some owner has not confirmed a backup yet."""
-    if read_config(datadir).role == "client":
+    if read_config(datadir).is_client_or_viewer:
         with opened(datadir, "client") as party:
             wallet = wallet_of(wallets_of_client(party), name).wallet
             assert wallet is not None  # wallet_of returns only finished wallets

@@ -37,7 +37,7 @@ def find_wanted(datadir: DataDir, request_prefix: str) -> RequestedAttempt | Non
     Raises:
         ClusterError: the attempt was stopped. Its round trip must end here, or it could be mined after all.
     """
-    if read_config(datadir).role != "client":
+    if not read_config(datadir).is_client_or_viewer:
         return None
     with opened(datadir, "client") as party:
         entries = wallets_of_client(party).wallets.values()

@@ -33,7 +33,7 @@ def inspect(psbt: bytes, network: Network, datadir: DataDir | None, wallet_name:
     also lists any transactions signed earlier that spend the same coins.
     """
     replaces = tuple[Earlier, ...]()
-    if datadir is not None and read_config(datadir).role == "client":
+    if datadir is not None and read_config(datadir).is_client_or_viewer:
         with opened(datadir, "client") as party:
             book = wallets_of_client(party)
             entries = (wallet_of(book, wallet_name),) if wallet_name else book.wallets.values()

@@ -204,7 +204,7 @@ def open_wallet(
     blocks no other command.
     """
     with ExitStack() as stack:
-        if party is None and read_config(datadir).role == "client":
+        if party is None and read_config(datadir).is_client_or_viewer:
             party = stack.enter_context(opened(datadir, "client"))
         wallet = stack.enter_context(_opened_database(progress, datadir, known, party))
         ledger = wallet.ledger

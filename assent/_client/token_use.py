@@ -61,7 +61,7 @@ def list_tokens(datadir: DataDir) -> list[TokenInfo]:
 
 def paying_tokens(datadir: DataDir) -> PayingTokens | None:
     """Return the tokens that can pay, or None if there are none or the directory is not a client's."""
-    if not datadir.config_file.exists() or read_config(datadir).role != "client":
+    if not datadir.config_file.exists() or not read_config(datadir).is_client_or_viewer:
         return None
     with opened(datadir, "client") as party:
         valid = (token.record for token in read_tokens(party) if token.revoked_ms is None)

@@ -22,6 +22,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
+from assent._client.client_device import reject_viewer
 from assent._client.records import reading_records, wallet_of, wallets_of_client
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.keys.seed import ConnectionKeys
@@ -102,6 +103,8 @@ class NewToken:
 
 def check_token_order(party: Party, order: TokenOrder) -> bytes:
     """Return the id of the order's wallet, or b"" for all. Raise if it is unknown, or if the name is in use."""
+    if Scope.PAY in order.scopes:
+        reject_viewer(party, "issue a token that pays")
     if any(token.record.name == order.name and token.revoked_ms is None for token in read_tokens(party)):
         raise UsageError(
             f"a token named {order.name} exists; choose another name, or revoke that token first",

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
+from assent._client.lane_request import fetch_lanes
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import Event, Level
@@ -28,6 +29,7 @@ __all__ = [
     "complete_wallets",
     "import_wallets",
     "signers_title",
+    "take_common_wallets",
 ]
 
 FIRST_REPLY_S = 10.0
@@ -98,13 +100,14 @@ def import_wallets(
     `confirm` is shown the wallets, and must return True only if the user has verified their fingerprints.
     Otherwise colluding nodes could pass off a fake wallet. The data directory is unlocked while `confirm` runs.
     """
-    search, missing = _search(client)
+    search, missing = _search(client, needs_used=not client.party.is_viewer)
     chosen = _choose(client, missing, name)
     client.party.leave()
     if chosen and not confirm([wallet for _, wallet in chosen]):
         raise Refused("no wallet was imported; nothing was changed", code="not-confirmed")
     used = {wallet.wallet_id: search.used(wallet.charter) for _, wallet in chosen}
     names = _store(client, chosen, used)
+    fetch_lanes(client)
     return WalletImport(
         tuple(
             ImportedWallet(names[wallet_id], wallet_id, None if indexes is None else indexes[0])
@@ -112,6 +115,22 @@ def import_wallets(
         ),
         tuple(full_name(wallet.charter) for _, wallet in missing if wallet.wallet_id not in used),
     )
+
+
+def take_common_wallets(client: ClientSession) -> list[str]:
+    """Import the wallets that every node of the roster has acknowledged, and return their names.
+
+    Nobody is asked, since one honest node rules out a false wallet. Other wallets need `import_wallets`.
+    """
+    search, missing = _search(client, needs_used=not client.party.is_viewer)
+    nodes = {node.identity for node in client.party.need_roster().nodes}
+    chosen = [
+        (backup, wallet)
+        for backup, wallet in unambiguous(client.book, missing)
+        if wallet.may_receive and nodes <= {member.identity for member in wallet.charter.members}
+    ]
+    names = _store(client, chosen, {wallet.wallet_id: search.used(wallet.charter) for _, wallet in chosen})
+    return [names[wallet.wallet_id] for _, wallet in chosen]
 
 
 def complete_wallets(client: ClientSession) -> list[str]:
@@ -160,7 +179,7 @@ def _search(client: ClientSession, *, needs_used: bool = True) -> tuple[WalletSe
         missing = []
         for backup, wallet in search.found(client.book.by_id):
             try:
-                if lacks(client.book, backup, wallet):
+                if lacks(client.book, backup, wallet) and (wallet.may_receive or not client.party.is_viewer):
                     missing.append((backup, wallet))
             except BackupError as error:
                 client.progress(WalletInvalid(str(error)))

@@ -16,7 +16,7 @@ __all__ = ["list_wallets"]
 def list_wallets(datadir: DataDir) -> Sequence[WalletShown]:
     """Return the wallets in a client's or approver's records, or those of a running node or coordinator."""
     role = read_config(datadir).role
-    if role in {"client", "person"}:
+    if role in {"client", "viewer", "person"}:
         return _stored_wallets(datadir, role)
     from assent.node import process_of
 
@@ -29,7 +29,7 @@ def _stored_wallets(datadir: DataDir, role: str) -> list[WalletShown]:
     from cluster.process.party import opened
 
     with opened(datadir, role) as party:
-        if role == "client":
+        if role != "person":
             return [
                 replace(wallet_facts(entry.wallet, entry.stage), name=name)
                 for name, entry in wallets_of_client(party).wallets.items()

@@ -52,7 +52,7 @@ def shown_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
 
     Raise StateError if the wallet cannot receive funds yet, because its creation is unfinished.
     """
-    if read_config(datadir).role == "client":
+    if read_config(datadir).is_client_or_viewer:
         with opened(datadir, "client") as party:
             return require_complete(wallet_of(wallets_of_client(party), name).wallet), party.need_roster()
     _, backup, wallet = running_wallet(datadir, name)
@@ -61,7 +61,7 @@ def shown_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
 
 def known_thresholds(datadir: DataDir) -> dict[bytes, int]:
     """Return the signing threshold of each wallet in this data directory, by wallet id."""
-    if read_config(datadir).role == "client":
+    if read_config(datadir).is_client_or_viewer:
         with opened(datadir, "client") as party:
             return wallets_of_client(party).thresholds
     return {bytes.fromhex(summary.wallet_id): summary.t for summary in process_of(datadir).wallets()}

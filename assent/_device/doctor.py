@@ -81,7 +81,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     belongs to another role.
     """
     config = read_config(datadir)
-    if config.role not in {"node", "client"}:
+    if config.role not in {"node", "client", "viewer"}:
         raise ConfigError(
             f"{datadir.path}: this is a {config.role}'s data directory; run this command on a node or a client",
             code="wrong-role",
@@ -92,7 +92,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         problems += _check_node(Node(datadir), config)
         report_upgrade(Node(datadir), progress)
         problems += _check_losses(Node(datadir), progress)
-    problems += _check_service_settings(datadir if config.role == "client" else datadir.beside("client"))
+    problems += _check_service_settings(datadir if config.is_client_or_viewer else datadir.beside("client"))
     problems += _check_service(datadir, progress)
     problems += _check_backend(datadir, progress)
     client = datadir.beside("client")

@@ -154,7 +154,7 @@ def stop_device(datadir: DataDir) -> list[str]:
 
 def is_service_running(datadir: DataDir) -> bool | None:
     """Return True if the wallet service of this client or device is running, or None if there is no client."""
-    client = datadir if read_config(datadir).role == "client" else datadir.beside("client")
+    client = datadir if read_config(datadir).is_client_or_viewer else datadir.beside("client")
     return bool(process_at(client.control_socket)) if client.config_file.exists() else None
 
 
@@ -168,6 +168,7 @@ def parties_of(datadir: DataDir) -> dict[str, DataDir]:
         )
     if role != "node":
         coordinator = datadir.beside("coordinator")  # a newcomer that replaced both has one beside its client
+        role = "client" if role == "viewer" else role
         return {**({"coordinator": coordinator} if coordinator.config_file.exists() else {}), role: datadir}
     parties = {
         "coordinator": datadir.beside("coordinator"),

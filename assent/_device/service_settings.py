@@ -100,7 +100,7 @@ def configure_service(
         ConfigError: the file is invalid, or the directory is not a client's.
         UsageError: a new value is invalid, or the webhook is there already.
     """
-    if read_config(datadir).role != "client":
+    if not read_config(datadir).is_client_or_viewer:
         raise ConfigError(
             f"{datadir.path}: this device has no client; configure the wallet service on the device that pays",
             code="wrong-role",

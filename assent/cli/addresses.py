@@ -72,7 +72,7 @@ def address(
         _mark_used(call, wallet, used or 0, used_change or 0)
         return
     datadir = call.locate("client")
-    if read_config(datadir).role == "client":
+    if read_config(datadir).is_client_or_viewer:
         text, index = _client_address(call, datadir, wallet, index, new=new, sync=not no_sync)
     elif new:
         raise UsageError("--new works only on a client; on a node, use --index", code="wrong-role")
@@ -101,7 +101,7 @@ def _client_address(
 def _mark_used(call: Call, wallet: str, next_receive: int, next_change: int) -> None:
     datadir = call.locate()
     role = read_config(datadir).role
-    if role == "client":
+    if role in {"client", "viewer"}:
         window = mark_used(datadir, wallet, next_receive, next_change)
     elif role == "node":
         node = Node(datadir)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from assent._client.client_device import reject_node
+from assent._client.client_device import reject_node, reject_viewer
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.cli.call import Call
@@ -39,7 +39,11 @@ def terminal_keys(call: Call, party: Party) -> ConnectionKeys | None:
 
 @contextmanager
 def as_client(
-    call: Call, *, pays: bool = False, before_unlock: Callable[[Party], None] | None = None
+    call: Call,
+    *,
+    pays: bool = False,
+    reads: bool = False,
+    before_unlock: Callable[[Party], None] | None = None,
 ) -> Iterator[ClientSession]:
     """Unlock this device's client, and yield a session in which a command can contact the cluster.
 
@@ -47,10 +51,13 @@ def as_client(
 
     Args:
       pays: Skip the passphrase prompt if `assent unlock` was run on this terminal.
+      reads: A viewer may run this command too.
       before_unlock: A check to run before the prompt, so that a command can fail early.
     """
     with opened(client_datadir(call), "client") as party:
         party.need_roster()
+        if not reads:
+            reject_viewer(party)
         if before_unlock is not None:
             before_unlock(party)
         keys: ConnectionKeys | None = None

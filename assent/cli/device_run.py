@@ -77,7 +77,7 @@ def service_run(call: Call, *, background: bool) -> None:
       assent service run --background
     """
     datadir = call.locate("client")
-    if read_config(datadir).role != "client":
+    if not read_config(datadir).is_client_or_viewer:
         raise ConfigError(
             f"{datadir.path}: this device has no client; run the wallet service on the device that pays",
             code="wrong-role",
@@ -96,6 +96,8 @@ def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
             call.output.talk(f"it logs to {log_file(datadir)}; `assent stop` stops it")
         else:
             purpose = "payments finish by themselves" if roles == ["client"] else "this device can sign"
+            if read_config(datadir).role == "viewer":
+                purpose = "deposits are reported"
             call.output.talk(f"leave it running so that {purpose}; Ctrl-C or `assent stop` stops it")
         call.output.give({"ready": True, "parties": roles, "network": datadir.network}, "")
 

@@ -18,7 +18,7 @@ __all__ = ["known_wallet", "named_wallet"]
 
 def known_wallet(datadir: DataDir, name: str) -> KnownWallet:
     """Return the wallet with this name, or the only wallet if `name` is empty."""
-    if read_config(datadir).role == "client":
+    if read_config(datadir).is_client_or_viewer:
         with opened(datadir, "client") as party:
             return KnownWallet.of(wallet_of(wallets_of_client(party), name))
     wallet, _ = shown_wallet(datadir, name)
@@ -28,7 +28,7 @@ def known_wallet(datadir: DataDir, name: str) -> KnownWallet:
 @contextmanager
 def named_wallet(progress: Progress, datadir: DataDir, name: str) -> Iterator[SyncedWallet]:
     """Open and sync the wallet that `known_wallet` finds, and yield it. A client's record log is loaded only once."""
-    if read_config(datadir).role != "client":
+    if not read_config(datadir).is_client_or_viewer:
         with synced_wallet(progress, datadir, known_wallet(datadir, name)) as wallet:
             yield wallet
         return

@@ -126,7 +126,7 @@ def import_(call: Call, *, file: Path, wallet: str, leaf: str, out: Path | None,
     need_free(target)
     datadir = call.locate("client")
     with _naming_file(file):
-        if read_config(datadir).role == "client":
+        if read_config(datadir).is_client_or_viewer:
             with as_client(call, pays=True) as client:
                 imported = import_on_client(client, wallet, source.psbt, leaf)
         else:

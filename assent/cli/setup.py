@@ -24,7 +24,7 @@ from assent.cli.output import words_table
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import show_words
 from cluster.members.describing import epoch_fingerprint
-from cluster.process.config import ROLES
+from cluster.process.config import FIRST_ROLES
 from cluster.roster.roster import Roster
 
 __all__ = ["init", "roster"]
@@ -35,7 +35,7 @@ __all__ = ["init", "roster"]
 @passphrase_options
 @click.option(
     "--role",
-    type=click.Choice(ROLES),
+    type=click.Choice(FIRST_ROLES),
     required=True,
     help="What this member does: a node signs, a coordinator relays, a client requests "
     "payments, a person approves them.",

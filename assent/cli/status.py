@@ -59,8 +59,8 @@ def status(call: Call) -> None:
         call.output.give(*pairing)
         return
     match read_config(datadir).role:
-        case "client":
-            with as_client(call, pays=True, before_unlock=require_coordinator) as client:
+        case "client" | "viewer":
+            with as_client(call, pays=True, reads=True, before_unlock=require_coordinator) as client:
                 cluster, clock_warning = cluster_status(client)
             _print_with_service(call.output, datadir, cluster, _client_lines(cluster, clock_warning))
         case "coordinator":
@@ -94,7 +94,7 @@ def _level(row: str) -> Level:
 
 
 def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
-    rows = [f"client {cluster.name} on {cluster.network}"]
+    rows = [f"{cluster.role} {cluster.name} on {cluster.network}"]
     rows += [f"  {clock_warning}"] if clock_warning else []
     rows += [
         f"  coordinator {entry.name} at {entry.endpoint}: {entry.link}" for entry in cluster.coordinators

@@ -94,7 +94,7 @@ def token_create(
     def check(party: Party) -> None:
         check_token_order(party, order)
 
-    with as_client(call, before_unlock=check) as client:
+    with as_client(call, reads=True, before_unlock=check) as client:
         new = create_token(client.party, client.keys, order)
     info = token_info(StoredToken(new.record), client.book)
     call.output.talk("\n".join(_advice(info)))

@@ -23,7 +23,9 @@ def wallets(call: Call) -> None:
     """
     datadir = call.locate()
     listed = list_wallets(datadir)
-    hint = "; `assent wallet take` gets those of the cluster" if read_config(datadir).role == "client" else ""
+    hint = (
+        "; `assent wallet take` gets those of the cluster" if read_config(datadir).is_client_or_viewer else ""
+    )
     call.output.give({"wallets": listed}, "\n".join(map(_row, listed)) or f"no wallet here yet{hint}")
 
 

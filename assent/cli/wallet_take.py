@@ -22,7 +22,7 @@ __all__ = ["take_wallets"]
 
 def take_wallets(call: Call, name: str, *, sure: bool) -> None:
     """Show the wallets that this client lacks, and import them once the user confirms. `sure` skips the prompt."""
-    with as_client(call, before_unlock=require_coordinator) as client:
+    with as_client(call, reads=True, before_unlock=require_coordinator) as client:
 
         def confirm(wallets: Sequence[Wallet]) -> bool:
             for wallet in wallets:

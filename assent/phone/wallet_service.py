@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from assent._client.addresses import hand_out_address
+from assent._client.lanes import lane_for_newcomer
 from assent._client.payments.authority import Authority
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.records import wallets_of_client
@@ -16,11 +17,12 @@ from assent.events import Progress
 from assent.phone import reports
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.tokens import Tokens
+from cluster.devices.client_wallets import Proposed
 from cluster.errors import ClusterError, Refused, StateError, UsageError
 from cluster.keys.seed import Keys
 from cluster.messages.codec import encode
 from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
-from cluster.process.party import opened
+from cluster.process.party import Party, opened
 from cluster.requests import wallet_payloads as payloads
 from cluster.requests.phone_requests import (
     Declined,
@@ -90,6 +92,8 @@ class PhoneWalletService:
 
     def _handle(self, sender: bytes, request: PhoneRequest) -> Result:
         device, wish = self.roster.name_of(sender), request.wish
+        if isinstance(wish, payloads.GetLane):
+            return self._lane(sender, request.wallet_id)
         with self._opened(request.wallet_id) as wallet:
             self._check_allowed(wallet, sender, wish)
             if isinstance(wish, _Reading):
@@ -100,6 +104,17 @@ class PhoneWalletService:
                 return self._take_address(wallet, device, wish)
             wallet.sync()
             return self._instruct(wallet, device, wish)
+
+    def _lane(self, sender: bytes, wallet_id: bytes) -> payloads.LaneGiven:
+        with opened(self.datadir, "client") as party:
+            entry = _entry_of(party, wallet_id)
+            if not party.need_roster().counts_in(sender, wallet_id):
+                raise Refused(
+                    "too few of the wallet's nodes have admitted this device", code="no-address-lane"
+                )
+            lane = lane_for_newcomer(party, entry, sender)
+        used = KnownWallet.of(entry).wallet.next_indexes
+        return payloads.LaneGiven(lane.slot, lane.count, lane.start, *used, entry.made_ms)
 
     def _check_allowed(self, wallet: SyncedWallet, sender: bytes, wish: Wish) -> None:
         name, is_member = (
@@ -167,15 +182,19 @@ class PhoneWalletService:
     @contextmanager
     def _opened(self, wallet_id: bytes) -> Iterator[SyncedWallet]:
         with opened(self.datadir, "client") as party:
-            known = map(KnownWallet.of, wallets_of_client(party).wallets.values())
-            wanted = next((one for one in known if one.wallet.wallet_id == wallet_id), None)
-            if wanted is None:
-                raise StateError(
-                    "the device that ran `assent start` does not have this wallet yet; run `assent wallet take` there",
-                    code="unknown-wallet",
-                )
+            wanted = KnownWallet.of(_entry_of(party, wallet_id))
             with open_wallet(self.progress, self.datadir, wanted, party) as wallet:
                 yield wallet
+
+
+def _entry_of(party: Party, wallet_id: bytes) -> Proposed:
+    for entry in wallets_of_client(party).wallets.values():
+        if entry.charter.wallet_id == wallet_id:
+            return entry
+    raise StateError(
+        "the device that ran `assent start` does not have this wallet yet; run `assent wallet take` there",
+        code="unknown-wallet",
+    )
 
 
 def _refusal(wish: Wish, error: ClusterError) -> Result:

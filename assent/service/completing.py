@@ -1,14 +1,16 @@
-"""Fetches the acknowledgements of wallets that were recovered from a backup without them, so that they can receive."""
+"""Fetches what a wallet needs to receive: missing acknowledgements, and a later client's or viewer's addresses."""
 
 from __future__ import annotations
 
 import time
+from dataclasses import replace
 from threading import Thread
 
+from assent._client.lane_request import fetch_lanes
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.wallet_import import complete_wallets
-from assent.events import Progress
+from assent.events import Progress, ignore
 from assent.service.events import ServiceTrouble, WalletCompleted
 from assent.service.retrying import Retry
 from cluster.keys.seed import Keys
@@ -44,10 +46,10 @@ def _try_once(progress: Progress, datadir: DataDir, keys: Keys) -> bool:
     with opened(datadir, "client") as party:
         book = wallets_of_client(party)
         incomplete = [wallet for wallet in book.by_id.values() if not wallet.may_receive]
-        if not incomplete:
-            return True
         party.leave()
-        completed = complete_wallets(ClientSession(progress, party, keys, book))
+        client = ClientSession(progress, party, keys, book)
+        completed = complete_wallets(client) if incomplete else []
+        has_lanes = fetch_lanes(replace(client, progress=ignore))
     for name in completed:
         progress(WalletCompleted(name))
-    return len(completed) == len(incomplete)
+    return has_lanes and len(completed) == len(incomplete)

@@ -288,7 +288,12 @@ class Coordinator:
         elif kind is Kind.KEYGEN_REQUEST:
             self.keygen.request(message, turn)
         elif kind is Kind.STATUS_QUERY:
-            self._approver_query(message, turn) if role == "person" else self._client_query(message, turn)
+            queries = {
+                "person": self._approver_query,
+                "viewer": self._viewer_query,
+                "client": self._client_query,
+            }
+            queries[role](message, turn)
         elif kind is Kind.PERSON_SAYS:
             self.people.says(message, turn)
         elif kind is Kind.PERSON_RECEIPT:
@@ -338,6 +343,21 @@ class Coordinator:
         """Answer an approver's query about policy changes, requests or wallets."""
         if not self.policies.query(message, turn):
             self.people.query(message, turn)
+
+    def _viewer_query(self, message: Message, turn: Turn) -> None:
+        """Show a viewer the finished wallets in which it counts, and which nodes are online, but no request."""
+        assert isinstance(message.body, StatusQuery)
+        header, wallets = message.header, self.keygen.kept
+        visible = tuple(w for w in wallets.listed(whole=True) if self.roster.counts_in(header.sender, w))
+        if message.body.want == "wallets":
+            turn.reply(message, Kind.OPEN_LIST, OpenList(visible, ()))
+        elif message.body.want == "wallet":
+            if header.wallet_id in visible:
+                turn.reply(message, Kind.WALLET_SHOWN, wallets.shown(header.wallet_id))
+        elif header.request_id == NO_ID:
+            self._client_query(message, turn)
+        else:
+            raise BadMessage("letter-role", "a viewer may not ask about a request")
 
     def _client_query(self, message: Message, turn: Turn) -> None:
         """Answer a client's query about the wallets, a request, a key generation or the cluster's status."""

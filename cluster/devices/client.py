@@ -25,6 +25,7 @@ from cluster.devices.closing import Closing
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
 from cluster.devices.exchanges import Exchanges
+from cluster.devices.service_call import ServiceCall
 from cluster.devices.swap_search import SwapSearch
 from cluster.devices.wallet_search import WalletSearch
 from cluster.machine.courier import Courier
@@ -55,6 +56,7 @@ from cluster.messages.offline import BundleAsk, BundleReply
 from cluster.messages.statements import read_beat
 from cluster.messages.states import StatusState
 from cluster.messages.swaps import SwapsRelay
+from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.records.drills import DrillPassed
 from cluster.records.journal import (
     CharterRecord,
@@ -78,7 +80,7 @@ REQUEST_LIFE_MS = 24 * 3_600_000
 
 _REPLY_KINDS = frozenset({
     Kind.STATUS, Kind.BUSY, Kind.FINAL, Kind.PARTLY_SIGNED, Kind.KEYGEN_FINAL, Kind.DRILL_FINAL, Kind.OPEN_LIST,
-    Kind.WALLET_SHOWN, Kind.TRIAL_RELAY, Kind.SWAPS_RELAY,
+    Kind.WALLET_SHOWN, Kind.TRIAL_RELAY, Kind.SWAPS_RELAY, Kind.WALLET_RELAY_REPLY,
 })  # fmt: skip
 """The replies that name what they answer by their request id. Every process of a client receives all of them."""
 
@@ -100,6 +102,7 @@ class Client(Device):
         self.courier = Courier()
         self.search: WalletSearch | None = None
         self._swaps: SwapSearch | None = None
+        self._call: ServiceCall | None = None
         self._exchanges = Exchanges(self._greetings)
 
     def start(self, now: Now, entropy: bytes) -> Step:
@@ -223,6 +226,13 @@ class Client(Device):
         self._swaps.ask(self._turning.all, turn)
         return self._swaps, self._said(turn)
 
+    def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
+        """Send a signed request to the wallet service beside each coordinator. The returned call has the replies."""
+        turn = self._turn(now, entropy)
+        self._call = ServiceCall(turn.random(), request, self._turning.all)
+        self._call.ask(turn)
+        return self._call, self._said(turn)
+
     def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
         """Ask a coordinator to export a file for an air-gapped signer, or import its reply. See `self.courier`."""
         turn = self._turn(now, entropy)
@@ -318,6 +328,8 @@ class Client(Device):
             self.search.ask(turn)
         if self._swaps is not None:
             self._swaps.ask(self._turning.all, turn)
+        if self._call is not None:
+            self._call.ask(turn)
         for coordinator in self._exchanges.repeat(turn):
             self._greet(turn, coordinator)
         unheard: list[SignedMessage] = []
@@ -378,6 +390,8 @@ class Client(Device):
                 self.trials[request_id].receive(relay, self.roster.cluster_id)
             case SwapsRelay() if self._swaps is not None:
                 self._swaps.receive(message, turn)
+            case WalletRelayReply() as relayed if self._call is not None:
+                self._call.receive(sender, relayed)
             case BundleReply() as told:
                 self.courier.receive(message, told)
             case Busy():
@@ -387,7 +401,9 @@ class Client(Device):
 
     def _has_asked(self, request_id: bytes) -> bool:
         """Return True if a reply with this request id is meant for this process."""
-        questions = (search.question for search in (self.search, self._swaps) if search is not None)
+        questions = (
+            search.question for search in (self.search, self._swaps, self._call) if search is not None
+        )
         tables = (self.signing, self.keygen, self.drills, self.trials)
         return request_id in {NO_ID, *questions} or any(request_id in table for table in tables)
 

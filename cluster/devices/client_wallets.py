@@ -23,8 +23,10 @@ from cluster.records.journal import (
     read,
 )
 from cluster.records.log import Body, Record
+from cluster.records.members import LaneRecord
 from cluster.roster.roster import digest
 from cluster.wallets.charter import Charter
+from cluster.wallets.lanes import Lane
 from cluster.wallets.scheme import Known
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
@@ -48,7 +50,8 @@ def full_name(charter: Charter) -> str:
 class Proposed:
     """A wallet that this client proposed or imported, and its outcome so far.
 
-    `failed` is the failure code, if any. `made_ms` is the creation time, or 0 if unknown.
+    `failed` is the failure code, if any. `made_ms` is the creation time, or 0 if unknown. `lane` has the address
+    indexes that a later client or viewer was given.
     """
 
     charter: Charter
@@ -61,6 +64,7 @@ class Proposed:
     next_address: int = 0
     drilled_ms: int | None = None
     made_ms: int = 0
+    lane: Lane | None = None
 
     @property
     def stage(self) -> str:
@@ -162,12 +166,12 @@ class ClientWallets:
             case AddressRecord(index=index):
                 proposed = self.of_wallet(wallet_id)
                 proposed.next_address = max(proposed.next_address, index + 1)
+            case LaneRecord(slot=slot, count=count, start=start):
+                self.of_wallet(wallet_id).lane = Lane(slot, count, start)
             case DrillPassed(at_ms=at_ms):
                 self.of_wallet(wallet_id).drilled_ms = at_ms
             case FinalRecord() | UsedRecord():
                 self._used(wallet_id, entry.next_receive, entry.next_change)
-            case _:
-                pass
 
     def _put_last(self, finished: Proposed) -> None:
         """Move a newly created wallet to the end of `proposed`. If two wallets share a name, the earlier keeps it."""

@@ -318,7 +318,7 @@ KINDS: dict[Kind, KindRule] = {
         PartlySigned, _LARGE, "coordinator", "the nodes' partial signatures", "is ignored"
     ),
     Kind.COSIGNED: _rule(Cosigned, 140 * 1024, "client", "nothing", "the stored state of that request"),
-    Kind.STATUS_QUERY: _rule(StatusQuery, _SMALL, "client person", "nothing", "the newest state"),
+    Kind.STATUS_QUERY: _rule(StatusQuery, _SMALL, "client person viewer", "nothing", "the newest state"),
     Kind.STATUS: _rule(Status, _LARGE, "coordinator", "the request", "replaces the older one"),
     Kind.KEYGEN_REQUEST: _rule(
         KeygenRequest, _MEDIUM, "client", "nothing", "the stored state of that keygen"
@@ -377,7 +377,7 @@ KINDS: dict[Kind, KindRule] = {
     Kind.SWAPS_ASK: _rule(SwapsAsk, 1024, "client", "nothing", "another answer"),
     Kind.SWAPS_RELAY: _rule(SwapsRelay, 232 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.SWAPS_SAID: _rule(SwapsReply, 228 * 1024, "node", "the swaps", "is ignored"),
-    Kind.WALLET_RELAY: _rule(WalletRelay, _LARGE, "node", "nothing", "is rejected"),
+    Kind.WALLET_RELAY: _rule(WalletRelay, _LARGE, "node client viewer", "nothing", "is rejected"),
     Kind.WALLET_RELAY_REPLY: _rule(WalletRelayReply, _LARGE, "coordinator", "nothing", "is rejected"),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),

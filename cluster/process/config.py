@@ -24,9 +24,12 @@ if TYPE_CHECKING:
     from cluster.state_store.config import StoreLocation
     from cluster.walletdb.backend_config import BackendConfig
 
-__all__ = ["COMPANION_ROLES", "ROLES", "Config", "parse_config", "read_config", "write_config"]
+__all__ = ["COMPANION_ROLES", "FIRST_ROLES", "ROLES", "Config", "parse_config", "read_config", "write_config"]
 
-ROLES = ("node", "coordinator", "client", "person")
+FIRST_ROLES = ("node", "coordinator", "client", "person")
+"""The roles that the first roster can have. A viewer is added to a cluster later."""
+
+ROLES = (*FIRST_ROLES, "viewer")
 
 COMPANION_ROLES = ("coordinator", "client")
 """The roles beside the node on the device that ran `assent start`. The node's seed phrase restores them too."""
@@ -78,6 +81,11 @@ class Config:
     door: GatewayConfig | None = None
     tell: tuple[str, ...] = ()
     socks: str = ""
+
+    @property
+    def is_client_or_viewer(self) -> bool:
+        """True if the directory has a client's data. A viewer has the same, but cannot ask for anything."""
+        return self.role in {"client", "viewer"}
 
 
 def write_config(config: Config) -> bytes:

@@ -62,7 +62,7 @@ def _person_needs(entry: Body, _: bytes) -> bool:
     return not isinstance(entry, RequestRecord | ComplaintRecord | SnapshotRecord)
 
 
-NEEDED: dict[str, Needs] = {"client": _client_needs, "person": _person_needs}
+NEEDED: dict[str, Needs] = {"client": _client_needs, "viewer": _client_needs, "person": _person_needs}
 """For each device role, the predicate that selects the records to replay when a command starts."""
 
 

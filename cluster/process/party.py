@@ -38,7 +38,7 @@ __all__ = [
 
 _SEED_PURPOSE = "seed"
 
-_DEVICE_ROLES = ("client", "person")
+_DEVICE_ROLES = ("client", "person", "viewer")
 """The roles whose commands take turns at the record log, and write their own snapshots."""
 
 DEVICE_LOCK_TIMEOUT_S = 20.0
@@ -120,6 +120,11 @@ class Party:
                 "no roster has been accepted yet; run `assent roster accept FILE`", code="no-roster"
             )
         return self.roster
+
+    @property
+    def is_viewer(self) -> bool:
+        """True if this party only reads wallets and hands out addresses."""
+        return self.config.role == "viewer"
 
     def need_board(self) -> Board:
         """Return the roster changes that were stored when the roster was last loaded. Raises like `need_roster`."""
@@ -218,13 +223,15 @@ class Party:
 def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
     """Open a cluster member's data directory and lock it for the duration of the block.
 
+    The role `client` includes a viewer. Whatever a viewer must not do calls `reject_viewer` as well.
+
     Raises:
         ConfigError: the member's role is not in `roles`, or the network is mainnet and `allow_mainnet` is not set.
         StateError: the directory is missing, in use, damaged or inconsistent.
     """
     datadir.open()
     config = read_config(datadir)
-    if roles and config.role not in roles:
+    if roles and config.role not in roles and not ("client" in roles and config.is_client_or_viewer):
         raise ConfigError(
             f"{datadir.path}: this is a {config.role}'s data directory, but this command is for a "
             f"{' or '.join(roles)}",

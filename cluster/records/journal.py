@@ -51,6 +51,7 @@ from cluster.records.heads import LineageRecord, PeerDoubted, PeerHeads, PeerTru
 from cluster.records.held import SessionRecord, WalletHeld
 from cluster.records.log import NO_WALLET, Body, Record
 from cluster.records.members import (
+    LaneRecord,
     LinkRecord,
     LinkSigned,
     ProposalAnswered,
@@ -354,6 +355,7 @@ class UsedRecord(Body, frozen=True):
 KINDS: dict[str, type[Body]] = {
     "roster": RosterRecord,
     "roster-link": LinkRecord,
+    "address-lane": LaneRecord,
     "member-statement": StatementRecord,
     "proposal-seen": ProposalSeen,
     "proposal-answered": ProposalAnswered,

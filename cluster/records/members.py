@@ -43,6 +43,14 @@ class LinkSigned(Body, frozen=True):
     number: Count
 
 
+class LaneRecord(Body, frozen=True):
+    """This later client or viewer may hand out the address indexes that are `slot` modulo `count`, from `start` on."""
+
+    slot: Count
+    count: Count
+    start: Count
+
+
 class Suspended(Body, frozen=True):
     """This node no longer accepts requests or approvals from `member`."""
 

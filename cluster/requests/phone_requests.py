@@ -24,10 +24,12 @@ from cluster.requests.wallet_payloads import (
     Drafted,
     DraftTransfer,
     Failed,
+    GetLane,
     GetOverview,
     GetPayments,
     GetStanding,
     GetToken,
+    LaneGiven,
     Overview,
     Payload,
     PaymentList,
@@ -68,7 +70,7 @@ class Pay(Payload, frozen=True, tag="pay"):
 OldWish = GetBalance | DraftPayment | Pay
 _Harmless = (
     GetBalance | DraftPayment
-    | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress
+    | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
 )  # fmt: skip
 Wish = _Harmless | Pay | ConfirmDraft
 
@@ -130,7 +132,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 
 Result = (
     Holdings | PaymentDraft | PaymentAccepted | Declined
-    | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | Failed
+    | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)
 
@@ -153,12 +155,15 @@ def write_phone_request(phone_request: PhoneRequest, identity: Identity, roster:
 def read_phone_request(data: bytes, roster: Roster) -> tuple[bytes, PhoneRequest]:
     """Verify a request and return its sender's identity key and content.
 
-    Raises AuthenticationError unless a node or approver in the roster signed it.
+    Raises AuthenticationError unless a node or approver in the roster signed it. A client or viewer may ask only for
+    its address indexes.
     """
     try:
         signed = _verify(data, _REQUEST_DOMAIN + roster.cluster_id)
-        if roster.role_of(signed.sender) in {"node", "person"}:
-            return signed.sender, decode(signed.body, PhoneRequest)
+        if role := roster.role_of(signed.sender):
+            request = decode(signed.body, PhoneRequest)
+            if role in ({"client", "viewer"} if isinstance(request.wish, GetLane) else {"node", "person"}):
+                return signed.sender, request
     except (ValueError, BadSignatureError):
         pass
     raise AuthenticationError("the request is not signed by a device of this cluster", code="unknown-device")

@@ -119,6 +119,10 @@ class TakeAddress(Payload, frozen=True, tag="take-address"):
     label: ShortText = ""
 
 
+class GetLane(Payload, frozen=True, tag="get-lane"):
+    """A later client's or viewer's request for the address indexes that it may hand out."""
+
+
 # Answers.
 
 
@@ -291,6 +295,17 @@ class AddressTaken(Payload, frozen=True, tag="address"):
 
     index: Count
     warning: ShortText = ""
+
+
+class LaneGiven(Payload, frozen=True, tag="lane"):
+    """The asking party's address indexes (see `Lane`), and where a scan of the wallet must begin and end."""
+
+    slot: Count
+    count: Count
+    start: Count
+    next_receive: Count
+    next_change: Count
+    made_ms: Instant
 
 
 class Failed(Payload, frozen=True, tag="failed"):

@@ -26,6 +26,7 @@ from cluster.roster.roster import (
     NameOrNone,
     NodeEntry,
     PersonEntry,
+    Reachable,
     Roster,
     RosterError,
     check_roster,
@@ -50,7 +51,7 @@ HOST_KEYS = LISTED_KEYS
 
 _DOMAIN = b"assent/public-part/v1\x00"
 
-Role = Literal["node", "coordinator", "client", "person"]
+Role = Literal["node", "coordinator", "client", "person", "viewer"]
 
 E = TypeVar("E", bound=Entry)
 
@@ -145,7 +146,7 @@ def read_public_part(data: bytes) -> PublicPart:
     return part
 
 
-def entry_of(part: PublicPart) -> NodeEntry | CoordinatorEntry | ClientEntry | PersonEntry:
+def entry_of(part: PublicPart) -> Reachable:
     """Return the roster entry for a member's public keys. Raise ValueError if they are invalid for its role."""
     match part.role:
         case "node":
@@ -170,6 +171,8 @@ def entry_of(part: PublicPart) -> NodeEntry | CoordinatorEntry | ClientEntry | P
             return _checked(ClientEntry(part.name, part.identity, part.transport, part.person), ClientEntry)
         case "person":
             return _checked(PersonEntry(part.name, part.identity, part.transport, part.roles), PersonEntry)
+        case "viewer":
+            return _checked(Reachable(part.name, part.identity, part.transport), Reachable)
 
 
 def roster_of(parts: tuple[PublicPart, ...], cluster_id: bytes, epoch: int = 1) -> Roster:
@@ -179,6 +182,8 @@ def roster_of(parts: tuple[PublicPart, ...], cluster_id: bytes, epoch: int = 1) 
         raise RosterError(
             f"the public parts must be for one network, but are for {len(networks)} networks: {', '.join(networks)}"
         )
+    if any(part.role == "viewer" for part in parts):
+        raise RosterError("a first roster has no viewers; add them with `assent member add`")
     entries = [entry_of(part) for part in sorted(parts, key=lambda part: part.name)]
     roster = Roster(
         version=ROSTER_VERSION,
@@ -199,7 +204,7 @@ def roster_of(parts: tuple[PublicPart, ...], cluster_id: bytes, epoch: int = 1) 
         raise RosterError(f"the roster exceeds a limit ({error})") from None
 
 
-def own_entry(roster: Roster, part: PublicPart) -> NodeEntry | CoordinatorEntry | ClientEntry | PersonEntry:
+def own_entry(roster: Roster, part: PublicPart) -> Reachable:
     """Return a member's roster entry. Raise RosterError unless the entry matches the member's public data exactly."""
     if roster.network != part.network:
         raise RosterError(

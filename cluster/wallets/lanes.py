@@ -9,10 +9,11 @@ from cluster.roster.roster import Roster
 
 @dataclass(frozen=True, slots=True)
 class Lane:
-    """The address indexes of one of `count` clients: those that are `slot` modulo `count`."""
+    """The address indexes that are `slot` modulo `count`, from `start` on."""
 
     slot: int = 0
     count: int = 1
+    start: int = 0
 
     def __post_init__(self) -> None:
         if not 0 <= self.slot < self.count:
@@ -27,5 +28,10 @@ class Lane:
         return cls(identities.index(client_identity), len(identities))
 
     def first(self, at_least: int) -> int:
-        """Return this client's lowest index that is `at_least` or higher."""
+        """Return this lane's lowest index that is `at_least` or higher."""
+        at_least = max(at_least, self.start)
         return at_least + (self.slot - at_least) % self.count
+
+    def quarter(self, number: int) -> Lane:
+        """Return every fourth index of this lane, beginning with its index `number` (0 to 3)."""
+        return Lane(self.slot + number * self.count, 4 * self.count, self.start)

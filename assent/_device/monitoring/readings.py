@@ -38,7 +38,7 @@ class Role(StrEnum):
     SERVICE = "service"
 
 
-_ROLES = {"node": Role.NODE, "coordinator": Role.COORDINATOR, "client": Role.SERVICE}
+_ROLES = {"node": Role.NODE, "coordinator": Role.COORDINATOR, "client": Role.SERVICE, "viewer": Role.SERVICE}
 
 
 @dataclass(frozen=True, slots=True)

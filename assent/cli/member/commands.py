@@ -64,7 +64,7 @@ def list_members(call: Call, *, no_sync: bool) -> None:
     """
     datadir = call.locate()
     shown, role = known_members(datadir), read_config(datadir).role
-    if role in {"person", "client"} and not no_sync and not shown.removed:
+    if role in {"person", "client", "viewer"} and not no_sync and not shown.removed:
         try:
             shown = _fetched(call, role)
         except (PeerError, AuthenticationError) as error:
@@ -79,7 +79,7 @@ def _fetched(call: Call, role: str) -> MembersShown:
     if role == "person":
         with as_voter(call) as voter:
             return voter.shown()
-    with as_client(call) as client:
+    with as_client(call, reads=True) as client:
         return catch_up(client)
 
 

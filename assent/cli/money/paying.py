@@ -7,6 +7,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from assent._client.client_device import reject_viewer
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.results import Outcome
 from assent._client.records import wallet_of, wallets_of_client
@@ -43,6 +44,7 @@ def paying(
     """
     with opened(client_datadir(call), "client") as party:
         party.need_roster()
+        reject_viewer(party, "make or change payments")
         book = wallets_of_client(party)
         known = KnownWallet.of(wallet_of(book, wallet)) if isinstance(wallet, str) else wallet
         with open_wallet(call.output.report, party.datadir, known, party) as opened_wallet:

@@ -1,0 +1,78 @@
+"""Look up the address indexes (see `Lane`) from which a client or viewer hands out addresses."""
+
+from __future__ import annotations
+
+from assent._client.records import reading_records, wallets_of_client
+from cluster.devices.client_wallets import Proposed
+from cluster.errors import StateError
+from cluster.members.board import Board
+from cluster.members.history import History
+from cluster.members.lanes import is_first_client, newcomer_lane, own_lane
+from cluster.process.party import Party
+from cluster.records.members import LaneRecord
+from cluster.wallets.lanes import Lane
+
+__all__ = ["LANE_ADVICE", "lane_for_newcomer", "receiving_lane", "start_lane", "without_lane"]
+
+LANE_ADVICE = (
+    "start the first device with `assent run`, and run `assent wallet take` here; "
+    "if it runs no wallet service, see `assent pages howto/take-payments-in-a-shop`"
+)
+
+
+def receiving_lane(party: Party, entry: Proposed) -> Lane:
+    """Return this party's receiving indexes of a wallet. Raise StateError if it has none.
+
+    Keep the data directory locked until the address is recorded.
+    """
+    history, me = _stored_history(party), party.part.identity
+    if lane := own_lane(history, me) or entry.lane:
+        return lane
+    if newcomer_lane(history, me, 0) is None:
+        raise _none_left()
+    raise StateError(
+        f"this device has not been given its share of the addresses yet; {LANE_ADVICE}",
+        code="no-address-lane",
+    )
+
+
+def lane_for_newcomer(party: Party, entry: Proposed, newcomer: bytes) -> Lane:
+    """Return a later party's indexes, above all that this client has handed out. Raise StateError if it cannot."""
+    history = _stored_history(party)
+    if not is_first_client(history, party.part.identity):
+        raise StateError(
+            f"{party.config.name} is not the first client; {LANE_ADVICE}", code="no-address-lane"
+        )
+    if (lane := newcomer_lane(history, newcomer, entry.next_address)) is None:
+        raise _none_left()
+    return lane
+
+
+def start_lane(party: Party, entry: Proposed, start: int, at_ms: int) -> None:
+    """Give a later party its indexes from `start` on, as its owner says. Do nothing if it has some."""
+    lane = None if entry.lane else newcomer_lane(_stored_history(party), party.part.identity, start)
+    if lane is not None:
+        party.append_records(
+            LaneRecord(at_ms, lane.slot, lane.count, start), wallet_id=entry.charter.wallet_id
+        )
+
+
+def without_lane(party: Party) -> list[Proposed]:
+    """Return the wallets for which this party is still to be given indexes."""
+    if party.roster is None or newcomer_lane(_stored_history(party), party.part.identity, 0) is None:
+        return []
+    return [entry for entry in wallets_of_client(party).wallets.values() if entry.lane is None]
+
+
+def _stored_history(party: Party) -> History:
+    # Another process may have stored a link, and given indexes away, since this one opened the directory.
+    with reading_records(party):
+        return (Board.of(party.standing, party.part.identity) or party.need_board()).history
+
+
+def _none_left() -> StateError:
+    return StateError(
+        "so many clients and viewers have been added that no share of the addresses is left for this one; "
+        "hand out addresses on an earlier device",
+        code="no-address-lane",
+    )
