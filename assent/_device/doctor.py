@@ -17,6 +17,7 @@ from assent._client.service_config import read_service_config, service_file
 from assent._client.sync_progress import SyncProgress
 from assent._device import losses
 from assent._device.anchors import is_on_data_disk
+from assent._device.checklist import Check, open_checks
 from assent._device.policy_upgrade import report_upgrade
 from assent._device.processes import ServiceState, is_service_running
 from assent._device.profile_files import wall_ms
@@ -64,6 +65,16 @@ class ProblemCode(StrEnum):
     NO_RESCUE = "no-rescue"
     ONE_MACHINE = "one-machine"
     CHAIN_UNREACHABLE = "chain-away"
+    NO_DRILL = "no-drill"
+    NO_DEPOSIT = "no-deposit"
+    NO_PAYMENT = "no-payment"
+
+
+_CHECKLIST_CODES = {
+    Check.DRILL: ProblemCode.NO_DRILL,
+    Check.RECEIVE: ProblemCode.NO_DEPOSIT,
+    Check.SEND: ProblemCode.NO_PAYMENT,
+}
 
 
 class Problem(Struct, frozen=True):
@@ -99,6 +110,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     if client.config_file.exists():
         client.open()
         problems += _check_backend(client, progress)
+    problems += (Problem(_CHECKLIST_CODES[step], text, fix) for step, text, fix in open_checks(datadir))
     return problems
 
 

@@ -21,7 +21,8 @@ def doctor(call: Call) -> None:
 
     On a node, this checks the anchor file (rollback detection), connections, clock, policy and backups, whether
     there is a rescue address, and whether the loss of one device or person would lock a wallet. On a node or a client,
-    it checks the chain backend and the wallet service. The exit code is 3 if there is a problem.
+    it checks the chain backend and the wallet service. On mainnet it lists the open steps of a new wallet's
+    checklist. The exit code is 3 if there is a problem.
 
     \b
     Examples:
