@@ -4,26 +4,35 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from assent._client.session import ClientSession
 from assent.node import Node, process_of
 from cluster.admin.member_files import board_of, read_members_file
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import AtNode, members_shown
-from cluster.errors import StateError
+from cluster.errors import ClusterError, StateError
 from cluster.judge.suspensions import Suspensions
 from cluster.members.board import Board
 from cluster.members.exchange import Offer, accept
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
-from cluster.process.party import Party, opened
+from cluster.process.party import Party, opened, own_identity_beside
 from cluster.records.journal import read
 from cluster.records.log import Body
 from cluster.storage.datadir import DataDir
 
-__all__ = ["catch_up", "known_board", "known_members", "node_beside", "store_members_file"]
+__all__ = [
+    "barred_parties",
+    "members_at_node",
+    "rescuer_of",
+    "catch_up",
+    "known_board",
+    "known_members",
+    "node_beside",
+    "store_members_file",
+]
 
 _CATCH_UP_S = 10.0
 
@@ -52,6 +61,35 @@ def known_board(datadir: DataDir) -> Board:
         return party.need_board()
 
 
+def barred_parties(client: DataDir) -> frozenset[bytes]:
+    """Return the identity keys that the node on a client's device has suspended or knows to be removed.
+
+    Raises ClusterError if there is such a node and it cannot say.
+    """
+    if (node := node_beside(client)) is None or (shown := members_at_node(node)) is None:
+        return frozenset()
+    barred = (*shown.former, *(member for member in shown.members if member.suspended))
+    return frozenset(bytes.fromhex(member.identity) for member in barred)
+
+
+def members_at_node(node: DataDir) -> MembersShown | None:
+    """Return a node's members, or None if it runs a release that can neither suspend nor remove anybody."""
+    try:
+        return known_members(node)
+    except StateError as error:
+        if error.code == "process-too-old":
+            return None
+        raise
+
+
+def rescuer_of(client: DataDir) -> DataDir:
+    """Return the party that asks for a rescue: the client, or the node beside it if that would refuse the client."""
+    with suppress(ClusterError):  # nothing may hold up a rescue
+        if own_identity_beside(client.database) in barred_parties(client):
+            return node_beside(client) or client
+    return client
+
+
 def store_members_file(datadir: DataDir, text: str) -> None:
     """Verify and store what is new in a members file. A client or viewer takes only the links."""
     if _is_served(datadir):
@@ -78,11 +116,14 @@ def store_members_file(datadir: DataDir, text: str) -> None:
 def catch_up(client: ClientSession) -> MembersShown:
     """Fetch the links that a client lacks from its coordinator, and return the members."""
     with client.line() as connection:
-        machine = connection.client
-        # A coordinator without changes sends nothing about them, so wait for its reply to another question.
+        machine, sync = connection.client, connection.client.members
+        # A coordinator lists its changes right after its greeting, or not at all if it has none. So the list is known
+        # once it has answered a later question.
+        connection.wait(
+            lambda: sync.has_greeted(machine.coordinator) or machine.coordinator in sync.unable, _CATCH_UP_S
+        )
         search, step = machine.look_for_wallets(now(), os.urandom(32))
         connection.send(step)
-        sync = machine.members
         connection.wait(
             lambda: (
                 search.answered and (sync.is_level(machine.coordinator) or machine.coordinator in sync.unable)

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from assent._client.boards import rescuer_of
 from assent._client.rescue import (
     SignedRescue,
     finish_without_coordinator,
@@ -119,7 +120,8 @@ def rescue(
       assent rescue --to ADDRESS --fee-rate 5sat/vB
       assent rescue --fee-rate 5sat/vB --listen tcp://192.168.1.10:7400
     """
-    datadir, timeout_s, progress = call.locate("client"), duration_s(timeout, "--timeout"), call.output.report
+    datadir = rescuer_of(call.locate("client"))
+    timeout_s, progress = duration_s(timeout, "--timeout"), call.output.report
     _check_options(read_config(datadir).role, scan_file is not None or bool(coins), listen, out, psbt_file)
     rescued, sweep, rate_kvb = wallet_to_rescue(datadir, wallet), None, None
     if psbt_file is not None:

@@ -6,10 +6,10 @@ from collections.abc import Callable, Collection
 from concurrent.futures import Future
 from functools import partial
 
+from assent._client.boards import barred_parties
 from assent.events import Progress
 from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
-from assent.service.members import barred_parties
 from assent.service.tasks import TaskThread
 from cluster.errors import ClusterError, UsageError
 from cluster.keys.seed import Keys

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from msgspec import json
 
-from assent._client.boards import catch_up, known_members, node_beside, store_members_file
+from assent._client.boards import catch_up, members_at_node, node_beside, store_members_file
 from assent._client.records import wallets_of_client
 from assent._client.service_config import NotifyConfig, ServiceConfig
 from assent._client.session import ClientSession
@@ -22,13 +22,13 @@ from assent.service.delivery.posting import NotDelivered, Poster
 from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.admin.member_replies import MemberChange, MembersShown
-from cluster.errors import AuthenticationError, PeerError, StateError
+from cluster.errors import AuthenticationError, PeerError
 from cluster.keys.seed import Keys
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
 
-__all__ = ["MemberFollower", "barred_parties", "start_following"]
+__all__ = ["MemberFollower", "start_following"]
 
 _ASK_NODE_EVERY_S = 2.0
 
@@ -36,27 +36,6 @@ _ASK_COORDINATOR_EVERY_S = 600.0
 """How often a client without a running node asks for new links. Any other connection brings them too."""
 
 _LONGEST_RETRY_S = 600.0
-
-
-def barred_parties(client: DataDir) -> frozenset[bytes]:
-    """Return the identity keys that the node on a client's device has suspended or knows to be removed.
-
-    Raises ClusterError if there is such a node and it cannot say.
-    """
-    if (node := node_beside(client)) is None or (shown := _members_at(node)) is None:
-        return frozenset()
-    barred = (*shown.former, *(member for member in shown.members if member.suspended))
-    return frozenset(bytes.fromhex(member.identity) for member in barred)
-
-
-def _members_at(node: DataDir) -> MembersShown | None:
-    """Return a node's members, or None if it runs a release that can neither suspend nor remove anybody."""
-    try:
-        return known_members(node)
-    except StateError as error:
-        if error.code == "process-too-old":
-            return None
-        raise
 
 
 def start_following(progress: Progress, datadir: DataDir, keys: Keys, settings: ServiceConfig) -> None:
@@ -97,7 +76,7 @@ class MemberFollower:
         """Store the links that are new, and send the notifications that are due."""
         node = node_beside(self._datadir)
         if node is not None and process_at(node.control_socket):
-            if (shown := _members_at(node)) is not None:
+            if (shown := members_at_node(node)) is not None:
                 self._copy_links(Node(node), shown)
                 self._notify(shown)
         elif time.monotonic() >= self._ask_coordinator_at:

@@ -4,17 +4,21 @@ import json
 import sys
 
 import pytest
+from e2e.terminals import Terminal
+from e2e.test_worst_day import PLACE, approve_rescue, free_port, scan
+from worlds.bitcoin_rules import core_accepts
 from worlds.served import PASSPHRASE, ServedCluster, eventually
 
+from assent._client.boards import barred_parties
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from assent.service.members import barred_parties
 from cluster.members.describing import fingerprint
 from cluster.members.statements import Edits, Member
 from cluster.process.party import opened, unseal_seed
 
 pytestmark = pytest.mark.slow
 
-POLICY = """\
+POLICY = (
+    """\
 schema: 1
 name: company
 network: regtest
@@ -23,6 +27,8 @@ tiers:
   - {name: treasurers, when: {pays_only: anyone}, then: {ask: {people: {treasurer: 1}}}}
 change: {people: {treasurer: 1}, cooldown: 48h}
 """
+    + f"rescue: {{to: {PLACE}, fee: 50_000sat}}\n"
+)
 NODES = ("home", "office", "branch")
 
 
@@ -46,6 +52,10 @@ def cluster(tmp_path_factory):
 def member(cluster, name, *words):
     needs_passphrase = words[0] not in {"suspend", "export", "import"}
     return cluster.run(name, "member", *words, passphrase=needs_passphrase)
+
+
+def at_terminal(cluster, name, *words):
+    return Terminal("member", *words, "--datadir", str(cluster.datadir(name)), is_warm=True)
 
 
 def code(done):
@@ -86,10 +96,18 @@ def test_the_wallet_service_knows_the_suspensions_of_its_node_even_while_that_is
     shown = member(cluster, "home", "suspend", "branch").need()["roster"]
     [key] = [bytes.fromhex(entry["identity"]) for entry in shown["members"] if entry["name"] == "branch"]
     assert barred_parties(cluster.client) == {key}
-    cluster.stop("home")
+    cluster.stop("home", "branch")
     assert barred_parties(cluster.client) == {key}
     cluster.start("home")
-    change = member(cluster, "home", "resume", "branch").need()["change"]
+    eventually(lambda: any(peer.heard_s is not None for peer in cluster.node("home").status().heads.peers))
+    terminal = at_terminal(cluster, "home", "resume", "branch")
+    terminal.answer("branch is not connected", "y")
+    terminal.answer("Propose and approve", "y")
+    terminal.answer("Passphrase", PASSPHRASE)
+    assert terminal.end() == 0, terminal.screen
+    cluster.start("branch")
+    [change] = member(cluster, "home", "list").need()["changes"]
+    assert change["spares"] == ["branch"]
     assert change["delay"]["wait_ms"] > 47 * 3_600_000
     member(cluster, "home", "refuse", change["id"]).need()
 
@@ -106,7 +124,12 @@ def test_a_newcomer_is_approved_only_with_the_words_on_its_screen(cluster):
     assert (
         code(member(cluster, "office", "approve", change, "--fingerprint", wrong)) == "fingerprint-mismatch"
     )
-    member(cluster, "office", "approve", change, "--fingerprint", " ".join(words)).need()
+    terminal = at_terminal(cluster, "office", "approve")
+    for _ in range(2):
+        terminal.type(words[int(terminal.see(r"Word (\d+) of").group(1)) - 1])
+    terminal.answer("Approve this change", "y")
+    terminal.answer("Passphrase", PASSPHRASE)
+    assert terminal.end() == 0, terminal.screen
     eventually(lambda: epoch(cluster, "home") == 2)
     assert member(cluster, "till", "list").need()["epoch"] == 2
 
@@ -131,3 +154,23 @@ def test_removed_clients_are_not_heard_although_a_node_and_the_coordinator_are_k
     member(cluster, COORDINATOR, "export", file).need()
     assert member(cluster, "clerk", "import", file).need()["removed"]
     assert code(cluster.run("clerk", "status", passphrase=True)) == "device-removed"
+    cluster.stop("home")
+    assert cluster.run("home", "run", "--background", passphrase=True).need()["parties"] == ["node"]
+    try:
+        log = cluster.datadir("home") / "run.log"
+        eventually(lambda: "this device's client has been removed" in log.read_text())
+        assert "started again" not in log.read_text()
+    finally:
+        cluster.run("home", "stop")
+        cluster.start("home")
+
+
+def test_a_node_whose_client_was_removed_leads_a_rescue_itself(cluster):
+    file, where = cluster.root / "scan.json", f"tcp://127.0.0.1:{free_port()}"
+    coins = scan(cluster.root / "home.vault.json", file)
+    assert epoch(cluster, "home") > 1
+    cluster.stop(COORDINATOR, *NODES)
+    cluster.start(*NODES, more=("--rescue", f"home={where}"))
+    asking = cluster.begin("home", "rescue", "--coins", str(file), "--fee-rate", "5sat/vB", "--listen", where)
+    approve_rescue(cluster, "home", "office")
+    assert core_accepts(bytes.fromhex(cluster.finish(asking).need()["transaction"]), coins)

@@ -149,14 +149,18 @@ class ApproverVoter:
         """Exchange changes and votes with every coordinator. Raise PeerError if none replies."""
         connection, person = self._connection, self._person
 
-        def is_level() -> bool:
-            peer = person.coordinator
-            return person.members.is_level(peer) or peer in person.members.unable
+        def is_older() -> bool:
+            return person.coordinator in person.members.unable
 
         for _ in connection.rounds():
-            # A coordinator without changes sends nothing about them, so wait for its reply to another question.
+            # A coordinator lists its changes right after its greeting, or not at all if it has none. So the list is
+            # known once it has answered a later question.
+            connection.wait(lambda: is_older() or person.members.has_greeted(person.coordinator), LOOK_S)
             connection.send(person.look(set(), now(), os.urandom(32)))
-            connection.wait(lambda: person.is_loaded and is_level(), LOOK_S)
+            connection.wait(
+                lambda: person.is_loaded and (is_older() or person.members.is_level(person.coordinator)),
+                LOOK_S,
+            )
         if not person.has_listed:
             raise PeerError(connection.silence, code="coordinator-unreachable")
 

@@ -32,17 +32,17 @@ def members_text(shown: MembersShown) -> str:
     width = max(len(member.name) for member in (*shown.members, *shown.former))
     rows += [_member_row(member, width, is_me=member.name == shown.me) for member in shown.members]
     if shown.former:
-        rows += ["removed:", *(_member_row(member, width, is_me=False) for member in shown.former)]
+        rows += ["removed:", *(_member_row(member, width, is_member=False) for member in shown.former)]
     return "\n\n".join(("\n".join(rows), *map(change_text, shown.changes)))
 
 
-def _member_row(member: MemberShown, width: int, *, is_me: bool) -> str:
+def _member_row(member: MemberShown, width: int, *, is_me: bool = False, is_member: bool = True) -> str:
     notes = (
         ", ".join(member.roles) if member.roles != (member.name,) else "",
         member.person and f"of {member.person}",
         one_line(member.endpoint),
         "this device" if is_me else "",
-        "SUSPENDED at this node" if member.suspended else "",
+        "SUSPENDED at this node" if member.suspended and (is_member or member.kept_in) else "",
         *(f"does not count in wallet {wallet} yet" for wallet in member.not_counted_in),
         *(f"STILL COUNTS in wallet {wallet}" for wallet in member.kept_in),
     )
