@@ -54,7 +54,7 @@ class Offer:
 
 def catalogue(board: Board, *, with_statements: bool) -> dict[Held, Item]:
     """Return what a board can offer, in the order in which it must be sent. Clients and viewers get only links."""
-    items: dict[Held, Item] = {_held_link(key, link): link for key, link in board.history.links.items()}
+    items: dict[Held, Item] = {_held_link(key, link): link for key, link in board.history.losers_first()}
     if with_statements:
         votes = (vote for proposal_id in board.open for vote in board.votes(proposal_id).values())
         statements: tuple[Signed[Proposal | Vote], ...] = (*board.proposals.values(), *votes)

@@ -97,6 +97,17 @@ class History:
         """Return the nodes that have signed any link of this proposal."""
         return frozenset(self._signers.get(proposal_id, ()))
 
+    def losers_first(self) -> list[tuple[bytes, Link]]:
+        """Return the links with their ids, parents first, and each link that lost before the rival that won.
+
+        A device that first learns that the winner is final would refuse the loser, and so miss its removals.
+        """
+        line = {epoch.id: epoch.number for epoch in self.current.line()}
+        forks_at = dict(line)
+        for key, link in self.links.items():
+            forks_at.setdefault(key, forks_at[link.parent])
+        return sorted(self.links.items(), key=lambda item: (forks_at[item[0]], item[0] not in line))
+
     def unacknowledged(self) -> tuple[bytes, ...]:
         """Return the nodes that are not known to have entered the current epoch."""
         link = self.links.get(self.current.id)

@@ -27,14 +27,18 @@ from assent.cli.commands import run
 from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
 from cluster.admin.node_facts import backup_file_of
 from cluster.audit import Run, audit
+from cluster.devices.activity import read_activity
 from cluster.errors import ClusterError
 from cluster.evidence.file import read_evidence
 from cluster.evidence.proof import NotProven, prove
 from cluster.joining.party import part_of
 from cluster.keys.seed import Seed
+from cluster.members.board import Board
 from cluster.members.copies import MAX_COPIED_BYTES, copied_links, history_of, verified_history
+from cluster.members.exchange import accept, everything
 from cluster.members.history import id_of
 from cluster.members.statements import LINK, Edits, Member, Proposal
+from cluster.messages.activity import ActivityEntry
 from cluster.messages.codec import MessageSigner, encode, open_inner
 from cluster.messages.kinds import Kind, PartialSignatures
 from cluster.messages.members import MAX_LINKS, Link
@@ -206,6 +210,10 @@ def test_a_key_that_a_losing_rival_removed_stays_out(story):
     history = history_of(backup.with_links((*backup.links, rival), 3))
     assert world.key("dora") in history.removed
     assert history.current.id == history_of(backup).current.id
+    peer, behind = Board(world.roster, b""), Board(world.roster, b"")
+    peer.history = history
+    assert not accept(behind, everything(peer), 0, behind.apply)
+    assert (behind.history.removed, behind.history.final.number) == (history.removed, 3)
 
 
 def test_the_most_links_of_five_nodes_fit_and_a_smaller_file_keeps_an_earlier_epoch(story):
@@ -325,6 +333,16 @@ def test_a_phone_is_restored_with_the_links_of_its_parcel_or_file(story):
 
 
 # Evidence and the audit.
+
+
+def test_a_former_clients_request_is_listed_only_if_it_was_signed(story):
+    world, roster = story.world, story.world.node("node1").roster
+    [job] = world.coordinator.signing.jobs.whole.values()
+    signed = ActivityEntry(world.paid.subject.request_id, world.paid.request, (), (), job.final)
+    [listed] = read_activity([signed], world.wallet, roster, 0)
+    assert roster.has_left(listed.subject.client)
+    assert roster.name_of(listed.subject.client) == "client"
+    assert not read_activity([replace(signed, final=None)], world.wallet, roster, 0)
 
 
 def test_evidence_has_links_only_if_a_later_member_signed_in_it(story):
