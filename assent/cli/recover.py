@@ -67,9 +67,7 @@ class _TerminalPrompts:
     def confirm_roster(self, fingerprint: tuple[str, ...]) -> bool:
         if self.yes:
             return True
-        self.call.output.talk(
-            "Compare this roster fingerprint with another party's (`assent roster show FILE`):"
-        )
+        self.call.output.talk("Compare this roster fingerprint with another party's (`assent roster show`):")
         self.call.output.talk(words_table(fingerprint))
         return confirmed_by_user("Is the fingerprint the same? Type yes")
 
@@ -82,25 +80,25 @@ class _TerminalPrompts:
 @passphrase_options
 @click.option(
     "--role",
-    type=click.Choice(["node", "coordinator", "client", "person"]),
+    type=click.Choice(["node", "coordinator", "client", "person", "viewer"]),
     default="node",
     show_default=True,
-    help="What to restore: a node, a coordinator, a client, or an approver (person).",
+    help="What to restore: a node, a coordinator, a client, an approver (person) or a viewer.",
 )
 @click.option(
     "--backup",
     "backups",
     multiple=True,
     type=_PATH,
-    help="A wallet's backup file; repeat the option for each wallet. For a node or client only.",
+    help="A wallet's backup file; repeat the option for each wallet. For a node, client or viewer only.",
 )
 @click.option(
     "--roster",
     "roster_file",
     type=_PATH,
     help=(
-        "The roster file, or any wallet backup, which contains the roster. For a coordinator, client or "
-        "approver only."
+        "The roster file, or any wallet backup, which contains the roster. Not for a node. A member that joined "
+        "later needs a backup made after it joined."
     ),
 )
 @click.option(
@@ -188,7 +186,7 @@ def recover(
     kdf_memory: int | None,
     **sources: Any,
 ) -> None:
-    """Restore a node, coordinator, client or approver from its seed phrase, into a new data directory.
+    """Restore a node, coordinator, client, approver or viewer from its seed phrase, into a new data directory.
 
     To restore a node, you also need each wallet's backup file, or the node's state store (the encrypted copy of
     its records). To restore any other member, you need the roster.

@@ -1,4 +1,4 @@
-"""Restore a client or an approver's device from its seed phrase, the roster and, for a client, wallet backups."""
+"""Restore a client, viewer or approver's device from its seed phrase and the roster or wallet backups."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from cluster.members.copies import roster_records
 from cluster.members.history import History
 from cluster.process.config import Config
 from cluster.records.log import Record
-from cluster.roster.roster import ClientEntry, PersonEntry
+from cluster.roster.roster import Reachable
 from cluster.wallets.backup import BackupError
 
 __all__ = ["RecoveredClient", "client_records", "recover_client"]
@@ -51,7 +51,7 @@ def recover_client(
     prompts: Prompts,
     progress: Progress,
 ) -> RecoveredClient:
-    """Restore a client, or an approver's device (`role` is `person`), from its seed phrase into a new data
+    """Restore a client, a viewer, or an approver's device (`role` is `person`), from its seed phrase into a new data
     directory.
 
     The roster is read from `roster_file` and from the wallet backups. At least one is needed, and all must belong
@@ -66,7 +66,12 @@ def recover_client(
         )
     history, roster = known_epochs(backups, roster_file)
     check_network(options.network, roster)
-    entries: Sequence[ClientEntry | PersonEntry] = roster.clients if role == "client" else roster.people
+    by_role: dict[str, Sequence[Reachable]] = {
+        "client": roster.clients,
+        "viewer": roster.viewers,
+        "person": roster.people,
+    }
+    entries = by_role[role]
     entry = entry_named(roster, entries, role, options.name)
     datadir = unused_datadir(options.root, roster.network)
     config = Config(role, entry.name, roster.network)
@@ -82,8 +87,8 @@ def recover_client(
     for path, wallet in zip(backup_files, wallets, strict=True):
         give_client(swaps_of_file(progress, path), wallet, datadir)
     names = tuple(wallet.charter.name for wallet in wallets)
-    progress(ClientRestored(entry.name, names) if role == "client" else ApproverRestored(entry.name))
-    if role == "client":
+    progress(ApproverRestored(entry.name) if role == "person" else ClientRestored(entry.name, names, role))
+    if role != "person":
         report_incomplete(backups, role, progress)
     return RecoveredClient(*recovered_fields(config, datadir), wallets=names)
 

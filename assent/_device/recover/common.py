@@ -29,6 +29,7 @@ from cluster.roster.roster import (
     CoordinatorEntry,
     NodeEntry,
     PersonEntry,
+    Reachable,
     Roster,
     RosterError,
 )
@@ -36,7 +37,6 @@ from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import every_wallet
 
 __all__ = [
-    "Entry",
     "Prompts",
     "Recovered",
     "RecoveryOptions",
@@ -52,8 +52,7 @@ __all__ = [
     "verified_part",
 ]
 
-Entry = NodeEntry | CoordinatorEntry | ClientEntry | PersonEntry
-E = TypeVar("E", bound=Entry)
+E = TypeVar("E", bound=Reachable)
 
 
 class RecoveryOptions(Struct, frozen=True, kw_only=True):
@@ -148,7 +147,7 @@ def entry_of_seed(roster: Roster, entries: Sequence[E], named: E, seed: Seed) ->
     return next((entry for entry in entries if (entry.name, entry.identity) == (named.name, identity)), named)
 
 
-def part_of_entry(config: Config, seed: Seed, entry: Entry) -> PublicPart:
+def part_of_entry(config: Config, seed: Seed, entry: Reachable) -> PublicPart:
     """Recreate the contents of a member's public key file, from its roster `entry` and its `seed`."""
     if isinstance(entry, NodeEntry):
         return make_part(config, seed, "", (entry.role,))
@@ -156,10 +155,10 @@ def part_of_entry(config: Config, seed: Seed, entry: Entry) -> PublicPart:
         return make_part(config, seed, entry.endpoint, ())
     if isinstance(entry, ClientEntry):
         return make_part(config, seed, "", (), entry.person)
-    return make_part(config, seed, "", entry.roles)
+    return make_part(config, seed, "", entry.roles if isinstance(entry, PersonEntry) else ())
 
 
-def verified_part(roster: Roster, config: Config, seed: Seed, entry: Entry) -> PublicPart:
+def verified_part(roster: Roster, config: Config, seed: Seed, entry: Reachable) -> PublicPart:
     """Return the public part (name, role and keys) for `seed`. Raise ConfigError if its keys are not the roster's."""
     part = part_of_entry(config, seed, entry)
     try:

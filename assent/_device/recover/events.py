@@ -34,17 +34,18 @@ class CoordinatorRestored(Event, frozen=True):
 
 
 class ClientRestored(Event, frozen=True):
-    """A client was restored with these wallets."""
+    """A client or viewer was restored with these wallets."""
 
     name: str
     wallets: tuple[str, ...]
+    role: str = "client"
 
     def describe(self) -> str:
         """Return a message that names the restored client and its wallets, or says how to import them."""
         if not self.wallets:
-            return f"Restored client {self.name} with no wallet. Run `assent wallet take` to import the cluster's."
+            return f"Restored {self.role} {self.name} with no wallet. Run `assent wallet take` to import the cluster's."
         return (
-            f"Restored client {self.name} with {', '.join(self.wallets)}. "
+            f"Restored {self.role} {self.name} with {', '.join(self.wallets)}. "
             "Run `assent wallet take` to import the cluster's other wallets."
         )
 

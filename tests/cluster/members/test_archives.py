@@ -40,14 +40,14 @@ from cluster.members.history import id_of
 from cluster.members.statements import LINK, Edits, Member, Proposal
 from cluster.messages.activity import ActivityEntry
 from cluster.messages.codec import MessageSigner, encode, open_inner
-from cluster.messages.kinds import Kind, PartialSignatures
+from cluster.messages.kinds import Final, Kind, PartialSignatures
 from cluster.messages.members import MAX_LINKS, Link
 from cluster.phone.backup import Papers, packed, read_parcel, unpacked
 from cluster.phone.recovering import again, papers_of
 from cluster.process.backup_files import refresh_backups
 from cluster.process.party import opened
 from cluster.process.state_mirror import open_store, sealer_of
-from cluster.records.journal import ComplaintRecord, RequestRecord, RosterRecord, note
+from cluster.records.journal import ComplaintRecord, RequestRecord, RosterRecord, note, read
 from cluster.records.members import LinkRecord, Suspended
 from cluster.requests.subject import describe
 from cluster.roster.public_part import entry_of
@@ -130,13 +130,17 @@ class Story:
 
 @pytest.fixture(scope="module")
 def story(tmp_path_factory):
-    world, folder = SeededWorld(FRIENDS), tmp_path_factory.mktemp("backups")
+    world, folder = (
+        SeededWorld(FRIENDS + "change: {cooldown: 2s, or_after: 5s}\n"),
+        tmp_path_factory.mktemp("backups"),
+    )
     told = Story(world, {}, {})
     world.wallet = world.make_wallet()
     world.settle(6_000)
     assert world.pays()
     second = world.newcomer("second", "coordinator", endpoint="tcp://127.0.0.1:5556")
-    joining = world.edits(world.newcomer("dora", "client"), world.newcomer("till", "viewer"), second)
+    cara = world.newcomer("cara", "person", roles=("treasurer",))
+    joining = world.edits(world.newcomer("dora", "client"), world.newcomer("till", "viewer"), second, cara)
     replacing = world.edits(world.newcomer("laptop", "client", name="client", replaces="client"))
     for epoch, edits in enumerate((None, joining, replacing), 1):
         if edits:
@@ -288,7 +292,9 @@ def test_a_state_store_restores_the_links(story, tmp_path):
     assert device_history(datadir_in(tmp_path).beside("coordinator")).current.number == 3
 
 
-@pytest.mark.parametrize(("role", "name"), [("client", "dora"), ("coordinator", "second")])
+@pytest.mark.parametrize(
+    ("role", "name"), [("client", "dora"), ("coordinator", "second"), ("viewer", "till"), ("person", "cara")]
+)
 def test_a_later_member_is_recovered_from_a_backup_that_has_it(story, tmp_path, role, name):
     assert code_of(recovered, tmp_path, role, name, story.files[1]) == "not-in-roster"
     recovered(tmp_path, role, name, story.files[2])
@@ -337,8 +343,9 @@ def test_a_phone_is_restored_with_the_links_of_its_parcel_or_file(story):
 
 def test_a_former_clients_request_is_listed_only_if_it_was_signed(story):
     world, roster = story.world, story.world.node("node1").roster
-    [job] = world.coordinator.signing.jobs.whole.values()
-    signed = ActivityEntry(world.paid.subject.request_id, world.paid.request, (), (), job.final)
+    [kept] = [read(record) for record in world.seats["coord"].disk if record.kind == "final"]
+    final = Final(signatures=kept.signatures, transaction=kept.transaction, signers=kept.signers)
+    signed = ActivityEntry(world.paid.subject.request_id, world.paid.request, (), (), final)
     [listed] = read_activity([signed], world.wallet, roster, 0)
     assert roster.has_left(listed.subject.client)
     assert roster.name_of(listed.subject.client) == "client"
