@@ -97,7 +97,8 @@ class Losses:
         first = (RosterRecord(at_ms, encode(world.roster)), RecoveredRecord(at_ms, confirmed=False))
         world.change_disk(name, [note(one) for one in first], keep=found)
         self.coordinators[name] = self.coordinators.get(name, True) and found
-        if not (found or transcript):
+        # The audit needs the transcript to tell whose database a disk that was found earlier is.
+        if not (found or transcript or any(path.name.startswith(name) for path in world.left)):
             world.lose_transcript(name)
         world.restart(name)
         self.faults["coordinator's database lost" + (", found later" if found else "")] += 1

@@ -53,6 +53,7 @@ class Rosters:
         self.forged: list = []
         self.wrong = ""
         self._names = (f"new{number}" for number in range(1_000))
+        self._skewed: set[str] = set()
         self._checked: set[tuple[str, bytes]] = set()
 
     def key(self, name: str) -> bytes:
@@ -62,6 +63,7 @@ class Rosters:
         """Let owners and attackers act once."""
         if not self.is_on:
             return
+        self._skewed.update(self.world.skew_ms)
         for act, chance in ((self.propose, 0.6), (self.vote, 1), (self.suspend, 0.05), (self.forge, 0.6)):
             if self.random.random() < chance:
                 act()
@@ -172,7 +174,8 @@ class Rosters:
         if (name, signed.proposal_id) not in self.approved:
             return f"{name} signed a change that its owner never approved"
         edits, made_ms = self.proposed[signed.proposal_id]
-        is_early = self.world.now.monotonic_ms - made_ms < COOLDOWN_MS
+        # The policy clock follows jumps of up to two minutes, which is more than this cooldown.
+        is_early = name not in self._skewed and self.world.now.monotonic_ms - made_ms < COOLDOWN_MS
         return (
             f"{name} signed a change of people early"
             if is_early and "person" in (m.kind for m in edits.added)

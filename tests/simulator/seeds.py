@@ -156,9 +156,9 @@ class Story:
             self.spend_time(random.choice((60, 150, 400, 1_500)))
             self.answer()
             self.losses.owners(0.15)
-            self.rosters.turn()
             if turn % 2 or self.rosters.is_on:
                 self.fault()
+            self.rosters.turn()
             if turn in losses:
                 self.losses.strike()
         self.unlike = unlike(self.world)
