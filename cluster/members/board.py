@@ -11,18 +11,19 @@ from dataclasses import dataclass
 from typing import Generic, TypeVar
 
 from cluster.members.effective import effective_roster, missing_signatures
+from cluster.members.epoch import Epoch
 from cluster.members.history import History
 from cluster.members.statements import NO_EDITS, Edits, Proposal, Vote, read_statement, statement_id
 from cluster.messages.codec import decode, encode
 from cluster.messages.members import Statement
 from cluster.records.held import WalletHeld
-from cluster.records.journal import RosterRecord, WalletRecord, read
+from cluster.records.journal import CharterRecord, RosterRecord, WalletRecord, read
 from cluster.records.log import Body, Record
 from cluster.records.members import LinkRecord, StatementRecord
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter
 
-RECORD_KINDS = frozenset({"roster", "roster-link", "member-statement", "wallet", "wallet-held"})
+RECORD_KINDS = frozenset({"roster", "roster-link", "member-statement", "charter", "wallet", "wallet-held"})
 """The kinds of record from which a board is rebuilt."""
 
 MAX_VERSIONS = 16
@@ -73,6 +74,8 @@ class Board:
         self.version = 0
         """A counter that rises with every change of the board."""
         self._votes: dict[bytes, dict[bytes, Signed[Vote]]] = {}
+        self._proposed_charters: set[bytes] = set()
+        self._removed_before: dict[bytes, frozenset[bytes]] = {}
         self._roster: Roster | None = None
         self._open: dict[bytes, Change] | None = None
 
@@ -98,12 +101,20 @@ class Board:
             self.history.add(entry.link)
             self._roster = self._open = None
         elif isinstance(entry, WalletRecord | WalletHeld):
-            charter = decode(entry.charter, Charter)
-            self.charters[charter.wallet_id] = charter
-            self._roster = self._open = None
+            self._add_wallet(entry)
         else:
+            if isinstance(entry, CharterRecord):
+                self._proposed_charters.add(digest(entry.charter))
             return
         self.version += 1
+
+    def _add_wallet(self, entry: WalletRecord | WalletHeld) -> None:
+        charter = decode(entry.charter, Charter)
+        # Only a device that took part in making a wallet knows that the wallet is newer than its links.
+        if isinstance(entry, WalletRecord) and digest(entry.charter) in self._proposed_charters:
+            self._removed_before.setdefault(charter.wallet_id, frozenset(self.history.removed))
+        self.charters[charter.wallet_id] = charter
+        self._roster = self._open = None
 
     def _add_statement(self, entry: StatementRecord) -> None:
         statement, body = entry.statement, read_statement(entry.statement)
@@ -137,7 +148,9 @@ class Board:
     def roster(self) -> Roster:
         """The roster that this device must obey."""
         if self._roster is None:
-            self._roster = effective_roster(self.history, self.charters.values(), self.me)
+            self._roster = effective_roster(
+                self.history, self.charters.values(), self.me, self._removed_before
+            )
         return self._roster
 
     @property
@@ -194,9 +207,16 @@ class Board:
         if any(member.identity in self.history.removed for member in edits.added):
             raise RosterError("a removed key cannot come back; use a new seed phrase")
         if not edits.resumed or edits.added or edits.removed:
-            current.after(b"", edits)
+            self._check_coordinators(current.after(b"", edits))
         elif any(key not in current.members and current.first.node(key) is None for key in edits.resumed):
             raise RosterError("the suspended party has left the roster")
+
+    def _check_coordinators(self, after: Epoch) -> None:
+        """Refuse to remove the last coordinator that no rival link has removed."""
+        is_removed = any(after.former[key].kind == "coordinator" for key in after.edits.removed)
+        left = {key for key, member in after.members.items() if member.kind == "coordinator"}
+        if is_removed and left <= self.history.removed:
+            raise RosterError("the change would leave no coordinator; replace the last one instead")
 
     def short_wallets(self, change: Change) -> dict[str, int]:
         """Return how many more nodes must sign a change before it applies to each wallet, by the wallet's name."""

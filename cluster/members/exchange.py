@@ -54,7 +54,9 @@ class Offer:
 
 def catalogue(board: Board, *, with_statements: bool) -> dict[Held, Item]:
     """Return what a board can offer, in the order in which it must be sent. Clients and viewers get only links."""
-    items: dict[Held, Item] = {_held_link(key, link): link for key, link in board.history.losers_first()}
+    needed = board.history.needed_links()
+    links = ((key, link) for key, link in board.history.losers_first() if key in needed)
+    items: dict[Held, Item] = {_held_link(key, link): link for key, link in links}
     if with_statements:
         votes = (vote for proposal_id in board.open for vote in board.votes(proposal_id).values())
         statements: tuple[Signed[Proposal | Vote], ...] = (*board.proposals.values(), *votes)
@@ -110,7 +112,7 @@ def everything(board: Board, *, with_statements: bool = True) -> Offer:
     """Return all that a board can offer, for a file or a newcomer."""
     items = catalogue(board, with_statements=with_statements).values()
     return Offer(
-        tuple(item for item in items if isinstance(item, Link)),
+        tuple(link for _, link in board.history.losers_first()),
         tuple(item for item in items if isinstance(item, Statement)),
     )
 

@@ -89,7 +89,7 @@ class History:
         self._check_signatures(LINK, key, link.signatures, known.signatures)
         self._check_signatures(ACKNOWLEDGEMENT, key, link.acknowledgements, known.acknowledgements)
         joined = _joined(known, link)
-        if key not in self.links and len(joined.signatures) < self._quorum(link.wallet):
+        if key not in self.links and not self._is_quorum(len(joined.signatures), link.wallet):
             raise RosterError("too few nodes have signed the roster link")
         return None if joined == self.links.get(key) else joined
 
@@ -107,6 +107,20 @@ class History:
         for key, link in self.links.items():
             forks_at.setdefault(key, forks_at[link.parent])
         return sorted(self.links.items(), key=lambda item: (forks_at[item[0]], item[0] not in line))
+
+    def needed_links(self) -> set[bytes]:
+        """Return the ids of all links but those that have lost for good and keep no further key out.
+
+        A peer that has missed such a link refuses it, so offering it would never end.
+        """
+        needed = {epoch.id for epoch in self.final.line()}
+        ahead = {self.final.id}
+        for key, link in self.links.items():
+            if link.parent in ahead:
+                ahead.add(key)
+            elif any(gone not in self.current.former for gone in self.epochs[key].edits.removed):
+                needed.update(epoch.id for epoch in self.epochs[key].line())
+        return needed | ahead
 
     def unacknowledged(self) -> tuple[bytes, ...]:
         """Return the nodes that are not known to have entered the current epoch."""
@@ -142,6 +156,10 @@ class History:
         for signed in set(offered).difference(known):
             if self.first.node(signed.node) is None or not self.signatures.verifies(purpose, key, signed):
                 raise RosterError("the roster link has a signature that no node of the roster made")
+
+    def _is_quorum(self, signatures: int, proof: WalletProof | None) -> bool:
+        # Verifying a wallet is slow, so no single party may cause it.
+        return signatures >= min(2, majority(self.first)) and signatures >= self._quorum(proof)
 
     def _quorum(self, proof: WalletProof | None) -> int:
         if proof is None:
