@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.coordinator.keygens import MAX_KEYGENS, Keygen, Keygens, Stage
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, decode, open_inner
+from cluster.messages.codec import BadMessage, Message, decode, header_of, open_inner
 from cluster.messages.kinds import (
     HeldWallet,
     HeldWalletId,
@@ -77,6 +77,8 @@ class HeldWallets:
             return
         if held.acks and not wallet.acknowledged(held.acks):
             raise BadMessage("held-wallet", "the wallet's members have not acknowledged it")
+        if any(self._roster.has_left(header_of(signed.letter).sender) for signed in held.request):
+            held = replace(held, request=())  # its proposal proves nothing now, but the acknowledgements do
         if held.request and not self._was_proposed(held):
             raise BadMessage("held-wallet", "no enrolled client proposed the wallet")
         if not held.acks and not held.request:
