@@ -113,6 +113,8 @@ class FreezeHandler:
 
     def _receive(self, inner: Message, freeze: FreezeRequest, turn: Turn) -> bool:
         header, issuer = inner.header, inner.header.sender
+        if self._roster.has_left(issuer):
+            return False  # the coordinator may not know that yet
         if issuer == self._me or self._roster.role_of(issuer) not in {"node", "person"}:
             raise BadMessage(
                 "freeze-stranger", "the freeze is not from another node or an approver in the roster"
@@ -134,6 +136,8 @@ class FreezeHandler:
         header, policy_ms = inner.header, self._judge.budget_time(turn.now)
         if header.wallet_id not in self._wallets:
             return "freeze-wallet", None, False
+        if not self._roster.counts_in(header.sender, header.wallet_id):
+            return "freeze-not-member", None, False
         holds = self._judge.holds
         known = holds.find(header.wallet_id, header.sender, freeze.freeze_id)
         if known is not None:

@@ -81,7 +81,7 @@ class Handlers:
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
         self._vault = vault
         self._judge = judge
-        self.keygen = KeygenHandler(roster, self.me, boot_id, vault)
+        self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge.suspensions)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
         wallets, self._log = self.keygen.wallets, records
         self.heads = HeadHandler(

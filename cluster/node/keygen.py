@@ -8,6 +8,7 @@ twice.
 
 from __future__ import annotations
 
+from cluster.judge.suspensions import NOT_A_MEMBER, SUSPENDED, Suspensions
 from cluster.machine.step import ApprovalPrompt
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
@@ -50,8 +51,11 @@ from taproot import check_own_descriptor
 class KeygenHandler:
     """Handles a node's key generation, and owns its wallets."""
 
-    def __init__(self, roster: Roster, me: bytes, boot_id: bytes, vault: Vault) -> None:
+    def __init__(
+        self, roster: Roster, me: bytes, boot_id: bytes, vault: Vault, suspensions: Suspensions
+    ) -> None:
         self._roster = roster
+        self._suspensions = suspensions
         self._me = me
         self._boot_id = boot_id
         self._vault = vault
@@ -87,7 +91,8 @@ class KeygenHandler:
 
     def _propose(self, message: Message, request: SignedMessage, turn: Turn) -> None:
         inner = open_inner(request, Kind.KEYGEN_REQUEST)
-        if self._roster.client(inner.header.sender) is None:
+        client = inner.header.sender
+        if self._roster.client(client) is None and not self._roster.has_left(client):
             raise BadMessage("keygen-stranger", "the proposal is not from an enrolled client")
         if inner.header.cluster_id != self._roster.cluster_id:
             raise BadMessage("letter-cluster", "the proposal belongs to another cluster")
@@ -98,6 +103,11 @@ class KeygenHandler:
         if plan is None:
             if inner.header.expires_at_ms < turn.now.wall_ms:
                 self._reply_fault(message, "keygen-expired", (), turn)  # lateness is not misbehaviour
+                return
+            if client in self._suspensions.keys or self._roster.has_left(client):
+                # A thief's proposals would leave no room for the wallet to which the coins must move.
+                code = NOT_A_MEMBER if self._roster.has_left(client) else SUSPENDED
+                self._reply_fault(message, code, (), turn)
                 return
             try:
                 charter = self._plans.consider(charter_bytes, turn.now.wall_ms)

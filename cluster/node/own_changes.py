@@ -278,6 +278,9 @@ class Changes:
 
     def receive(self, message: Message, turn: Turn) -> None:
         """Handle another node's or an approver's reply (consent or cancel) to a change of this node's policy."""
+        sender, wallet_id = message.header.sender, message.header.wallet_id
+        if self._roster.has_left(sender):
+            return  # the coordinator may not know that yet
         consent = consent_in(message, self._roster, self._me)
         pending = self.find(consent.change_id)
         if pending is None:
@@ -287,8 +290,10 @@ class Changes:
             for coordinator in self._coordinators:
                 turn.send(Kind.POLICY_ENDED, coordinator, ended, wallet_id=message.header.wallet_id)
             return
-        if message.header.wallet_id != pending.terms.wallet_id:
+        if wallet_id != pending.terms.wallet_id:
             raise BadMessage("change-wallet", "the change belongs to another wallet")
+        if not consent.yes and wallet_id != NO_ID and not self._roster.counts_in(sender, wallet_id):
+            return  # a member of other wallets only must not cancel a change of this one's policy
         rule = self.standing(pending, 0).rule
         if not may_send(rule, self._roster, consent.who, consent.yes):
             raise BadMessage("change-role", "the active policy does not allow the sender to give this reply")

@@ -42,6 +42,8 @@ class People:
             wallet_id=subject.wallet.wallet_id,
             spend_id=subject.spend_id,
         )
+        if not self._roster.counts_in(reply.header.sender, subject.wallet.wallet_id):
+            return  # a member of other wallets only must not stop this one's payments
         if self._tickets.people.is_newer(reply):
             self._store_reply(ticket, reply, turn)
         self._acknowledge(ticket, reply.header.sender, message.header.sender, turn)
