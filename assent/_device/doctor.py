@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from assent._client.backend_advice import uses_private_chain
 from assent._client.backup_copies import has_complete_copy_outside, has_copy_outside
+from assent._client.member_news import member_news, members_if_known
 from assent._client.service_config import read_service_config, service_file
 from assent._client.sync_progress import SyncProgress
 from assent._device import losses
@@ -59,6 +60,11 @@ class ProblemCode(StrEnum):
     WRONG_CLOCK = "clock"
     CLOCK_IN_DOUBT = "clock-in-doubt"
     NO_POLICY = "no-policy"
+    DEVICE_REMOVED = "device-removed"
+    MEMBER_CHANGE_OPEN = "member-change-open"
+    MEMBER_SUSPENDED = "member-suspended"
+    EPOCH_UNACKNOWLEDGED = "epoch-unacknowledged"
+    OLDER_RELEASE = "older-release"
     NO_BACKUP_ELSEWHERE = "no-copy-outside"
     BACKUP_COPY_OUTDATED = "copy-outdated"
     SINGLE_LOSS = "single-loss"
@@ -106,6 +112,8 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     problems += _check_service_settings(datadir if config.is_client_or_viewer else datadir.beside("client"))
     problems += _check_service(datadir, progress)
     problems += _check_backend(datadir, progress)
+    news = member_news(members_if_known(datadir))
+    problems += (Problem(ProblemCode(code), text, do) for code, text, do in news)
     client = datadir.beside("client")
     if client.config_file.exists():
         client.open()
@@ -118,6 +126,9 @@ def _check_service(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
     """Report if the wallet service runs. It is optional for a client alone, but belongs beside a running node."""
     is_running = is_service_running(datadir)
     if is_running is False and process_at(datadir.control_socket):
+        client = members_if_known(datadir.beside("client"))
+        if client is not None and client.removed:
+            return
         yield Problem(
             ProblemCode.SERVICE_STOPPED,
             "the wallet service is not running, so payments advance only while a command runs",

@@ -154,6 +154,9 @@ def test_removed_clients_are_not_heard_although_a_node_and_the_coordinator_are_k
     member(cluster, COORDINATOR, "export", file).need()
     assert member(cluster, "clerk", "import", file).need()["removed"]
     assert code(cluster.run("clerk", "status", passphrase=True)) == "device-removed"
+    assert [problem["code"] for problem in cluster.run("clerk", "doctor").facts["found"]] == [
+        "device-removed"
+    ]
     cluster.stop("home")
     assert cluster.run("home", "run", "--background", passphrase=True).need()["parties"] == ["node"]
     try:
