@@ -16,7 +16,7 @@ __all__ = ["LANE_ADVICE", "lane_for_newcomer", "receiving_lane", "start_lane", "
 
 LANE_ADVICE = (
     "start the first device with `assent run`, and run `assent wallet take` here; "
-    "if it runs no wallet service, see `assent pages howto/take-payments-in-a-shop`"
+    "if it runs no wallet service, see `assent pages design/addresses`"
 )
 
 

@@ -117,7 +117,7 @@ class Call(Struct, frozen=True):
         if not may_be_pending and datadir.pending_file.exists():
             from assent._device.pending import require_member
 
-            require_member(datadir, self.keep_passphrase)
+            require_member(datadir, self.keep_passphrase, self.output.report)
         return datadir
 
     def keep_passphrase(self, datadir: DataDir) -> Seed:

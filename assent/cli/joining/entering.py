@@ -18,7 +18,7 @@ __all__ = ["enter", "show_again"]
 _FIRST_COMMAND = {
     "person": "`assent requests` lists the payments to approve",
     "client": "`assent wallet take` fetches the wallets",
-    "viewer": "`assent wallet take` fetches the wallets",
+    "viewer": "`assent receive` shows an address",
     "coordinator": "`assent run` serves the cluster",
 }
 
@@ -36,7 +36,7 @@ def show_again(call: Call, datadir: DataDir) -> None:
     """Show the fingerprint again, or that this device has become a member."""
     applicant = applicant_at(datadir)
     try:
-        require_member(datadir, call.unlock)
+        require_member(datadir, call.unlock, call.output.report)
     except Waiting:
         if applicant is None:
             raise

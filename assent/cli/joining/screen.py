@@ -221,8 +221,6 @@ def show_wallet(output: Output, wallet: PairedWallet) -> None:
     output.give({**facts, "checklist": steps} if steps else facts, wallet.address)
     if steps:
         output.talk("\n".join(_checklist_lines(steps, is_first=bool(wallet.set_up))))
-    if wallet.set_up == "shop":
-        output.talk("\nNow add the till, which holds no share:\n\n    assent member add till --as viewer")
 
 
 def _checklist_lines(steps: Sequence[ChecklistItem], *, is_first: bool) -> list[str]:

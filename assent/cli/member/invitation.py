@@ -14,6 +14,7 @@ from assent.cli.call import Call
 from assent.cli.joining.codes import TerminalCodes
 from assent.cli.member.screens import show_review
 from assent.cli.member.voting import as_voter, is_interactive, report_outcome, with_offered_spares
+from assent.events import Level
 from cluster.admin.member_checks import spare_keys
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError, one_line
@@ -25,6 +26,11 @@ from cluster.process.config import read_config
 from cluster.wallets.backup import qr_text
 
 __all__ = ["invite"]
+
+_KNOWS_FOR_EVER = (
+    "a viewer cannot spend, but it learns the wallets' descriptors: it can see all past and future payments for ever, "
+    "even after its removal"
+)
 
 
 class _TerminalHost(TerminalCodes):
@@ -67,6 +73,8 @@ def invite(
             raise UsageError("this command needs a terminal, for the confirmation code", code="no-terminal")
         call.output.talk("\n".join(("you propose to", *(f"  {one_line(line)}" for line in reviewed.lines))))
         show_review(call.output, reviewed)
+        if any(seat.kind == "viewer" for seat in vacancy.seats):
+            call.output.talk(_KNOWS_FOR_EVER, Level.WARNING)
         if is_interactive(call, yes=False):
             vacancy = dataclasses.replace(vacancy, spares=with_offered_spares(voter, edits).spares)
     call.output.interruption_advice = "`assent member list` shows whether the change was proposed"

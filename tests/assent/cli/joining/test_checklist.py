@@ -34,9 +34,8 @@ def test_only_confirmed_transfers_with_another_wallet_count(history, steps, monk
     assert [step for step, *_ in checklist._open_transfers(wallet, None)] == steps
 
 
-def test_a_shop_ends_with_the_command_that_adds_its_till_and_only_mainnet_has_a_checklist():
+def test_only_mainnet_has_a_checklist():
     lines = []
     output = SimpleNamespace(talk=lambda text, level=None: lines.append(text), give=lambda facts, text: None)
     show_wallet(output, PairedWallet("savings", "home", DataDir(Path(), "signet"), "tb1p", set_up="shop"))
-    assert lines[-1].endswith("assent member add till --as viewer")
     assert "assent drill" not in "".join(lines)

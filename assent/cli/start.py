@@ -125,3 +125,7 @@ def start(
         call.datadir, network, options, owner, call.output.report, gateway=gateway, kdf_memory_mib=kdf_memory
     )
     show_wallet(call.output, result)
+    if result.set_up == "shop":
+        from assent.cli.till import offer_till
+
+        offer_till(call, result.datadir)
