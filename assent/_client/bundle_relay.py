@@ -14,8 +14,11 @@ from functools import partial
 from assent._client.session import ClientSession
 from assent._client.wallets import shown_wallet
 from assent.node import Node
-from cluster.errors import PeerError
+from cluster.admin.member_files import board_copy, board_of
+from cluster.errors import ClusterError, PeerError
+from cluster.members.board import Board
 from cluster.messages.codec import decode
+from cluster.messages.kinds import NO_ID
 from cluster.messages.offline import BundleAsk, BundleReply
 from cluster.messages.states import Stage
 from cluster.process.device_connection import now
@@ -36,13 +39,19 @@ class Relay:
     Attributes:
         ask: requests a bundle (file of messages for the signer), or submits the signer's answer. It
             returns the most useful reply of any coordinator, and raises PeerError if none replies.
+        board: a copy of the online device's roster changes.
         wallets: returns the fully created wallets on the online device.
     """
 
     datadir: DataDir
-    roster: Roster
+    board: Board
     ask: Callable[[BundleAsk], BundleReply]
     wallets: Callable[[], list[Wallet]]
+
+    @property
+    def roster(self) -> Roster:
+        """The roster in force."""
+        return self.board.roster
 
     @classmethod
     def through_node(cls, datadir: DataDir) -> Relay:
@@ -50,7 +59,9 @@ class Relay:
         needed.
         """
         node = Node(datadir)
-        return cls(datadir, node.roster(), partial(_ask_through_node, node), partial(_wallets_of_node, node))
+        return cls(
+            datadir, _board_of_node(node), partial(_ask_through_node, node), partial(_wallets_of_node, node)
+        )
 
     @classmethod
     def through_client(cls, client: ClientSession) -> Relay:
@@ -58,10 +69,17 @@ class Relay:
         party = client.party
         return cls(
             party.datadir,
-            party.need_roster(),
+            board_of(board_copy(party.need_board())),
             partial(_ask_as_client, client),
             lambda: list(client.book.by_id.values()),
         )
+
+
+def _board_of_node(node: Node) -> Board:
+    try:
+        return board_of(node.export_members())
+    except ClusterError:  # a process of an older release; any other fault recurs in the next call
+        return Board(node.roster(), NO_ID)
 
 
 def _ask_through_node(node: Node, request: BundleAsk) -> BundleReply:

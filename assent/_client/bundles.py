@@ -8,14 +8,18 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from assent._client.bundle_relay import Relay
 from assent._client.drill_results import store_drilled
 from assent.events import Event, Progress
 from chain.source import ChainFault, ChainTx
-from cluster.errors import Misbehaviour, NoQuorum, Refused, UsageError, Waiting
+from cluster.errors import ClusterError, Misbehaviour, NoQuorum, Refused, UsageError, Waiting
+from cluster.machine.bundled_members import BundledMembers
+from cluster.members.board import Board
+from cluster.members.describing import summary
+from cluster.members.exchange import accept
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
 from cluster.messages.offline import BundleAsk, BundleReply, Drilled, Outcome
@@ -41,6 +45,7 @@ __all__ = [
 _ONLINE_KEYGEN_S = 15.0
 """Seconds to wait for the online nodes to finish their step of a key generation."""
 
+_RESTART_S = 10.0
 _POLL_S = 0.3
 _CHALLENGE_FILE = "offline-drill"
 _KEYGEN_KINDS = frozenset({Kind.KEYGEN_CONSENT, Kind.KEYGEN_MESSAGE2, Kind.RECOVERY_ACK, Kind.KEYGEN_FAULT})
@@ -67,6 +72,8 @@ class ExportedBundle:
         request_id: the id of the signing request in the bundle, or None if there is none.
         keygen_waits_for: during key generation, the nodes that have yet to act, as comma-separated names.
         open_requests: the ids of other open signing requests, which are not in this bundle.
+        member_changes: the open changes of members that the signer has not signed, in words. Only a bundle
+            without a request asks about them.
     """
 
     content: bytes
@@ -75,6 +82,7 @@ class ExportedBundle:
     request_id: bytes | None
     keygen_waits_for: str
     open_requests: tuple[bytes, ...]
+    member_changes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +136,7 @@ def export_bundle(
     if challenge is not None:
         write_private(relay.datadir.path / _CHALLENGE_FILE, challenge)
     request = BundleAsk(identities, request_prefix, challenge)
-    return _verified_bundle(request, relay.ask(request), relay.roster)
+    return _verified_bundle(request, relay.ask(request), relay.board)
 
 
 def answered_request(message: SignedMessage) -> bytes | None:
@@ -150,7 +158,8 @@ def import_answer(
         header, answer, messages = read_answer(message, relay.roster)
     signer = relay.roster.name_of(header.sender)
     drill = _check_drill(relay, header.sender, answer.drilled, progress) if answer.drilled else {}
-    reply = relay.ask(BundleAsk(answer=message))
+    has_members = any(inner.header.kind is Kind.MEMBERS for inner in messages)
+    reply = _deliver(relay, message, may_change_roster=has_members)
     if reply.outcome is Outcome.FINAL:
         return ImportedAnswer(signer, drill, _signed(header, reply.transaction))
     if reply.outcome is not Outcome.TAKEN:
@@ -181,7 +190,7 @@ def next_keygen_bundle(relay: Relay, signer: bytes) -> ExportedBundle:
                 code="keygen-waiting",
             )
         time.sleep(_POLL_S)
-    return _verified_bundle(request, reply, relay.roster)
+    return _verified_bundle(request, reply, relay.board)
 
 
 def _identity(name: str, roster: Roster) -> bytes:
@@ -193,11 +202,12 @@ def _identity(name: str, roster: Roster) -> bytes:
     return identities[name]
 
 
-def _verified_bundle(request: BundleAsk, reply: BundleReply, roster: Roster) -> ExportedBundle:
+def _verified_bundle(request: BundleAsk, reply: BundleReply, board: Board) -> ExportedBundle:
     """Verify and return the bundle (file for an air-gapped signer) that a coordinator sent in `reply`.
 
     Raise a ClusterError that gives the reason if the reply has no bundle, or not the requested bundle.
     """
+    roster = board.roster
     if reply.outcome is Outcome.FINAL:
         raise UsageError(
             "the online nodes have just signed this request, so no round trip is needed",
@@ -206,7 +216,8 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, roster: Roster) -> 
     if reply.bundle is None:
         raise bundle_error(reply, roster, is_import=False)
     with rejecting_bad_messages():
-        header, bundle, _ = read_bundle(reply.bundle, roster, next(iter(request.nodes), None))
+        header, bundle, messages = read_bundle(reply.bundle, roster, next(iter(request.nodes), None))
+        accept(board, BundledMembers.of(messages).offer, bundle.made_at_ms, board.apply)
     if (
         not header.request_id.hex().startswith(request.request or NO_ID.hex())
         or bundle.drill != request.drill
@@ -221,7 +232,30 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, roster: Roster) -> 
         header.request_id if request.request else None,
         names(reply, roster),
         tuple(reply.open),
+        tuple(_unsigned_changes(board, header.addressee)),
     )
+
+
+def _unsigned_changes(board: Board, signer: bytes) -> Iterator[str]:
+    for change in board.open.values():
+        vote = board.votes(change.id).get(signer)
+        has_signed = signer in board.history.signers(change.id) or (
+            vote is not None and vote.body.endorsement
+        )
+        if not has_signed:
+            yield summary(change, board)
+
+
+def _deliver(relay: Relay, answer: SignedMessage, *, may_change_roster: bool) -> BundleReply:
+    """Submit an answer. One that completes a link restarts the coordinator and the node, so it may need repeating."""
+    deadline = time.monotonic() + _RESTART_S
+    while True:
+        try:
+            return relay.ask(BundleAsk(answer=answer))
+        except ClusterError:
+            if not may_change_roster or time.monotonic() > deadline:
+                raise
+        time.sleep(_POLL_S)
 
 
 def _signed(header: Header, transaction: bytes) -> SignedByOffline:

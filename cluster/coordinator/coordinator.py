@@ -118,15 +118,15 @@ class Coordinator:
         self._drills = DrillHolder(roster, self._presence, self.keygen.wallets)
         self.people = PeopleHandler(roster, self._presence, self.signing.jobs, self.keygen.kept, mailbox)
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
-        packer = Packer(roster, self._known, self.keygen, self.people, self.policies)
+        self.board = Board(roster.first, identity.public)
+        self.members = MemberSync(self.board, with_statements=self.board.may_vote)
+        packer = Packer(roster, self._known, self.keygen, self.people, self.policies, self.members)
         self._offline = OfflineHandler(packer, self._presence, self.signing, self._receive_offline)
         self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED), self._offline)
         self._closing = ClosingHandler(roster, self._presence, self.signing)
         self._carriers |= dict.fromkeys((Kind.CLOSE_REQUEST, Kind.CLOSE_RECEIPT), self._closing)
         self._activity = ActivityHandler(roster, self._presence, self.signing.jobs, self.people)
         self._carriers[Kind.ACTIVITY_QUERY] = self._activity
-        self.board = Board(roster.first, identity.public)
-        self.members = MemberSync(self.board, with_statements=self.board.may_vote)
         self._carriers[Kind.MEMBERS] = self.members
         self.complaints = Complaints(roster)
         self.head = Head()

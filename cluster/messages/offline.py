@@ -25,7 +25,7 @@ MAX_LISTED = 16
 MAX_BUNDLED = 512
 """The most messages in one field of a bundle or its answer."""
 
-_LATEST_MS = 2**43
+LATEST_MS = 2**43
 """The latest valid date of a bundle (the year 2248), so that the date fits the record fields that store it."""
 
 Messages = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_BUNDLED)]
@@ -93,7 +93,7 @@ class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     pre-generated nonces. Setting `drill` asks the recipient for a test signature with each share.
     """
 
-    made_at_ms: Annotated[int, Meta(ge=0, le=_LATEST_MS)]
+    made_at_ms: Annotated[int, Meta(ge=0, le=LATEST_MS)]
     letters: Messages
     reserved: Messages
     quorums: Annotated[tuple[Quorum, ...], Meta(max_length=MAX_QUORUMS)] = ()

@@ -122,6 +122,10 @@ class MemberHandler:
         changes = self.board.open.values()
         return tuple(c for c in changes if not c.body.edits.resumed or suspended & set(c.body.edits.resumed))
 
+    def has_seen(self, proposal_id: bytes) -> bool:
+        """Return True if this node has begun to count a proposal's delay."""
+        return proposal_id in self._seen
+
     def standing(self, change: Change, now: Now) -> Standing:
         """Return a proposal's age, delay and answer at this node."""
         age_ms = self._own_age_ms(change, now)

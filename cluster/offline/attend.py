@@ -14,6 +14,7 @@ from cluster.messages.states import Stage
 from cluster.node.owner_commands import Answer, BackupShown, PolicyProposed, QuarantineEnded
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.offline import changes
+from cluster.offline.members import advance_members
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun, rejecting_bad_messages
 from cluster.offline.signing import sign
@@ -38,12 +39,17 @@ class RunOptions:
 
 
 def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
-    """Act on a bundle (file from a coordinator) on an air-gapped signer. Return the signed reply, or None if empty."""
+    """Act on a bundle (file from a coordinator) on an air-gapped signer. Return the signed reply, or None if empty.
+
+    The node must have been loaded after `follow_links`.
+    """
     if not options.older:
         run.check_age()
     with rejecting_bad_messages():
         if not run.begin():
             _resolve_rollback(run, owner)
+        if run.node.next_roster is not None:
+            raise StateError("the members have just changed; run this command again", code="roster-changed")
         _receive(run, owner)
         _advance_keygen(run, owner)
         if run.brought.header.request_id == NO_ID:
@@ -58,6 +64,8 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
                 owner.tell(f"wallet {wallet.charter.name}: signed the drill, which moves no money")
             if options.pool:
                 run.do(partial(_new_pool, run, wallet, options.pool))
+        if run.brought.header.request_id == NO_ID:
+            advance_members(run, owner)  # last, since the handlers do not obey a link that this completes
         return run.answer()
 
 

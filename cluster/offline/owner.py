@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol
 
-from cluster.machine.step import ApprovalPrompt
+from cluster.machine.step import ApprovalPrompt, Now
+from cluster.members.board import Change
 from cluster.node.owner_commands import Answer
 from cluster.node.ticket import Ticket
 from cluster.node.wallet_proposals import WalletProposal
@@ -38,6 +39,9 @@ class Owner(Protocol):
 
     def keeps_copy(self, plan: WalletProposal) -> bytes:
         """Save a new wallet's backup and read it back. Return the check value that shows the node that it is intact."""
+
+    def votes(self, change: Change, now: Now) -> bool | None:
+        """Show a change of members, and ask the owner to approve or refuse it. Return None to postpone that."""
 
     def consents(self, question: ApprovalPrompt) -> bool | None:
         """Ask the owner to consent to a looser policy, this device's or another's. Return None to postpone that."""

@@ -14,7 +14,8 @@ from typing import TypeVar
 
 from cluster.errors import UsageError
 from cluster.judge.judgement import Judge
-from cluster.machine.step import Notice, Now, Step
+from cluster.machine.bundled_members import BundledMembers, is_wrapper
+from cluster.machine.step import Notice, Now, Outgoing, Step
 from cluster.machine.turn import Topic, Turn
 from cluster.messages.codec import BadMessage, Message, decode, header_of, stored_message
 from cluster.messages.kinds import NO_ID, Header, Kind, Propose, SignedMessage
@@ -51,6 +52,7 @@ class VerifiedBundle:
     bundle: Bundle
     letters: Sequence[Message]
     reserved: dict[bytes, Reserved]
+    members: BundledMembers
 
     @classmethod
     def read(cls, signed: SignedMessage, roster: Roster, me: bytes) -> VerifiedBundle:
@@ -69,7 +71,8 @@ class VerifiedBundle:
                 raise BadMessage(
                     "rescue-only", "it comes from an emergency coordinator, which may only request a rescue"
                 )
-        return cls(header, bundle, messages, reserved)
+            members = BundledMembers.of(messages)
+        return cls(header, bundle, [item for item in messages if not is_wrapper(item)], reserved, members)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,38 +91,25 @@ class RunContext:
     entropy: Callable[[], bytes]
 
 
-class OfflineRun:
-    """One use of an air-gapped signer. It passes the imported messages to the node and collects the replies."""
+class SignerRun:
+    """One use of an air-gapped signer's node, which commits each step."""
 
-    def __init__(self, premises: RunContext, brought: VerifiedBundle) -> None:
-        self.premises, self.node, self.brought = premises, premises.node, brought
-        self.now = Now(brought.bundle.made_at_ms, 0)
-        self.maker = brought.header.sender
-        self.said: list[Message] = []
+    def __init__(self, premises: RunContext, brought: VerifiedBundle | None = None) -> None:
+        """Run at the date of the bundle `brought`, or else at that of the last bundle."""
+        self.premises, self.node = premises, premises.node
+        self.node.policies.own.is_offline = self.node.members.is_offline = True
+        self.node.members.counts_delays = False
+        self.sent: list[Outgoing] = []
         self.notices: list[Notice] = []
-        self.verdict: SignedMessage | None = None
-        self.signed: list[SignedOffline] = []
-        self.drilled: list[Drilled] = []
         self._earlier_runs = [
             decode(record.body, OfflineRunRecord)
             for record, _ in premises.chain.standing()
             if record.kind == "visit"
         ]
+        last_ms = self._earlier_runs[-1].at_ms if self._earlier_runs else 0
+        self.now = Now(last_ms if brought is None else brought.bundle.made_at_ms, 0)
+        self._reserved = {} if brought is None else brought.reserved
         self.pools = Pools(premises.vault, premises.drawer, premises.chain)
-
-    def check_age(self) -> None:
-        """Raise UsageError if this bundle is outdated. That is so if this device has already processed a newer
-        bundle for the same request, or any bundle that was created after this one expired.
-        """
-        header = self.brought.header
-        same = [run for run in self._earlier_runs if run.request_id == header.request_id]
-        is_replaced = bool(same) and self.now.wall_ms < same[-1].at_ms
-        if is_replaced or (self._earlier_runs and header.expires_at_ms < self._earlier_runs[-1].at_ms):
-            raise UsageError(
-                "this bundle is older than one that this device already processed; export it again, "
-                "or pass --older if the earlier bundle was exported while the coordinator's clock was ahead",
-                code="bundle-outdated",
-            )
 
     def begin(self) -> bool:
         """Start the node. Return False if its data directory may have been restored from an older backup.
@@ -127,12 +117,10 @@ class OfflineRun:
         A restore is detected by the anchor file or by the other nodes, which both remember the newest record.
         """
         node = self.node
-        node.policies.own.is_offline = node.members.is_offline = True
-        node.members.counts_delays = False
         self._apply_step(node.start(self.now, self.premises.entropy()))
 
         def compare(turn: Turn) -> None:
-            for peer, report in self.brought.reserved.items():
+            for peer, report in self._reserved.items():
                 if report.statement is not None:
                     node.heads.check_own_statement(peer, report.statement, turn)
             node.heads.confirm_offline(turn)
@@ -141,12 +129,6 @@ class OfflineRun:
         for wallet_id in () if node.heads.quarantine is None else node.keygen.wallets:
             self.pools.burn(wallet_id)
         return node.heads.settled
-
-    def receive(self, message: Message) -> None:
-        """Pass one of the bundle's messages to the node. Raise BadMessage if it is invalid."""
-        self.do(
-            lambda turn: self.node.handle(self.maker, message.signed.letter, message.signed.signature, turn)
-        )
 
     def apply_owner_command(self, reply: OwnerCommand) -> None:
         """Pass the owner's reply or command to the node. Raise NothingToAnswer if it does not apply."""
@@ -167,11 +149,55 @@ class OfflineRun:
             raise outcomes[0]
         return outcomes[0]
 
+    def _apply_step(self, step: Step) -> None:
+        if step.store:
+            self.premises.commit(step.store)
+        self.sent += step.send
+        self.notices += step.notify
+
+
+class OfflineRun(SignerRun):
+    """A run on one bundle. It passes the imported messages to the node and collects the replies."""
+
+    def __init__(self, premises: RunContext, brought: VerifiedBundle) -> None:
+        super().__init__(premises, brought)
+        self.brought, self.maker = brought, brought.header.sender
+        self.verdict: SignedMessage | None = None
+        self.signed: list[SignedOffline] = []
+        self.drilled: list[Drilled] = []
+
+    @property
+    def said(self) -> list[Message]:
+        """The messages that the node has sent to the bundle's coordinator so far."""
+        ours = (outgoing for outgoing in self.sent if outgoing.addressee == self.maker)
+        return [stored_message(SignedMessage(outgoing.letter, outgoing.signature)) for outgoing in ours]
+
+    def check_age(self) -> None:
+        """Raise UsageError if this bundle is outdated. That is so if this device has already processed a newer
+        bundle for the same request, or any bundle that was created after this one expired.
+        """
+        header = self.brought.header
+        same = [run for run in self._earlier_runs if run.request_id == header.request_id]
+        is_replaced = bool(same) and self.now.wall_ms < same[-1].at_ms
+        if is_replaced or (self._earlier_runs and header.expires_at_ms < self._earlier_runs[-1].at_ms):
+            raise UsageError(
+                "this bundle is older than one that this device already processed; export it again, "
+                "or pass --older if the earlier bundle was exported while the coordinator's clock was ahead",
+                code="bundle-outdated",
+            )
+
+    def receive(self, message: Message) -> None:
+        """Pass one of the bundle's messages to the node. Raise BadMessage if it is invalid."""
+        self.do(
+            lambda turn: self.node.handle(self.maker, message.signed.letter, message.signed.signature, turn)
+        )
+
     def answer(self) -> SignedMessage | None:
         """Return this air-gapped signer's signed reply for the coordinator, or None if it has nothing to report."""
         header = self.brought.header
         self.do(lambda turn: turn.store(OfflineRunRecord(turn.now.wall_ms, header.request_id)))
         self.do(lambda turn: self.node.beats.send(self.node.heads.deeds, turn))
+        self.do(self._send_members)
         *_, beat = (message for message in self.said if message.header.kind is Kind.HEARTBEAT)
         news = [
             message
@@ -188,9 +214,8 @@ class OfflineRun:
         topic, life_ms = Topic(header.wallet_id, header.request_id), header.expires_at_ms - self.now.wall_ms
         return self.do(lambda turn: turn.write(topic, Kind.BUNDLE_ANSWER, self.maker, body, life_ms=life_ms))
 
-    def _apply_step(self, step: Step) -> None:
-        if step.store:
-            self.premises.commit(step.store)
-        ours = (outgoing for outgoing in step.send if outgoing.addressee == self.maker)
-        self.said += [stored_message(SignedMessage(outgoing.letter, outgoing.signature)) for outgoing in ours]
-        self.notices += step.notify
+    def _send_members(self, turn: Turn) -> None:
+        # A vote in a payment's answer could complete a link, and the online nodes would then lose their nonces.
+        with_statements = self.brought.header.request_id == NO_ID
+        for body in self.brought.members.reply(self.node.members.board, with_statements=with_statements):
+            turn.send(Kind.MEMBERS, self.maker, body)

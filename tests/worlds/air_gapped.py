@@ -17,8 +17,9 @@ from cluster.offline.attend import RunOptions, process_bundle
 from cluster.offline.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
 from cluster.offline.errors import bundle_error
 from cluster.offline.judge import OfflineJudge
+from cluster.offline.members import follow_links
 from cluster.offline.round_trip import OfflineRun, RunContext, VerifiedBundle
-from cluster.records.journal import SignedRecord, read
+from cluster.records.journal import SignedRecord, note, read
 from cluster.records.listed import MemoryLog
 from cluster.requests.subject import request_number
 from cluster.roster.roster import digest
@@ -69,6 +70,10 @@ class Keeper:
         return self.visit.node.keygen.wallets[plan.charter.wallet_id].acknowledgement
 
     def consents(self, question):
+        return self.yes
+
+    def votes(self, change, now):
+        self.asked += 1
         return self.yes
 
     def read(self, wallet_id):
@@ -123,7 +128,15 @@ class SafeWorld(PolicedWorld):
         """Boot an air-gapped signer, process one bundle, and return the answer bundle, if any."""
         name = name or self.offline[-1]
         keeper = self.keepers[name]
-        brought = VerifiedBundle.read(unwrap(bundle).bundle, self.roster, self.key(name))
+        board = self.board_on_disk(name)
+
+        def store(entry):
+            keeper.power()
+            self.seats[name].disk.append(note(entry))
+            board.apply(entry)
+
+        keeper.screen += follow_links(unwrap(bundle).bundle, board, store)
+        brought = VerifiedBundle.read(unwrap(bundle).bundle, board.roster, self.key(name))
         keeper.visit = OfflineRun(self.premises(name, brought.header.sender), brought)
         self.visits += 1
         answer = process_bundle(keeper.visit, keeper, RunOptions(**wishes))
@@ -133,11 +146,11 @@ class SafeWorld(PolicedWorld):
 
     def premises(self, name, *rescuers):
         seat, keeper = self.seats[name], self.keepers[name]
-        chain = MemoryLog(seat.disk)
+        chain, roster = MemoryLog(seat.disk), self.board_on_disk(name).roster
         vault = Vault(lambda index: self._secrets(name, index), tagged_hash("test/seal", name.encode()))
-        judge = OfflineJudge(self.roster, self.key(name), profile_of_texts, chain)
+        judge = OfflineJudge(roster, self.key(name), profile_of_texts, chain)
         node = Node(
-            roster=self.roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=self.entropy()[:16],
+            roster=roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=self.entropy()[:16],
             vault=vault, judge=judge, records=chain, rescuers=rescuers, anchored=seat.anchor,
         )  # fmt: skip
 

@@ -102,6 +102,21 @@ class MemberWorld(PolicedWorld):
         accept(board, everything(self.board_on_disk(source)), self.now.wall_ms, store)
         self.restart(target)
 
+    def admit_client(self, seat: str, member: Member, source: str = "node0") -> None:
+        """Start a new client that knows the wallet, and give it the seat of the first for later requests."""
+        self.seats[seat].disk += [
+            r
+            for r in self.seats["client"].disk
+            if r.kind.startswith(("wallet", "charter", "keygen", "propos"))
+        ]
+        self.admit(seat, member, source)
+        self.stop("client")
+        old, new = self.seats["client"], self.seats.pop(seat)
+        self.seats["old-client"], self.seats["client"] = old, new
+        old.name, new.name = "old-client", "client"
+        self._by_key |= {old.identity.public: old.name, new.identity.public: new.name}
+        self._wire.clear()
+
     def admit(self, seat: str, member: Member, source: str = "node0") -> None:
         """Start a newcomer with the links that `source` has."""
         if member.kind == "person":

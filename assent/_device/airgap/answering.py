@@ -17,14 +17,17 @@ from cluster.joining.plan import Plan
 from cluster.joining.retries import tries
 from cluster.judge.profiles import Texts
 from cluster.keys.seed import Seed
+from cluster.members.describing import lines
 from cluster.messages.codec import decode
 from cluster.messages.kinds import SignedMessage
 from cluster.node.owner_commands import PolicyProposed
 from cluster.offline.attend import RunOptions, process_bundle
+from cluster.offline.members import follow_links
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun, VerifiedBundle
 from cluster.process.offline_node import premises
 from cluster.process.party import Party, opened
+from cluster.records.log import Body
 from cluster.storage.datadir import DataDir
 from cluster.wallets.charter import Charter
 from cluster.wallets.wallet import Wallet
@@ -126,12 +129,13 @@ def answer_bundle(
     """On an air-gapped signer, process a bundle (file of messages from an online device) and return the
     outcome.
 
-    The bundle is verified before `unlock` decrypts the seed.
+    Its roster links are stored first, and the rest is verified against them before `unlock` decrypts the seed.
 
     `owner_for(signer, approved)` must return the object that prompts the owner. `approved` holds the hashes of
     the charters that the owner approved during set-up, and need not be asked about again.
     """
     with opened(datadir, "node") as party:
+        _follow_links(party, bundle, progress)
         verified = VerifiedBundle.read(bundle, party.need_roster(), party.part.identity)
         with premises(party, party.keys(unlock(party.datadir)), [verified.header.sender]) as loaded:
             run, keygen = OfflineRun(loaded, verified), loaded.node.keygen
@@ -147,6 +151,23 @@ def answer_bundle(
     return BundleResult(
         state, answer, party.config.name, verified.header.request_id, len(run.signed), addresses
     )
+
+
+def _follow_links(party: Party, bundle: SignedMessage, progress: Progress) -> None:
+    board = party.need_board()
+    before = board.history.current
+
+    def store(entry: Body) -> None:
+        party.append_records(entry)
+        board.apply(entry)
+
+    for fault in dict.fromkeys(follow_links(bundle, board, store)):
+        progress(NodeNotice(f"a change of members in the bundle was left out: {fault}"))
+    party.roster = board.roster
+    for epoch in reversed([epoch for epoch in board.history.current.line() if not before.follows(epoch)]):
+        progress(
+            NodeNotice(f"members changed (epoch {epoch.number}): {'; '.join(lines(epoch.edits, board))}")
+        )
 
 
 def _paired_charters(party: Party) -> frozenset[bytes]:

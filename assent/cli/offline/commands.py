@@ -6,11 +6,12 @@ import click
 
 from assent.cli.offline.exporting import export
 from assent.cli.offline.importing import take_answer
+from assent.cli.offline.members import members, suspend
 from assent.cli.offline.show import address, backup, status
 from assent.cli.offline.signing import join, sign
 
 
-@click.group(commands=[export, sign, take_answer, join, address, backup, status])
+@click.group(commands=[export, sign, take_answer, join, address, backup, status, members, suspend])
 def offline() -> None:
     """Sign with an air-gapped signer, by file or QR codes.
 

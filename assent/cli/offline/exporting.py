@@ -12,7 +12,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
-from cluster.errors import UsageError
+from cluster.errors import UsageError, one_line
 from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
 
@@ -55,7 +55,7 @@ def export(
     enough.
 
     Without ID, the command lists the ids of the open requests. The bundle then carries any pairing steps, key
-    generation steps and policy changes that wait for the signer.
+    generation steps, policy changes and changes of members that wait for the signer.
 
     \b
     Examples:
@@ -110,6 +110,15 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle) -> None:
             talk(
                 f"  it includes no payment; to export an open request, run: assent offline export {open_id.hex()[:16]}"
             )
+    for change in bundle.member_changes:
+        talk(f"  a change of members waits for {signer}: {one_line(change)}")
+    if bundle.member_changes:
+        facts["member_changes"] = bundle.member_changes
+        talk(
+            "  this bundle asks about that; one round trip after the delay is enough (`assent member list`)"
+            if request_id is None
+            else f"  to ask about that after this payment, run: assent offline export --to {signer}"
+        )
     talk(f"Next, take the bundle to {signer} and run: assent offline sign")
     suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
     call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")

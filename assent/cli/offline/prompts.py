@@ -9,7 +9,9 @@ from dataclasses import dataclass
 import click
 
 from assent._device.airgap.confirmation import AddressCheck, AmountCheck, Check, checks_for, required_number
+from assent._device.airgap.members import reviewed
 from assent._device.airgap.signer import AirGappedSigner
+from assent.cli.offline.member_screen import show_change
 from assent.cli.output import Output, words_table
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.request_rows import spend_rows
@@ -18,7 +20,8 @@ from assent.events import Level
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
 from cluster.errors import Refused, one_line
-from cluster.machine.step import ApprovalPrompt
+from cluster.machine.step import ApprovalPrompt, Now
+from cluster.members.board import Change
 from cluster.node.owner_commands import Answer
 from cluster.node.ticket import Ticket
 from cluster.node.wallet_proposals import WalletProposal
@@ -160,11 +163,27 @@ class OwnerPrompts:
     def consents(self, question: ApprovalPrompt) -> bool | None:
         """Ask about a policy change. Return True to agree, False to reject, or None to decide later."""
         self._print_question(question)
-        choice = click.Choice(("yes", "no", "later"), case_sensitive=False)
-        return {"yes": True, "no": False}.get(click.prompt("Do you agree", "later", type=choice, err=True))
+        return _decision("Do you agree", "yes", "no")
+
+    def votes(self, change: Change, now: Now) -> bool | None:
+        """Ask about a change of members. Return True to approve, False to refuse, or None to decide later."""
+        shown, review = reviewed(self.signer, change, now)
+        show_change(self.output, shown, review)
+        if shown.void or self.signer.party.config.name in shown.signed:
+            return None
+        if review.harm:
+            return _decision("It cannot be approved. Answer no to refuse it", "no")
+        if review.words:
+            return _decision("Does the newcomer's screen show these words, and do you approve", "yes", "no")
+        return _decision("Do you approve", "yes", "no")
 
     def _print_question(self, question: ApprovalPrompt) -> None:
         self.tell("\n" + "\n  ".join(map(one_line, question.lines)))
+
+
+def _decision(question: str, *answers: str) -> bool | None:
+    choice = click.Choice((*answers, "later"), case_sensitive=False)
+    return {"yes": True, "no": False}.get(click.prompt(question, "later", type=choice, err=True))
 
 
 def _question(check: Check) -> str:

@@ -17,8 +17,10 @@ from cluster.coordinator.offline.round_trip import RoundTrip
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing import SigningHandler
 from cluster.machine.turn import Topic, Turn
+from cluster.members.exchange import Offer, accept
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import NO_ID, Final, Kind, SignedMessage
+from cluster.messages.members import Members
 from cluster.messages.offline import MAX_LISTED, BundleAsk, BundleReply, Outcome, Pool, Reserve, Reserved
 from cluster.requests.bundles import read_answer, read_reserved
 from cluster.requests.request_store import max_sessions
@@ -185,7 +187,10 @@ class OfflineHandler:
         return None
 
     def _pass_on(self, message: Message, turn: Turn) -> None:
-        if not isinstance(message.body, Pool):
+        if isinstance(message.body, Members):
+            offer = Offer(message.body.links, message.body.statements)
+            accept(self._packer.members.board, offer, turn.now.wall_ms, turn.store)
+        elif not isinstance(message.body, Pool):
             with suppress(
                 BadMessage
             ):  # a message about an ended or unknown request must not block the others

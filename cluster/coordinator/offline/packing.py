@@ -14,6 +14,8 @@ from cluster.coordinator.offline.quorums import from_pools, possible
 from cluster.coordinator.offline.round_trip import RoundTrip
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
+from cluster.machine import bundled_members
+from cluster.machine.member_sync import MemberSync
 from cluster.machine.step import Now
 from cluster.machine.turn import Topic, Turn
 from cluster.messages.codec import BadMessage, Message
@@ -32,6 +34,9 @@ from cluster.roster.roster import Roster
 
 _MAX_MESSAGES_BYTES = 800 * 1024
 """The size limit for the coordinator's own messages in a bundle."""
+
+_MAX_MEMBER_MESSAGES = 64
+"""The room for roster changes, which are never dropped for other messages."""
 
 
 @dataclass(slots=True)
@@ -56,6 +61,7 @@ class Packer:
     keygen: KeygenHandler
     people: PeopleHandler
     policies: PolicyForwarder
+    members: MemberSync
 
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
         """Build the bundle (file for an air-gapped signer). Return a reply that holds it or says why that failed."""
@@ -63,7 +69,7 @@ class Packer:
         messages = turn.packed(lambda: self._brief(node, round_trip, turn))
         bundle = Bundle(
             turn.now.wall_ms,
-            _fitting(messages),
+            (*turn.packed(lambda: self._brief_members(bundle_job, turn)), *_fitting(messages)),
             _valid_reservations(bundle_job, turn.now),
             drill=bundle_job.ask.drill,
         )
@@ -99,6 +105,18 @@ class Packer:
         )
         return tuple(dict.fromkeys(member for keygen in keygens for member in keygen.awaited))
 
+    def _brief_members(self, bundle_job: BundleJob, turn: Turn) -> None:
+        # A carrying device of an older release would refuse an answer with votes.
+        is_read = bundle_job.letter.header.sender not in self.members.unable
+        with_statements = is_read and bundle_job.round_trip is None
+        bundled_members.brief(
+            self.members.board,
+            bundle_job.nodes[0],
+            turn,
+            with_statements=with_statements,
+            wants_reply=is_read,
+        )
+
     def _brief(self, node: bytes, round_trip: RoundTrip | None, turn: Turn) -> None:
         self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
         if round_trip is None:
@@ -129,7 +147,10 @@ def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage,
 def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
     """Drop the longest messages until the rest fit the export size limit, so that no node can block exports."""
     kept = list(messages)
-    while len(kept) > MAX_BUNDLED or sum(len(signed.letter) for signed in kept) > _MAX_MESSAGES_BYTES:
+    while (
+        len(kept) > MAX_BUNDLED - _MAX_MEMBER_MESSAGES
+        or sum(len(signed.letter) for signed in kept) > _MAX_MESSAGES_BYTES
+    ):
         kept.remove(max(kept, key=lambda signed: len(signed.letter)))
     return tuple(kept)
 

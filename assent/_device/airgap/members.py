@@ -1,0 +1,48 @@
+"""On the air-gapped signer, review changes of members and suspend members, also without a bundle."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from assent._device.airgap.signer import AirGappedSigner
+from assent.events import Progress
+from cluster.admin.member_checks import member_named
+from cluster.admin.member_replies import MemberChange, MembersShown
+from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
+from cluster.admin.member_verbs import members_at
+from cluster.errors import UsageError
+from cluster.machine.step import Now
+from cluster.members.board import Change
+from cluster.node.owner_commands import Suspend
+from cluster.offline.members import ask_about_changes, without_bundle
+from cluster.offline.owner import Owner
+
+__all__ = ["answer_changes", "reviewed", "suspend_members"]
+
+
+def reviewed(signer: AirGappedSigner, change: Change, now: Now) -> tuple[MemberChange, ChangeReview]:
+    """Return all that the owner is shown about an open change."""
+    node, judge = signer.premises.node, signer.premises.judge
+    board, ages_ms = node.members.board, node.members.reported_ages_ms(change)
+    shown = next(item for item in members_at(node, judge, now).changes if item.id == change.id.hex())
+    return shown, review_of(change, board, own_policies(board, judge), ages_ms, now_ms=now.wall_ms)
+
+
+def answer_changes(signer: AirGappedSigner, owner: Owner, progress: Progress) -> MembersShown:
+    """Ask the owner about the open changes that are stored here, and return the members."""
+    run = without_bundle(signer.premises)
+    ask_about_changes(run, owner)
+    signer.refresh_backups(progress)
+    return members_at(run.node, signer.premises.judge, run.now)
+
+
+def suspend_members(signer: AirGappedSigner, names: Iterable[str]) -> MembersShown:
+    """Suspend members at this signer, and return the members. Raise UsageError, suspending none, for a wrong name."""
+    run, judge = without_bundle(signer.premises), signer.premises.judge
+    shown = members_at(run.node, judge, run.now)
+    members = [member_named(shown, name) for name in names]
+    if any(member.name == shown.me for member in members):
+        raise UsageError("a node cannot suspend itself; name another member", code="invalid-member-change")
+    for member in members:
+        run.apply_owner_command(Suspend(bytes.fromhex(member.identity)))
+    return members_at(run.node, judge, run.now)

@@ -1,0 +1,53 @@
+"""`assent offline members` and `suspend`: change the members on an air-gapped signer, without a bundle."""
+
+from __future__ import annotations
+
+import click
+from msgspec.structs import replace
+
+from assent._device.airgap.members import answer_changes, suspend_members
+from assent._device.airgap.signer import open_signer
+from assent._device.members.reviewing import companions
+from assent.cli.call import Call, common, passphrase_options
+from assent.cli.member.screens import members_text
+from assent.cli.offline.prompts import OwnerPrompts
+from assent.events import Level
+
+
+@click.command(short_help="List the members, and answer open changes (air-gapped signer).")
+@common
+@passphrase_options
+def members(call: Call) -> None:
+    """List the members that this air-gapped signer knows, and answer the open changes.
+
+    A bundle brings changes by itself. Use this command if no coordinator is left to make one: run `assent member
+    import FILE` before it, and `assent member export FILE` after it.
+    """
+    output = call.output
+    with open_signer(call.locate(), call.unlock, output.report) as signer:
+        shown = answer_changes(signer, OwnerPrompts(output, signer), output.report)
+    if shown.changes or shown.unacknowledged:
+        output.talk("To pass your answers on, run: assent member export FILE")
+    output.give(shown, members_text(replace(shown, changes=())))
+
+
+@click.command(short_help="Stop obeying a member at once (air-gapped signer).")
+@common
+@passphrase_options
+@click.argument("names", metavar="NAME...", nargs=-1, required=True)
+def suspend(call: Call, *, names: tuple[str, ...]) -> None:
+    """Suspend members at this air-gapped signer: it no longer signs with them, or for them.
+
+    Ending a suspension takes as long as loosening the policy (`assent member resume` on an online node).
+
+    \b
+    Example:
+      assent offline suspend home home-client home-coordinator
+    """
+    with open_signer(call.locate(), call.unlock, call.output.report) as signer:
+        shown = suspend_members(signer, names)
+    if others := companions(shown, names):
+        call.output.talk(
+            f"If the whole device is gone, also run: assent offline suspend {' '.join(others)}", Level.WARNING
+        )
+    call.output.give(shown, f"suspended at {shown.me}: {', '.join(shown.suspended or ())}")

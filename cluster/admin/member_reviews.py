@@ -1,0 +1,63 @@
+"""What the owner of a phone or an air-gapped signer reads before answering a change of members."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+
+from msgspec import Struct
+
+from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effects, effects
+from cluster.errors import Refused
+from cluster.judge.judgement import Judge
+from cluster.members.board import Board, Change
+from cluster.members.describing import fingerprint
+from cluster.messages.codec import encode
+from cluster.roster.roster import digest
+
+__all__ = ["ChangeReview", "ReportedAge", "own_policies", "review_of"]
+
+_fingerprint = lru_cache(maxsize=16)(fingerprint)
+
+
+class ReportedAge(Struct, frozen=True):
+    """How long a node says that it has known a change."""
+
+    node: str
+    age_ms: int
+
+
+class ChangeReview(Struct, frozen=True):
+    """The details of one change. `harm` says why it must not be approved, or is "".
+
+    `words` is the fingerprint to compare with a newcomer's screen, and is empty if the change adds nobody.
+    """
+
+    words: tuple[str, ...]
+    ages: tuple[ReportedAge, ...]
+    wallets: tuple[WalletEffect, ...]
+    harm: str
+
+
+def own_policies(board: Board, judge: Judge) -> KnownPolicies:
+    """Return a node's own policy for each of its wallets."""
+    me = board.roster.name_of(board.me)
+    profiles = ((c.name, judge.profiles.profile_for(c.wallet_id)) for c in board.charters.values())
+    return {wallet: {me: profile} for wallet, profile in profiles if profile is not None}
+
+
+def review_of(
+    change: Change, board: Board, known: KnownPolicies, ages_ms: dict[bytes, int], *, now_ms: int
+) -> ChangeReview:
+    """Review a change. `ages_ms` has the ages that this device believes, by the reporting node's identity key."""
+    edits, harm = change.body.edits, ""
+    try:
+        check_effects(board, edits, known, now_ms=now_ms)
+    except Refused as error:
+        harm = str(error)
+    ages = (ReportedAge(board.roster.name_of(node), age_ms) for node, age_ms in ages_ms.items())
+    return ChangeReview(
+        _fingerprint(change.id, digest(encode(board.history.first))) if edits.added else (),
+        tuple(sorted(ages, key=lambda age: (-age.age_ms, age.node))),
+        effects(board, edits, known, now_ms=now_ms),
+        harm,
+    )

@@ -1,0 +1,77 @@
+"""An air-gapped signer's part in changing the roster: it follows links, and asks its owner about open changes."""
+
+from __future__ import annotations
+
+from cluster.machine.bundled_members import BundledMembers
+from cluster.machine.turn import Turn
+from cluster.members.board import Board
+from cluster.members.exchange import Offer, Store, accept
+from cluster.messages.codec import open_inner
+from cluster.messages.kinds import Kind, SignedMessage
+from cluster.messages.offline import LATEST_MS, Bundle
+from cluster.node.owner_commands import MembersAnswered, NothingToAnswer
+from cluster.offline.owner import Owner
+from cluster.offline.round_trip import OfflineRun, RunContext, SignerRun, rejecting_bad_messages
+from cluster.records.members import ProposalSeen
+from cluster.requests.approvals import check_cluster
+from cluster.requests.bundles import BUNDLE_KINDS
+
+
+def follow_links(signed: SignedMessage, board: Board, store: Store) -> tuple[str, ...]:
+    """Verify and store a bundle's links, and return why any was left out. Raise UsageError if it is malformed.
+
+    Call this before the node is loaded. The links prove themselves, and decide whether the bundle's sender counts.
+    """
+    with rejecting_bad_messages():
+        message = open_inner(signed, Kind.BUNDLE)
+        assert isinstance(message.body, Bundle)
+        check_cluster(message, board.roster)
+        members = BundledMembers.of(open_inner(inner, *BUNDLE_KINDS) for inner in message.body.letters)
+    return members.accept_links(board, message.body.made_at_ms, store)
+
+
+def advance_members(run: OfflineRun, owner: Owner) -> None:
+    """Store a bundle's proposals and votes, and ask the owner about each open change."""
+    offer = Offer((), run.brought.members.offer.statements)
+    run.do(lambda turn: accept(run.node.members.board, offer, turn.now.wall_ms, turn.store))
+    if run.brought.members.wants_reply:
+        ask_about_changes(run, owner)
+
+
+def ask_about_changes(run: SignerRun, owner: Owner) -> None:
+    """Show each open change, and store the owner's answer. An approval after the delay also signs it."""
+    handler = run.node.members
+    for change in handler.waiting():
+        if change.id not in handler.board.open:  # an earlier answer has made it needless
+            continue
+        approved = owner.votes(change, run.now)
+        if approved is None:
+            continue
+        try:
+            run.apply_owner_command(MembersAnswered(change.id, approved))
+        except NothingToAnswer as why:
+            owner.tell(str(why))
+            continue
+        name, standing = f"change {change.id.hex()[:16]}", handler.standing(change, run.now)
+        if handler.board.linked(change.id):
+            owner.tell(f"{name} is made; this device is in epoch {handler.board.history.current.number}")
+        elif approved and standing.wait_ms:
+            owner.tell(f"{name} is approved, but not signed; approve it again once its delay has passed")
+        elif standing.is_signed:
+            owner.tell(f"{name} is signed here, and waits for the signatures of other nodes")
+
+
+def without_bundle(premises: RunContext) -> SignerRun:
+    """Return a started run for a command that has no bundle, and therefore no date but that of the last bundle."""
+    run = SignerRun(premises)
+    handler = run.node.members
+
+    def leave_undated(turn: Turn) -> None:
+        # A proposal from a members file must not look as old as the last bundle.
+        for change in handler.board.open.values():
+            if not handler.has_seen(change.id):
+                turn.store(ProposalSeen(LATEST_MS, change.id, 0, False))
+
+    run.do(leave_undated)
+    run.begin()
+    return run
