@@ -16,6 +16,7 @@ from cluster.gateway.phones import Phones
 from cluster.gateway.push import Push
 from cluster.gateway.push_notifier import PushNotifier
 from cluster.gateway.server import Tls
+from cluster.joining.gateway_links import links_answerer
 from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig, listening
 from cluster.process.party import Party
 from cluster.process.service_calls import call_service
@@ -67,8 +68,11 @@ def open_phones(
             address = gateway_address(gateway, roster.network)
             push = Push(party.datadir.path / PUSH_FILE, _contact(gateway.page_url), gateway.push_services)
             parcels, phone_request = PhoneBackups(party.datadir.path), partial(call_service, party.datadir)
+            push.keep_only(names)
+            parcels.drop_removed(roster)
+            links = links_answerer(party.need_board().history, party.part.identity, names)
             phones = stack.enter_context(
-                Phones(address, party.part.identity, names, push, parcels, phone_request, relay)
+                Phones(address, party.part.identity, names, push, parcels, phone_request, relay, links)
             )
         push_notifier = PushNotifier(names, tell=party.config.tell, push=push, on_trouble=trouble)
         stack.callback(push_notifier.close)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from cluster.coordinator.job import Job
 from cluster.coordinator.keygens import Stage
 from cluster.machine.step import Now
+from cluster.members.board import Board
 from cluster.members.statements import Answer
 from cluster.messages.kinds import Decision, SignedMessage
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
@@ -39,6 +40,7 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
         pending[change.id] = voters - {
             author for author, vote in votes if vote.body.answer is not Answer.NONE
         }
+        pending[change.id + b"again"] = _asked_again(coordinator.board, change.id)
     for job in islice(coordinator.signing.jobs.open(), MOST):
         request_id = job.subject.request_id
         people = (
@@ -52,6 +54,16 @@ def peer_verdicts(coordinator: Coordinator, node: bytes) -> list[SignedMessage]:
     """Return the verdicts that other nodes gave on the open requests for which `node` has also given a verdict."""
     jobs = [job for job in islice(coordinator.signing.jobs.open(), MOST) if node in job.verdicts]
     return [signed for job in jobs for other, (_, signed) in job.verdicts.items() if other != node]
+
+
+def _asked_again(board: Board, proposal_id: bytes) -> frozenset[bytes]:
+    """Return the nodes whose owners may have to approve a change of members now that its delay has passed."""
+    nodes = {node.identity for node in board.roster.nodes}
+    votes = {author: vote.body for author, vote in board.votes(proposal_id).items() if author in nodes}
+    signed = board.history.signers(proposal_id).union(key for key, vote in votes.items() if vote.endorsement)
+    refused = {key for key, vote in votes.items() if vote.answer is Answer.NO}
+    # A phone's own delay is not known here. Another node's signature shows that a delay has passed.
+    return frozenset(nodes - signed - refused if signed else ())
 
 
 def _silent(job: Job) -> Iterator[bytes]:

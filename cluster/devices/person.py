@@ -19,6 +19,7 @@ from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
+from cluster.members.exchange import Offer, accept
 from cluster.members.proposing import answer, propose
 from cluster.members.statements import Edits
 from cluster.messages.activity import Activity
@@ -153,6 +154,12 @@ class Person(Device):
         """Approve or refuse a change of the roster, or withdraw one's own. Raise ValueError if it is not open."""
         turn = self._turn(now, entropy)
         answer(self.board, proposal_id, yes, self._identity, now.wall_ms, turn.store)
+        return self._end(turn)
+
+    def import_members(self, offer: Offer, now: Now, entropy: bytes) -> Step:
+        """Verify and store links, proposals and votes that did not come from the current coordinator."""
+        turn = self._turn(now, entropy)
+        accept(self.board, offer, now.wall_ms, turn.store)
         return self._end(turn)
 
     def freeze(self, wallet: Wallet, wanted_ms: int, now: Now, entropy: bytes) -> tuple[FreezeView, Step]:

@@ -12,6 +12,7 @@ from threading import Lock
 
 from cluster.errors import StateError
 from cluster.joining.gateway import TICKET_BYTES
+from cluster.roster.roster import Roster
 from cluster.storage.files import MAX_FILE_BYTES, read_private, write_private
 
 __all__ = ["PhoneBackups"]
@@ -39,6 +40,17 @@ class PhoneBackups:
             if self._read(phone)[TICKET_BYTES:] != parcel:
                 write_private(self._file(phone), os.urandom(TICKET_BYTES) + parcel)
         return b""
+
+    def drop_removed(self, roster: Roster) -> None:
+        """Delete the backups of removed members. A successor with the same name keeps one that it stored itself."""
+        holders = {entry.name: entry.identity for entry in reversed((*roster.clients, *roster.people))}
+        for gone in roster.former:
+            holder, marker = holders.get(gone.name), self._folder / f"phone-{gone.name}.holder"
+            if holder is None:
+                self._file(gone.name).unlink(missing_ok=True)
+            elif not roster.has_left(holder) and (not marker.exists() or read_private(marker) != holder):
+                self._file(gone.name).unlink(missing_ok=True)
+                write_private(marker, holder)
 
     def tickets(self) -> dict[str, bytes]:
         """Return the access token (ticket) for each stored phone backup, by phone name."""

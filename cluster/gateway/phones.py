@@ -14,6 +14,7 @@ from cluster.gateway.messages import Members, MessageEndpoint
 from cluster.gateway.pairing import PairingEndpoint
 from cluster.gateway.phone_backups import PhoneBackups
 from cluster.gateway.push import Push
+from cluster.joining.gateway_links import LINKS_PATH
 from cluster.messages.types import SignedMessage
 from cluster.transport import Arrived
 
@@ -32,11 +33,12 @@ class Phones:
         parcels: PhoneBackups,
         phone_request: Callable[[bytes], bytes],
         relay: Callable[[bytes], bytes | None],
+        links: Callable[[bytes], bytes],
     ) -> None:
         """Start listening, and admit the identity keys in `names`. Raise ConfigError if listening fails.
 
         `phone_request` forwards a phone's request to this device's wallet and returns the reply. `relay` answers an
-        invited phone's encrypted message, or returns None.
+        invited phone's encrypted message, or returns None. `links` answers a request for the roster links.
         """
         self._names, self._push = dict(names), push
         self._connections = PhoneConnections()
@@ -51,6 +53,7 @@ class Phones:
                         self._members, lambda phone, parcel: parcels.keep(names[phone], parcel)
                     ),
                     "/table": PairingEndpoint(relay),
+                    LINKS_PATH: CallEndpoint(None, lambda _, proof: links(proof)),
                     "/kept": CallEndpoint(None, lambda _, ticket: parcels.give(ticket)),
                 }
             )

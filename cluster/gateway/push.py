@@ -7,7 +7,7 @@ register any URL, so the gateway connects only to the browsers' push services an
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from threading import Lock
@@ -104,6 +104,11 @@ class Push:
             return "this push service is not allowed; add it to `push_services` in config.yaml"
         self._store(phone.hex(), None if subscription is None else subscription.endpoint)
         return ""
+
+    def keep_only(self, members: Iterable[bytes]) -> None:
+        """Delete the subscriptions of all phones but these."""
+        for phone in self._record.phones.keys() - {member.hex() for member in members}:
+            self._store(phone, None)
 
     def answer(self, phone: bytes, question: bytes) -> bytes:
         """Return the public (VAPID) key that a phone needs in order to subscribe to push notifications.

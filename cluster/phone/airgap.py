@@ -26,6 +26,7 @@ from cluster.phone.host import ROUND_TRIP, Journal, PhoneHost
 from cluster.phone.node import PhoneNode
 from cluster.requests.bundles import read_answer, read_bundle
 from cluster.requests.match_words import request_words
+from cluster.roster.roster import Roster
 
 __all__ = ["Carrying"]
 
@@ -46,10 +47,14 @@ class Carrying:
     """The phone's actions for relaying a signing request to an air-gapped signer. `request` is always a hex id."""
 
     def __init__(self, node: PhoneNode, journal: Journal, world: PhoneHost) -> None:
-        self._node, self._roster, self._journal, self._world = node, node.roster, journal, world
+        self._node, self._journal, self._world = node, journal, world
         self._lock = asyncio.Lock()  # the node handles one bundle request at a time
         self._collector = Collector()
         self._frames: dict[tuple[str, str, int], Series] = {}
+
+    @property
+    def _roster(self) -> Roster:
+        return self._node.roster
 
     async def export(self, request: str, to: str) -> Facts:
         """Fetch from the coordinator, and store, the file that asks the air-gapped signer `to` to sign

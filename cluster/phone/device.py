@@ -15,13 +15,16 @@ from cluster.keys.seed import Seed
 from cluster.messages.codec import decode, encode
 from cluster.phone.host import Journal, PhoneHost
 from cluster.roster.public_part import write_public_part
-from cluster.roster.roster import Name, NameOrNone
+from cluster.roster.roster import Name, NameOrNone, Roster
 from curve import tagged_hash
 
 __all__ = [
+    "ADMISSION",
+    "COORDINATOR",
     "DEVICE_VERSION",
     "SECRET_BYTES",
     "DeviceRecord",
+    "coordinator_of",
     "device_of",
     "keep_device",
     "me_of",
@@ -32,6 +35,12 @@ __all__ = [
 DEVICE_VERSION = 1
 SECRET_BYTES = 32
 """The length of a passkey's PRF output."""
+
+ADMISSION = "admission"
+"""The storage key of an agreed change of members that will add this phone."""
+
+COORDINATOR = "coordinator"
+"""The storage key of the identity key of the coordinator at `door`. Without it, that is the first of the set-up."""
 
 _DEVICE = "device"
 _CONTEXT = b"phone seed under a passkey"
@@ -64,6 +73,12 @@ def device_of(journal: Journal) -> DeviceRecord | None:
             code="unreadable-storage",
         )
     return device
+
+
+def coordinator_of(journal: Journal, roster: Roster) -> bytes:
+    """Return the identity key of the coordinator whose gateway this phone uses, or b"" if that has been removed."""
+    key = journal.things.get(COORDINATOR) or roster.first.coordinators[0].identity
+    return key if roster.coordinator(key) else b""
 
 
 def keep_device(device: DeviceRecord) -> dict[str, bytes]:

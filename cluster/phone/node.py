@@ -16,6 +16,7 @@ from cluster.admin.requests import ConfirmCopy, Decide, GetBackup, GetChallenge,
 from cluster.errors import AuthenticationError
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
+from cluster.members.board import Board
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import Kind
 from cluster.messages.types import Bytes32, SignedMessage
@@ -94,15 +95,23 @@ class PhoneNode:
         self._others = Others(roster)
         self._roster_exact = roster_exact
         self.sealing_key = keys.sealing_key()
-        self._vault = LentVault(locked, keys.sealing_key())
+        self._vault = LentVault(locked, self.sealing_key)
+        self._journal = journal
+        self.running = Running(self._build, roster, journal, world, self._anchor)
+
+    def _build(self, roster: Roster) -> Node:
+        """Replay the records into a new node. That needs no seed, and an unlocked share stays unlocked."""
+        self._vault.take_back()  # the new node must not find the old one's nonces
+        self._vault = LentVault(locked, self.sealing_key)
+        self.roster, journal = roster, self._journal
         records = MemoryLog(journal.records)
         self.judge = judge = AskingJudge(roster, self.identity.public, profile_of_texts, records)
         judge.vault = self._vault
         self.node = Node(
             roster=roster,
-            roster_digest=digest(roster_exact),
+            roster_digest=digest(self._roster_exact),
             identity=self.identity,
-            boot_id=world.random(16),
+            boot_id=self._world.random(16),
             vault=self._vault,
             judge=judge,
             records=records,
@@ -110,9 +119,15 @@ class PhoneNode:
         )
         self.node.policies.run_on_phone()
         self.node.members.counts_delays = False
-        self._handler = NodeHandler(self.node, roster_exact, judge, lambda: journal.records)
-        self._journal = journal
-        self.running = Running(self.node, roster.coordinators[0].identity, journal, world, self._anchor)
+        self._handler = NodeHandler(self.node, self._roster_exact, judge, lambda: journal.records)
+        if self._lent is not None:
+            self._vault.lend(self._lent.keys(roster.network).secrets)
+        return self.node
+
+    @property
+    def board(self) -> Board:
+        """The roster changes that this phone knows."""
+        return self.node.members.board
 
     async def start(self) -> None:
         """Start the node, and snapshot its state if many records were logged since the last snapshot."""

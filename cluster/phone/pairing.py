@@ -38,7 +38,7 @@ from cluster.records.journal import RosterRecord, note
 from cluster.records.log import NO_WALLET, Record
 from cluster.settings.files import profile_of_text, profile_of_texts
 
-__all__ = ["JOINING", "PhonePairing", "acknowledge", "look", "mainnet_warning", "progress_of"]
+__all__ = ["JOINING", "PhonePairing", "acknowledge", "ask_table", "mainnet_warning", "present", "progress_of"]
 
 JOINING = "joining"
 """The storage key of the pairing progress."""
@@ -81,14 +81,15 @@ async def acknowledge(journal: Journal, typed: str) -> dict[str, object]:
     return {}
 
 
-async def look(world: PhoneHost, invitation: Invitation) -> ServerReply:
-    """Ask the pairing server who has joined so far, without joining. Raise ClusterError if joining is impossible."""
-    reply = read_server_reply(await _ask(world, invitation, b""))
+def present(answer: bytes) -> ServerReply:
+    """Read who has joined so far from the reply to an empty message. Raise ClusterError if joining is impossible."""
+    reply = read_server_reply(answer)
     check_network(reply.network)
     return reply
 
 
-async def _ask(world: PhoneHost, invitation: Invitation, message: bytes) -> bytes:
+async def ask_table(world: PhoneHost, invitation: Invitation, message: bytes) -> bytes:
+    """Send a message under an invitation's secret, and return the reply. Raise PeerError if there is none."""
     seal = PairingSeal(invitation.secret)
     request = seal.question(message, world.random(NONCE_BYTES))
     reply = seal.read_answer(await world.ask_table(invitation.where, request))
@@ -181,7 +182,7 @@ class PhonePairing:
 
     async def _exchange(self, message: bytes) -> None:
         try:
-            reply = await _ask(self._world, self._invitation, message)
+            reply = await ask_table(self._world, self._invitation, message)
         except PeerError as error:
             self._machine.no_reply(error)
         else:
@@ -190,7 +191,7 @@ class PhonePairing:
     async def _notify(self, message: bytes) -> None:
         for _ in range(NOTIFY_ATTEMPTS):
             with suppress(PeerError):
-                await _ask(self._world, self._invitation, message)
+                await ask_table(self._world, self._invitation, message)
                 return
             await self._world.pause(POLL_MS)
 

@@ -17,8 +17,10 @@ from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
+from cluster.members.board import Board
 from cluster.messages.kinds import Decision
 from cluster.phone.backup import Papers
+from cluster.phone.device import coordinator_of
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.running import Running
 from cluster.requests.match_words import request_words
@@ -48,17 +50,27 @@ class PhonePerson:
         self._polled_ms: int | None = None
         self._roster_exact = roster_exact
         self.sealing_key = seed.keys(roster.network).sealing_key()
-        coordinator = roster.coordinators[0].identity
+        self.running = Running(self._build, roster, journal, world)
+
+    def _build(self, roster: Roster) -> Person:
+        records, me = self._journal.records, self.identity.public
+        self.roster, self._polled_ms = roster, None
         self.person = Person(
-            book=ApproverRecords.of(journal.records),
+            book=ApproverRecords.of(records),
             read_texts=profile_of_texts,
             roster=roster,
-            roster_digest=digest(roster_exact),
+            roster_digest=digest(self._roster_exact),
             identity=self.identity,
-            boot_id=world.random(16),
-            coordinators=[coordinator],
+            boot_id=self._world.random(16),
+            coordinators=[coordinator_of(self._journal, roster) or roster.coordinators[0].identity],
+            board=Board.of(records, me) or Board(roster.first, me),
         )
-        self.running = Running(self.person, coordinator, journal, world)
+        return self.person
+
+    @property
+    def board(self) -> Board:
+        """The roster changes that this phone knows."""
+        return self.person.board
 
     async def start(self) -> None:
         """Start the approver's state machine."""

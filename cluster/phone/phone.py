@@ -8,13 +8,16 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError
+from cluster.joining.admission.messages import is_admission
 from cluster.joining.gateway import GatewayLink, answer_to
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing import check_name
 from cluster.keys.seed import Seed
-from cluster.messages.codec import decode
+from cluster.members.board import Board
 from cluster.phone.backup import PhoneBackup, packed, read_parcel, unpacked
 from cluster.phone.device import (
+    ADMISSION,
+    COORDINATOR,
     DEVICE_VERSION,
     DeviceRecord,
     device_of,
@@ -26,15 +29,23 @@ from cluster.phone.device import (
 from cluster.phone.host import ROUND_TRIP, Journal, PhoneHost, called
 from cluster.phone.keygen import generate_key
 from cluster.phone.node import PhoneNode, new_anchor
-from cluster.phone.pairing import JOINING, PhonePairing, acknowledge, look, mainnet_warning, progress_of
+from cluster.phone.pairing import (
+    JOINING,
+    PhonePairing,
+    acknowledge,
+    ask_table,
+    mainnet_warning,
+    present,
+    progress_of,
+)
 from cluster.phone.paying import Paying
 from cluster.phone.person import PhonePerson
 from cluster.phone.recovering import again, papers_of
 from cluster.records.journal import RosterRecord, read
 from cluster.records.log import Record
-from cluster.roster.roster import Roster
 
 if TYPE_CHECKING:
+    from cluster.phone.admission import PhoneAdmission
     from cluster.phone.airgap import Carrying
 
 __all__ = ["Phone"]
@@ -59,7 +70,7 @@ class Phone:
         self._world, self._ready = world, ready
         self.journal = Journal(world, records, things)
         self._running: PhoneNode | PhonePerson | None = None
-        self._pairing: PhonePairing | None = None
+        self._pairing: PhonePairing | PhoneAdmission | None = None
         self._paying: Paying | None = None
         self._carrying: Carrying | None = None
         self._unlocked_at = world.now()
@@ -80,6 +91,7 @@ class Phone:
             "network": device.network,
             "passkey": device.passkey,
             "door": device.door,
+            "admission": bool(self.journal.things.get(ADMISSION)),
             "trips": [
                 name.removeprefix(ROUND_TRIP)
                 for name, value in self.journal.things.items()
@@ -89,7 +101,13 @@ class Phone:
 
     async def look(self, link: str) -> Facts:
         """Return the network and the devices that have joined so far for an invitation `link`, without joining."""
-        heard = await look(self._world, _invitation_in(link))
+        reply = await ask_table(self._world, _invitation_in(link), b"")
+        if is_admission(reply):
+            from cluster.phone.admission import offer_in, offer_shown
+
+            welcome = offer_in(reply)
+            return {**offer_shown(welcome), **mainnet_warning(self.journal, welcome.network)}
+        heard = present(reply)
         host = heard.names[0] if heard.names else ""
         found = {"network": heard.network, "names": list(heard.names), "wanted": heard.wanted, "host": host}
         return {**found, **mainnet_warning(self.journal, heard.network)}
@@ -141,7 +159,10 @@ class Phone:
             device, records = again(seed, papers, passkey, secret, gateway, self._world)
         finally:
             seed.wipe()
-        await self.journal.commit(records, {**keep_device(device), **new_anchor()})
+        # The gateway that had the backup is that of a coordinator of its epoch; `move` corrects a wrong choice.
+        board = Board.of(records, b"")
+        coordinator = b"" if board is None else board.roster.coordinators[0].identity
+        await self.journal.commit(records, {**keep_device(device), **new_anchor(), COORDINATOR: coordinator})
         return {"name": device.name}
 
     async def _parcel(self, link: GatewayLink) -> PhoneBackup:
@@ -154,7 +175,7 @@ class Phone:
         seed = unsealed(device, secret)
         try:
             if progress.agreed is None:
-                heard = await look(self._world, invitation)
+                heard = present(await ask_table(self._world, invitation, b""))
                 if warning := mainnet_warning(self.journal, heard.network):
                     return warning
                 device = replace(
@@ -173,7 +194,7 @@ class Phone:
 
     async def agree(self, typed: Mapping[str, str], secret: bytes) -> Facts:
         """Finish pairing if the `typed` confirmation codes are right, and return the new wallet's first address."""
-        if self._pairing is None:
+        if not isinstance(self._pairing, PhonePairing):
             raise StateError("this phone is not in a pairing; continue joining first", code="not-pairing")
         seed = unsealed(self._device(), secret)  # approving requires the passkey, whatever was typed
         try:
@@ -208,6 +229,42 @@ class Phone:
                 return
         await self.keep()
 
+    async def admit(self, link: str, secret: bytes) -> Facts:
+        """Answer an invitation to join a running cluster as an approver. Return the confirmation codes to compare."""
+        from cluster.phone.admission import PhoneAdmission, offer_in
+
+        if self._roster_exact():
+            raise StateError("this phone is a member already; join in another browser", code="key-exists")
+        invitation = _invitation_in(link)
+        welcome = offer_in(await ask_table(self._world, invitation, b""))
+        if warning := mainnet_warning(self.journal, welcome.network):
+            return warning
+        name, network = welcome.seats[0].name, welcome.network
+        device = replace(self._device(), role="person", name=name, network=network, door=invitation.where)
+        seed = unsealed(device, secret)
+        try:
+            me = me_of(device, seed)
+        finally:
+            seed.wipe()
+        await self.journal.commit(things=keep_device(device))
+        self._pairing = admission = PhoneAdmission(self._world, self.journal, me, invitation, welcome)
+        return await admission.begin()
+
+    async def admit_code(self, typed: str, secret: bytes) -> Facts:
+        """Check the inviter's confirmation code, and return once the inviter has proposed to add this phone."""
+        if self._pairing is None or isinstance(self._pairing, PhonePairing):
+            raise StateError("this phone is not answering an invitation; open its link", code="not-pairing")
+        self._unsealed(secret).wipe()
+        return {"wrong": not await self._pairing.confirm(typed)}
+
+    async def admitted(self) -> Facts:
+        """Become a member if the change that adds this phone has been made, or else return its fingerprint."""
+        from cluster.phone.admission import check_admitted
+
+        if self._roster_exact():
+            return {"admitted": True}
+        return await check_admitted(self._world, self.journal, self._device().door)
+
     async def differ(self) -> Facts:
         """Abort the pairing on all devices, because the owner declined or saw confirmation codes that differ."""
         if self._pairing is not None:
@@ -234,7 +291,21 @@ class Phone:
 
     async def ask(self, request: Mapping[str, object], secret: bytes | None) -> Facts:
         """Run a node command such as `status`. Pass the passkey's `secret` if it needs the owner's authorisation."""
-        return await self._need_running().ask(request, None if secret is None else self._unsealed(secret))
+        running, seed = self._need_running(), None if secret is None else self._unsealed(secret)
+        if str(request.get("do")).endswith("members"):
+            from cluster.phone.members import ask_about_members
+
+            return await ask_about_members(running, request, seed, self._world.now())
+        return await running.ask(request, seed)
+
+    async def follow(self) -> Facts:
+        """Fetch the changes of members from a gateway that does not accept this phone's greeting."""
+        from cluster.phone.members import follow
+
+        running = self._need_running()
+        if running.running.coordinator:
+            await follow(running, self._world, self._device().door)
+        return {}
 
     @property
     def paying(self) -> Paying:
@@ -288,12 +359,19 @@ class Phone:
 
     async def move(self, link: str, secret: bytes) -> Facts:
         """Switch to the coordinator address in `link`. The passkey is required, as backups will be uploaded there."""
+        from cluster.phone.members import gateway_coordinator
+
         self._unsealed(secret).wipe()
+        where, running = GatewayLink.read(link).where, self._running
+        things = keep_device(replace(self._device(), door=where))
+        if running is not None:
+            things[COORDINATOR] = await gateway_coordinator(running, self._world, where)
+        await self.journal.commit(things=things)
         self._uploaded = b""
-        where = GatewayLink.read(link).where
-        await self.journal.commit(things=keep_device(replace(self._device(), door=where)))
-        if self._running is not None:
+        if running is not None:
             self._world.connect(where)
+            if things[COORDINATOR] != running.running.coordinator:
+                await running.running.restart()
         return {"door": where}
 
     async def lock(self) -> Facts:
@@ -309,7 +387,7 @@ class Phone:
     def greet(self, challenge: bytes) -> bytes:
         """Sign the random challenge with which the coordinator's WebSocket gateway authenticates this phone."""
         running = self._need_running()
-        return answer_to(challenge, running.roster.coordinators[0].identity, running.identity)
+        return answer_to(challenge, running.running.coordinator or bytes(32), running.identity)
 
     async def receive(self, message: bytes) -> None:
         """Process a signed message from the gateway."""
@@ -341,7 +419,11 @@ class Phone:
         return seed
 
     async def _call(self, path: str, message: bytes) -> bytes:
-        self._need_running()
+        if not self._need_running().running.coordinator:
+            raise PeerError(
+                "the first device was replaced; run `assent phone link` on the new one, and open its link here",
+                code="first-device-replaced",
+            )
         return await called(self._world, self._device().door, path, message)
 
     def _need_running(self) -> PhoneNode | PhonePerson:
@@ -359,13 +441,14 @@ class Phone:
 
     async def _start(self, seed: Seed) -> PhoneNode | PhonePerson:
         if self._running is None:
-            exact = self._roster_exact()
-            if not exact:
+            identity = seed.keys(self._device().network).identity() if self._roster_exact() else None
+            board = None if identity is None else Board.of(self.journal.records, identity.public)
+            if board is None:
                 raise StateError(
                     "this phone has not joined a wallet yet; continue joining first", code="not-paired"
                 )
             kind = PhoneNode if self._device().role == "node" else PhonePerson
-            running = kind(seed, decode(exact, Roster), exact, self.journal, self._world)
+            running = kind(seed, board.roster, self._roster_exact(), self.journal, self._world)
             await running.start()
             self._running = running
             self._paying = Paying(

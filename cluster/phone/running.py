@@ -7,7 +7,9 @@ from collections.abc import Callable
 from typing import Protocol, TypeVar
 
 from cluster.machine.step import Now, Step
+from cluster.phone.device import coordinator_of
 from cluster.phone.host import Journal, PhoneHost
+from cluster.roster.roster import Roster
 
 __all__ = ["LONGEST_MS", "SIGNATURE_BYTES", "Machine", "Running"]
 
@@ -22,6 +24,12 @@ Reply = TypeVar("Reply")
 
 class Machine(Protocol):
     """The state machine of a node or an approver."""
+
+    roster: Roster
+
+    @property
+    def next_roster(self) -> Roster | None:
+        """The roster with which the machine must be rebuilt, or None."""
 
     def start(self, now: Now, entropy: bytes) -> Step:
         """Start the state machine, and return the records to store and the messages to send."""
@@ -42,14 +50,19 @@ class Running:
 
     def __init__(
         self,
-        machine: Machine,
-        coordinator: bytes,
+        build: Callable[[Roster], Machine],
+        roster: Roster,
         journal: Journal,
         world: PhoneHost,
         beside: Callable[[], dict[str, bytes]] = _nothing,
     ) -> None:
-        """Wrap `machine`. The key-value pairs that `beside()` returns are saved along with every batch of records."""
-        self._machine, self._coordinator = machine, coordinator
+        """Call `build` for the machine, now and whenever the roster changes.
+
+        The key-value pairs that `beside()` returns are saved along with every batch of records.
+        """
+        self._build, self._machine = build, build(roster)
+        self.coordinator = coordinator_of(journal, roster)
+        """The identity key of the gateway's coordinator. Once that is removed, this is empty and nothing is sent."""
         self._journal, self._world, self._extra_values = journal, world, beside
         self._lock = asyncio.Lock()
         self._wake_at_ms: int | None = None
@@ -70,14 +83,29 @@ class Running:
             reply, step = act(self._world.now(), self._world.random(ENTROPY_BYTES))
             if step is not None:
                 await self._carry_out(step)
+            while (roster := self._machine.next_roster) is not None:
+                await self._rebuild(roster)
             return reply
+
+    async def restart(self) -> None:
+        """Rebuild the machine from its records, for another coordinator."""
+        async with self._lock:
+            self._journal.check()
+            await self._rebuild(self._machine.roster)
+
+    async def _rebuild(self, roster: Roster) -> None:
+        self._machine, self.coordinator = self._build(roster), coordinator_of(self._journal, roster)
+        await self._carry_out(self._machine.start(self._world.now(), self._world.random(ENTROPY_BYTES)))
 
     async def receive(self, message: bytes) -> None:
         """Pass a message from the coordinator, prefixed with its signature, to the phone's state machine."""
         signature, msg = message[:SIGNATURE_BYTES], message[SIGNATURE_BYTES:]
-        await self.do(
-            lambda now, entropy: self._machine.receive(self._coordinator, msg, signature, now, entropy)
-        )
+
+        def act(now: Now, entropy: bytes) -> tuple[None, Step | None]:
+            sender = self.coordinator
+            return None, self._machine.receive(sender, msg, signature, now, entropy) if sender else None
+
+        await self.answer(act)
 
     async def tick(self) -> int:
         """Run the machine's timers if they are due. Return the milliseconds until the next call."""
@@ -91,7 +119,7 @@ class Running:
         if step.store:
             await self._journal.commit(step.store, self._extra_values())
         for outgoing in step.send:
-            if outgoing.addressee == self._coordinator:
+            if outgoing.addressee == self.coordinator:
                 self._world.send(outgoing.signature + outgoing.letter)
         self._wake_at_ms = step.wake_at_ms
         if step.store or step.ask or step.notify:

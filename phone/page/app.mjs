@@ -5,6 +5,7 @@ import { unlock } from "./passkey.mjs";
 import { Phone } from "./phone.mjs";
 import { installed } from "./release.mjs";
 import { alone } from "./tabs.mjs";
+import { admission } from "./views/admission.mjs";
 import { backup } from "./views/backup.mjs";
 import { bring, carried, codes, whither } from "./views/carry.mjs";
 import { change, policy } from "./views/policy.mjs";
@@ -14,6 +15,7 @@ import { home } from "./views/home.mjs";
 import { join } from "./views/join.mjs";
 import { dateToConfirm, limits } from "./views/limits.mjs";
 import { locked } from "./views/locked.mjs";
+import { members, membership, suspend } from "./views/members.mjs";
 import { money } from "./views/money.mjs";
 import { moved } from "./views/moved.mjs";
 import { pay, review } from "./views/pay.mjs";
@@ -27,12 +29,13 @@ import { signed } from "./views/signed.mjs";
 import { tab } from "./views/tab.mjs";
 
 const VIEWS = {
-  backup, bring, cancel, carried, change, codes, devices, frozen, home, join, limits, locked, money, moved, outcome,
-  pay, payment, policy, progress, proposal, receive, recover, review, safety, signed, whither,
+  admission, backup, bring, cancel, carried, change, codes, devices, frozen, home, join, limits, locked, members,
+  membership, money, moved, outcome, pay, payment, policy, progress, proposal, receive, recover, review, safety, signed,
+  suspend, whither,
 };
 
 // The views in which the passkey also confirms the date. The node ignores a date that is two minutes old.
-const DATED = new Set(["cancel", "payment", "proposal", "review"]);
+const DATED = new Set(["cancel", "membership", "payment", "proposal", "review"]);
 
 class App {
   phone = new Phone();

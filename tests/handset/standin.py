@@ -17,8 +17,9 @@ from queue import Empty, SimpleQueue
 from urllib.parse import urlsplit
 
 from msgspec.json import encode as encode_json
-from worlds.policed import PolicedWorld
+from worlds.members import MemberWorld
 
+from cluster.admin.member_reviews import own_policies, review_of
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
 from cluster.messages.codec import encode
@@ -39,7 +40,7 @@ INSTEAD = {"/worker.mjs": HERE / "standin_worker.mjs", "/sw.js": HERE / "standin
 Said = dict[str, object]
 
 
-class Home(PolicedWorld):
+class Home(MemberWorld):
     """One owner's three devices, at the current time."""
 
     node_names = property(lambda _: ("home", "phone", "offline"), lambda _, names: None)
@@ -64,6 +65,7 @@ class Worker:
             "live": lambda **_: {},
             "lock": dict,
             "keep": dict,
+            "follow": dict,
             "upgrades": lambda **_: {"upgrades": []},
             "holdings": lambda **_: {},
             "new-address": lambda **_: {"index": 0, "is_reserved": True},
@@ -89,6 +91,13 @@ class Worker:
         with self._turn:
             world = self.world
             seat = world.seats["phone"]
+            if request["do"] == "review-members":
+                members, judge = world.node("phone").members, world.watch.judges["phone"].inner
+                change = members.board.open[bytes.fromhex(request["id"])]
+                known, ages = own_policies(members.board, judge), members.reported_ages_ms(change)
+                return json.loads(
+                    encode_json(review_of(change, members.board, known, ages, now_ms=world.now.wall_ms))
+                )
             handler = NodeHandler(
                 world.node("phone"),
                 encode(world.roster),

@@ -3,6 +3,7 @@ import { button, card, el, icon, notice } from "../dom.mjs";
 import { canRing, subscribe } from "../ringing.mjs";
 import { MONEY, asker, length, names, plain, sats } from "../words.mjs";
 import { resume, stands } from "./carry.mjs";
+import { memberNews } from "./members.mjs";
 import { balance, heard } from "./money.mjs";
 
 const row = (label, value, act) =>
@@ -69,6 +70,8 @@ function troubles(app, status) {
 // Tasks that run after every start, and the warnings to show if they fail.
 function upkeep(app) {
   const unkept = app.chores.every(60_000, "keep", () => app.phone.act("keep"));
+  // A gateway that refuses this phone may belong to a coordinator that joined while the phone was away.
+  if (unkept) app.chores.every(60_000, "follow", () => app.phone.act("follow"));
   const unrung = app.chores.every(3_600_000, "ring", () => subscribe(app.phone));
   return document.querySelector("#line.up") && [
     unkept && notice("wait", `The sealed copy of this phone may be old: ${plain(unkept)}`),
@@ -77,15 +80,17 @@ function upkeep(app) {
 }
 
 export async function home(app) {
-  const [status, { pending }] = await Promise.all([app.ask({ do: "status" }), app.ask({ do: "pending" })]);
+  const [status, { pending }, members] = await Promise.all(["status", "pending", "members"].map((verb) => app.ask({ do: verb })));
+  const count = pending.length + members.changes.filter((one) => one.needs_answer).length;
   const open = status.policy_changes?.filter((one) => one.can?.length && !pending.some((known) => known.id === one.id)) ?? [];
   const hidden = status.heads?.peers.filter((one) => one.hidden || one.heard_s === null) ?? [];
   const underWay = (await app.ask({ do: "open" })).open.filter((one) => !pending.some((known) => known.id === one.id));
   const ring = async () => { await Notification.requestPermission(); app.chores.reset(); await app.again(); };
   return {
-    title: pending.length ? (pending.length > 1 ? `${pending.length} things wait for you` : "This waits for you") : "Nothing waits for you",
+    title: count ? (count > 1 ? `${count} things wait for you` : "This waits for you") : "Nothing waits for you",
     body: [
       pending.length > 0 && el("div", { class: "asks" }, pending.map((one) => waiting(app, one))),
+      memberNews(app, members),
       underWay.length > 0 && el("div", { class: "rows card" }, underWay.map((one) => row("Under way", sats(one.sent_sats), () => app.go("payment", { id: one.id })))),
       app.state.trips?.length > 0 && el("div", { class: "rows card" }, await Promise.all(app.state.trips.map((id) => trip(app, id)))),
       status.heads && troubles(app, status),
@@ -100,6 +105,7 @@ export async function home(app) {
       el("div", { class: "rows card" },
         canRing() && row("Tell me when something waits", "", ring),
         row("Devices", status.heads && (hidden.length ? `${hidden.length} not heard` : "all heard"), () => app.go("devices")),
+        row("Members", "", () => app.go("members")),
         status.heads && row("Freeze and recover", status.wallets.some((one) => one.drill_due) && "a drill is due", () => app.go("safety")),
         row("Lock now", "", () => app.lock())),
       el("p", { class: "foot" }, `${status.name} on ${status.network}: ${MONEY[status.network]}`),

@@ -3,6 +3,7 @@ import { button, card, el, field } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
 import { scan } from "../scan.mjs";
 import { MONEY } from "../words.mjs";
+import { offered } from "./admission.mjs";
 import { mainnet } from "./mainnet.mjs";
 import { paper } from "./paper.mjs";
 import { sit } from "./table.mjs";
@@ -17,18 +18,24 @@ function linkOf(text) {
   return `#${found[1]}`;
 }
 
-export async function join(app) {
+export async function join(app, { anew }) {
   const link = wanted();
-  if (app.state.stage === "joining") return goOn(app, link);
+  if (app.state.admission && !link) return anew ? uninvited(app) : app.go("admission", {}, { replace: true });
+  if (app.state.stage === "joining") {
+    // A pairing can be resumed even if its server no longer answers.
+    const found = link && (await app.phone.act("look", { link }).catch((error) => ({ error })));
+    if (found.error && app.state.admission) return app.go("admission", {}, { replace: true });
+    if (!found.offer) return goOn(app, link);
+  }
   if (/^#[rd]=/.test(location.hash)) return app.go("recover", {}, { replace: true });
   if (!link) return uninvited(app);
   const found = await app.phone.act("look", { link });
   if (found.mainnet) return mainnet(app, found.mainnet, () => app.go("join", {}, { replace: true }));
-  return invited(app, link, found);
+  return (found.offer ? offered : invited)(app, link, found);
 }
 
 function uninvited(app) {
-  const form = field("link", "The invitation", "“assent start --phone” on the first device shows it, as a link and as a QR code.", { inputmode: "url" });
+  const form = field("link", "The invitation", "“assent start --phone” or “assent member add --phone” on the first device shows it, as a link and as a QR code.", { inputmode: "url" });
   const take = async () => {
     history.replaceState(history.state, "", linkOf(form.querySelector("input").value));
     await app.go("join", {}, { replace: true });
@@ -75,6 +82,11 @@ function goOn(app, link) {
   const name = field("name", "What this device is called", "Change it if another device took this name.", { value: app.state.name, maxlength: 31 });
   const again = async () => {
     const typed = form && form.querySelector("input").value;
+    if (typed && (await app.phone.act("look", { link: linkOf(typed) })).offer) {
+      history.replaceState(history.state, "", linkOf(typed));
+      await app.go("join", {}, { replace: true });
+      return;
+    }
     await sit(app, link || (typed ? linkOf(typed) : ""), await unlock(app.state.passkey), name.querySelector("input").value);
   };
   return {

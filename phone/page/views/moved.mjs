@@ -13,7 +13,7 @@ export async function moved(app) {
   };
   return {
     title: "Where the first device is",
-    lead: "Change this only if you moved it. A wrong address cuts this phone off, and reveals your wallet to an unknown server.",
+    lead: "Change this only if you moved or replaced it. A wrong address cuts this phone off, and reveals your wallet to an unknown server.",
     back: app.home,
     body: [card(facts([["Now", app.state.door]]), form)],
     acts: [button("Use it, with face or finger", take)],

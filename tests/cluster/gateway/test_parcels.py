@@ -1,9 +1,14 @@
 """The encrypted backups that phones store at the gateway."""
 
 import pytest
+from worlds.members import MemberWorld
+from worlds.policed import FRIENDS
 
 from cluster.errors import StateError
 from cluster.gateway.phone_backups import PhoneBackups
+from cluster.gateway.push import Push
+
+ROLES = ("treasurer",)
 
 
 def test_a_parcel_is_given_for_its_newest_ticket_only(tmp_path):
@@ -20,3 +25,27 @@ def test_a_parcel_is_given_for_its_newest_ticket_only(tmp_path):
     for ticket in (old, b"", bytes(16)):
         with pytest.raises(StateError):
             parcels.give(ticket)
+
+
+def test_a_removed_phones_parcel_and_subscription_go_and_its_successors_stay(tmp_path):
+    world = MemberWorld(
+        FRIENDS + "change: {cooldown: 1s}\n", people=dict.fromkeys(("ann", "ben", "eve"), ROLES)
+    )
+    world.settle()
+    successor = world.newcomer("ann2", "person", name="ann", replaces="ann", roles=ROLES)
+    world.vote(world.propose_members("node0", world.edits(successor, removed=["ben"])), "node1")
+    world.settle(6_000)
+    roster, parcels = world.coordinator.roster, PhoneBackups(tmp_path)
+    push = Push(tmp_path / "push.json", "https://localhost", ["http://127.0.0.1:1"])
+    for name in world.people:
+        parcels.keep(name, b"old")
+        assert not push.subscribe(world.key(name), '{"endpoint": "http://127.0.0.1:1/a"}')
+
+    parcels.drop_removed(roster)
+    push.keep_only(person.identity for person in roster.people)
+    assert (
+        list(parcels.tickets()) == [name for name in world.people if push.knows(world.key(name))] == ["eve"]
+    )
+    parcels.keep("ann", b"new")
+    parcels.drop_removed(roster)
+    assert parcels.give(parcels.tickets()["ann"]) == b"new"

@@ -53,7 +53,8 @@ def test_a_phone_joins_only_after_the_acknowledgement_which_it_stores(pairing, r
             pairing.home.receive(pairing.server.receive(pairing.home.send(), 0))
         return pairing.server.receive(message, 0)
 
-    monkeypatch.setattr("cluster.phone.pairing._ask", ask)
+    for module in ("pairing", "phone"):
+        monkeypatch.setattr(f"cluster.phone.{module}.ask_table", ask)
     monkeypatch.setattr("cluster.phone.pairing.POLL_MS", 0)
     world, link, secret = SocketWorld(), f"#j={pairing.invitation}", b"f" * 32
     phone = Phone(world, world.records, world.things, READY)

@@ -19,6 +19,7 @@ from cluster.phone.host import Journal
 from cluster.phone.phone import Phone
 from cluster.phone.running import Running
 from cluster.records.log import NO_WALLET, Record
+from cluster.roster.roster import CoordinatorEntry, Roster
 
 SECRET, PASSKEY = b"f" * 32, b"the passkey's id"
 
@@ -80,6 +81,8 @@ def test_another_gateway_takes_the_passkey() -> None:
 class Talker:
     """A machine that always has something to store and to send."""
 
+    next_roster = None
+
     def __init__(self) -> None:
         self.steps = 0
 
@@ -94,7 +97,9 @@ class Talker:
 def test_nothing_leaves_before_it_is_on_the_disk_and_nothing_after_that_failed() -> None:
     world, machine = SocketWorld(), Talker()
     journal = Journal(world, [], {})
-    running = Running(machine, b"c" * 32, journal, world, lambda: {"anchor": bytes([machine.steps])})
+    coordinator = CoordinatorEntry("home", b"c" * 32, bytes(32), "tcp://127.0.0.1:1")
+    roster = Roster(1, "regtest", bytes(32), 1, (), (coordinator,), (), ())
+    running = Running(lambda _: machine, roster, journal, world, lambda: {"anchor": bytes([machine.steps])})
 
     async def go() -> None:
         await running.do(machine.tick)

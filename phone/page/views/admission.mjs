@@ -1,0 +1,89 @@
+// Joining a running cluster as an approver: the offer, the codes, and the wait for the others' approval.
+import { button, card, el, facts, field, notice, show } from "../dom.mjs";
+import { make, unlock } from "../passkey.mjs";
+import { MONEY, names, plain, short } from "../words.mjs";
+import { paper } from "./paper.mjs";
+
+const busy = (title, lead) => show({ name: "admitting", title, lead, body: [el("progress", { "aria-label": title })] });
+
+const ended = (text) => show({
+  name: "not-admitted",
+  title: "This phone has not joined",
+  body: [notice("bad", plain(text)), el("p", {}, "It keeps its key, and can use a new invitation.")],
+  acts: [button("Continue", () => location.replace(location.pathname))],
+});
+
+export function offered(app, link, { network, host, offer }) {
+  const key = async () => {
+    if (app.state.stage !== "new") return unlock(app.state.passkey);
+    const { passkey, secret } = await make(offer.name);
+    const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: offer.name, role: "person" });
+    await app.known();
+    await paper(words);
+    return secret;
+  };
+  const begin = async () => {
+    const secret = await key();
+    busy(`Waiting for ${host}`, "Keep this page open.");
+    await app.phone.act("admit", { link, secret }).then((found) => compare(app, found), (error) => ended(error.message));
+  };
+  return {
+    title: `${host} invites this phone`,
+    lead: `To approve payments on ${network}, which is ${MONEY[network]}. This phone will hold no share.`,
+    body: [card(facts([["Name", offer.name], ["Roles", names(offer.roles)]]))],
+    acts: [button("Begin with face or finger", begin)],
+  };
+}
+
+function compare(app, found, isWrong = false) {
+  const form = field("code", `Confirmation code shown on ${found.other}`, "Two words. Read them on that screen, or hear them from its owner.");
+  const yes = async () => {
+    const typed = form.querySelector("input").value.trim().toLowerCase();
+    if (typed.split(/[\s,-]+/).length !== 2) throw new Error(`Type the confirmation code that ${found.other} shows on its own screen.`);
+    const secret = await unlock(app.state.passkey);
+    busy(`Waiting for ${found.other}`, `Its owner must type this phone's code: ${found.own.join(" ")}`);
+    try {
+      if ((await app.phone.act("admit-code", { typed, secret })).wrong) return compare(app, found, true);
+    } catch (error) {
+      return ended(error.message);
+    }
+    history.replaceState(history.state, "", location.pathname);
+    await app.known();
+    return app.go("admission", {}, { replace: true });
+  };
+  const no = async () => {
+    await app.phone.act("differ");
+    ended("You said that the words differ. Somebody may be between the two devices.");
+  };
+  show({
+    name: "compare",
+    title: "Do both screens show the same?",
+    body: [
+      isWrong && notice("bad", `${found.other} should show a different code. Look at its own screen once more.`),
+      card(el("p", { class: "soft" }, "On both screens"), el("p", { class: "words" }, found.common.join(" ")),
+        el("p", { class: "soft" }, "Only on this one (its confirmation code)"), el("p", { class: "words own" }, found.own.join(" ")), form),
+    ],
+    acts: [button("Confirm with face or finger", yes, "yes"), button("They differ", no, "no")],
+  });
+}
+
+export async function admission(app, _, isOld) {
+  const found = await app.phone.act("admitted");
+  if (found.admitted) {
+    await app.known();
+    if (!isOld()) await app.go("locked", { opens: true }, { replace: true });
+    return undefined;
+  }
+  return {
+    title: "Waiting for the others' approval",
+    lead: "This can take days. You may close this page, and open it again later.",
+    body: [
+      card(found.lines.map((line) => el("p", {}, plain(line))), facts([["Id", el("code", {}, short(found.id))]])),
+      card(el("h2", {}, "The fingerprint"), el("p", { class: "words" }, found.words.join(" ")),
+        el("p", { class: "soft" }, "Show or read these words to everybody who approves the change.")),
+      found.trouble && notice("wait", plain(found.trouble)),
+    ],
+    acts: [button("Use a new invitation", () => app.go("join", { anew: true }), "quiet")],
+  };
+}
+admission.live = true;

@@ -1,0 +1,194 @@
+"""A phone answers changes of members, follows them, finds a new coordinator, and joins as a newcomer."""
+
+import asyncio
+
+import pytest
+from worlds.members import DAY_MS, MemberWorld
+from worlds.pairings import raises_code
+from worlds.phone_owner import READY
+from worlds.policed import FRIENDS
+from worlds.seated_phone import SECRET, MemoryHost, SeatedPhone
+from worlds.spends import STRANGER, payment
+
+from cluster.coordinator.awaited import awaited
+from cluster.errors import AuthenticationError, ClusterError, PeerError, Refused, UsageError
+from cluster.joining.admission.inviter import Inviter, Propose, Vacancy
+from cluster.joining.admission.messages import Seat
+from cluster.joining.gateway import PairingSeal
+from cluster.joining.invitation import Invitation
+from cluster.members.describing import fingerprint
+from cluster.phone.phone import Phone
+from cluster.requests.subject import request_number
+
+POLICY = FRIENDS + "change: {cooldown: 48h}\n"
+TREASURER = ("treasurer",)
+
+
+@pytest.fixture
+def seated(monkeypatch):
+    phones = []
+
+    def seat(name, policy=POLICY, **more):
+        world = MemberWorld(policy, **more)
+        phones.append(phone := SeatedPhone(world, name, monkeypatch))
+        world.wallet = world.make_wallet()
+        phone.open()
+        return world, phone
+
+    yield seat
+    for phone in phones:
+        phone.close()
+
+
+def rings(world, seat):
+    return {
+        subject for subject, keys in awaited(world.coordinator, world.now).items() if world.key(seat) in keys
+    }
+
+
+def test_a_phone_signs_at_its_second_approval_and_goes_on_without_an_unlock(seated):
+    world, phone = seated("node1")
+    change = world.propose_members("node0", world.edits(world.newcomer("ann", "person", roles=TREASURER)))
+    first_ring = rings(world, "node1")
+    assert first_ring
+    review = phone.asks("review-members", id=change.hex())
+    assert tuple(review["words"]) == fingerprint(change, world.roster_digest)
+    with pytest.raises(AuthenticationError):
+        phone.asks("answer-members", id=change.hex(), yes=True)
+    phone.asks("answer-members", id=change.hex(), yes=True, proven=True)
+    assert not rings(world, "node1")
+
+    world.stop("node1")
+    world.wait(2 * DAY_MS)
+    assert rings(world, "node1") - first_ring
+    phone.open()
+    assert (world.epochs(), phone.asks("members")["changes"][0]["needs_answer"]) == ({1}, True)
+    phone.asks("answer-members", id=change.hex(), yes=True, proven=True)
+    unlocks = phone.unlocks
+    assert world.board("node0").history.final.number == phone.asks("members")["epoch"] == 2
+    assert phone.unlocks == unlocks
+
+
+def test_a_rebuilt_phone_signs_for_a_new_client_until_it_suspends_it(seated):
+    world, phone = seated("node1")
+    dora = world.newcomer("dora", "client")
+    world.vote(world.propose_members("node0", world.edits(dora)), "node2")
+    world.admit_client("dora", dora)
+    world.stop("node2")
+
+    def asks(label):
+        view = world.request(world.wallet, payment(world.wallet, script=STRANGER, label=label))
+        world.settle()
+        return view
+
+    view = asks("first")
+    request_id = view.subject.request_id
+    phone.asks("answer", id=request_id.hex(), yes=True, number=request_number(request_id), proven=True)
+    assert world.run(lambda: view.final is not None)
+    assert phone.asks("suspend-member", member=dora.identity.hex())["suspended"] == ("dora",)
+    asks("second")
+    assert not phone.asks("pending")["pending"]
+
+
+def test_a_phone_does_not_approve_a_change_that_leaves_no_way_to_pay(seated):
+    policy = FRIENDS[: FRIENDS.index("tiers:")]
+    policy += "tiers: [{name: all, when: {pays_only: anyone}, then: {ask: {people: {treasurer: 1}}}}]\n"
+    policy += "change: {people: {treasurer: 1}, cooldown: 48h}\n"
+    world, phone = seated("node1", policy, t=2, n=2, people={"ann": TREASURER})
+    change = world.propose_members("node0", world.edits(removed=["ann"]))
+    with raises_code(Refused, "no-way-to-pay"):
+        phone.asks("answer-members", id=change.hex(), yes=True, proven=True)
+    assert phone.asks("members")["suspended"] == ()
+
+
+def test_an_approvers_phone_votes_only_with_the_passkey(seated):
+    world, phone = seated("ann", people={"ann": TREASURER})
+    change = world.propose_members("node0", world.edits(world.newcomer("ben", "person", roles=TREASURER)))
+    with raises_code(AuthenticationError, "passkey-required"):
+        phone.asks("answer-members", id=change.hex(), yes=True)
+    phone.asks("answer-members", id=change.hex(), yes=False)
+    assert world.board("node0").votes(change)[world.key("ann")].body.answer.name == "NO"
+    phone.asks("answer-members", id=change.hex(), yes=True, proven=True)
+    assert world.board("node0").votes(change)[world.key("ann")].body.answer.name == "YES"
+
+
+@pytest.mark.parametrize(("seat", "was_away"), [("node1", False), ("node1", True), ("ann", False)])
+def test_a_phone_reaches_a_new_coordinator_by_its_link(seated, seat, was_away):
+    world, phone = seated(seat, people={"ann": TREASURER})
+    if was_away:
+        world.stop(seat)
+    successor = world.newcomer("coord2", "coordinator", replaces="coord")
+    world.vote(world.propose_members("node0", world.edits(successor)), "node2")
+    world.settle(6_000)
+    world.admit("coord2", successor)
+    if not was_away:
+        assert phone.asks("members")["cut_off"]
+        with raises_code(PeerError, "first-device-replaced"):
+            phone.does(phone.phone.keep())
+        with raises_code(UsageError, "invalid-link"):
+            phone.does(phone.phone.move("#d=coord:1", SECRET))
+    world.stop("coord")
+    phone.open()
+    phone.does(phone.phone.move("#d=coord2:1", SECRET))
+    shown = phone.asks("members")
+    assert (shown["epoch"], shown["cut_off"], shown["delivered"]) == (2, False, True)
+    phone.open()
+    assert phone.asks("members")["delivered"]
+
+
+class InvitedHost(MemoryHost):
+    """A newcomer's browser, whose pairing messages reach an inviter at node0."""
+
+    invitation = Invitation("coord:1", bytes(16))
+
+    def __init__(self, world, *seats):
+        super().__init__(world)
+        self.inviter = Inviter(
+            world.board_on_disk("node0"), Vacancy(seats), self.invitation.meeting, bytes(32), 0
+        )
+        self.change = b""
+
+    async def ask_table(self, where, message):
+        seal = PairingSeal(self.invitation.secret)
+        self.inviter.receive(seal.read_question(message))
+        if isinstance(action := self.inviter.step(0), Propose):
+            self.change = self.world.propose_members("node0", action.edits)
+            self.inviter.proposed(self.world.board("node0").open[self.change].statement)
+        return seal.answer(self.inviter.message, bytes(24))
+
+
+def test_a_newcomers_phone_joins_as_an_approver_once_the_change_is_made():
+    world = MemberWorld(POLICY)
+    world.settle()
+    host, link = InvitedHost(world, Seat("person", "cara", TREASURER)), f"#j={InvitedHost.invitation}"
+    phone = Phone(host, [], {}, READY)
+    assert asyncio.run(phone.look(link))["offer"] == {"name": "cara", "roles": ["treasurer"]}
+    asyncio.run(phone.create(SECRET, b"passkey", "cara", "person"))
+    codes = asyncio.run(phone.admit(link, SECRET))
+    inviter_code = " ".join(host.inviter.step(0).own_code)
+    assert host.inviter.enter_code(" ".join(codes["own"]))
+    assert asyncio.run(phone.admit_code("zoo zoo", SECRET))["wrong"]
+    assert not host.change
+    assert not asyncio.run(phone.admit_code(inviter_code, SECRET))["wrong"]
+
+    phone = Phone(host, host.records, host.things, READY)  # the page is opened again
+    waiting = asyncio.run(phone.admitted())
+    assert (phone.state()["stage"], phone.state()["admission"]) == ("joining", True)
+    assert tuple(waiting["words"]) == fingerprint(host.change, world.roster_digest)
+    world.vote(host.change, "node1")
+    world.wait(2 * DAY_MS)
+    assert asyncio.run(phone.admitted()) == {"admitted": True}
+    asyncio.run(phone.live(SECRET))
+    shown = asyncio.run(phone.ask({"do": "members"}, None))
+    assert (phone.state()["stage"], shown["me"], shown["epoch"], shown["cut_off"]) == (
+        "member",
+        "cara",
+        2,
+        False,
+    )
+
+
+def test_a_phone_does_not_take_a_computers_invitation():
+    host = InvitedHost(MemberWorld(POLICY), Seat("client", "dora"))
+    with raises_code(ClusterError, "wrong-role"):
+        asyncio.run(Phone(host, [], {}, READY).look(f"#j={host.invitation}"))

@@ -1,0 +1,86 @@
+"""The phone's screens for members. The test of the built page runs only with ASSENT_PHONE_NEWCOMER=1."""
+
+import os
+import re
+from contextlib import ExitStack, closing
+
+import pytest
+from e2e.joined import ASKED, OWN
+from e2e.test_newcomers import NODES, TREASURERS, Office
+from e2e.tour import free_port
+from e2e.warm import WarmCluster
+from worlds.members import DAY_MS
+
+from assent.demo.local_cluster import COORDINATOR
+from cluster.storage.datadir import DataDir
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_change_is_approved_twice_and_a_member_is_suspended(handler, looked):
+    at = handler()
+    world, phone = at.world, at.phone
+    world.node("phone").members.counts_delays = False
+    edits = world.edits(world.newcomer("ann", "person", roles=("treasurer",)), spares=["offline"])
+    at.worker.goes_on(lambda: world.propose_members("home", edits))
+    phone.sees("This waits for you")
+    looked(phone, "members-banner")
+    phone.press("home wants to change the members")
+    phone.reads("The fingerprint")
+    looked(phone, "members-change")
+    phone.press("Approve with face")
+    phone.reads("Approve it once more when the delay is over")
+    at.worker.goes_on(lambda: world.wait(2 * DAY_MS))
+    phone.reads("Approving signs it")
+    looked(phone, "members-due")
+    phone.press("Approve with face")
+    phone.sees("This has ended")
+    phone.press("See the members")
+    phone.reads("Epoch 2")
+    phone.press("Suspend ann")
+    phone.sees("Suspend ann?")
+    looked(phone, "members-suspend")
+    phone.press("Suspend it")
+    phone.reads("suspended here")
+    looked(phone, "members")
+
+
+@pytest.mark.patient
+@pytest.mark.skipif(not os.environ.get("ASSENT_PHONE_NEWCOMER"), reason="set ASSENT_PHONE_NEWCOMER=1")
+def test_a_newcomer_joins_in_the_built_page_and_votes_on_the_next_change(browser, host, tmp_path, looked):
+    with (
+        WarmCluster(tmp_path / "c", NODES, kdf_memory_mib=19, people=TREASURERS) as cluster,
+        ExitStack() as stack,
+    ):
+        cluster.create()
+        cluster.accept_roster()
+        with DataDir(cluster.datadir(COORDINATOR), "regtest").config_file.open("a") as config:
+            config.write(f'door:\n  listen: "127.0.0.1:{free_port()}"\n  page: "{host.url}"\n')
+        cluster.start(COORDINATOR, *cluster.nodes)
+        cluster.make_wallet("vault", 2)
+        office, link = Office(cluster, stack), cluster.run(COORDINATOR, "phone", "link").need().facts["link"]
+        inviter = office.types("home", "member", "replace", "ben", "--with", "cara", "--phone-link", link)
+        phone = stack.enter_context(closing(browser.phone(inviter.see(r"\n    (http://\S+)\n")[1])))
+        phone.sees("home invites this phone")
+        looked(phone, "admission-offer")
+        phone.press("Begin with face")
+        phone.press("Continue without paper")
+        phone.sees("Do both screens show the same?")
+        looked(phone, "admission-codes")
+        phone.type("Confirmation code shown on home", inviter.see(OWN)[1])
+        inviter.answer(ASKED, phone.run("document.querySelector('.words.own').innerText"))
+        phone.press("Confirm with face")
+        office.unlocks("home", inviter)
+        phone.sees("Waiting for the others' approval")
+        looked(phone, "admission-waiting")
+        words = re.findall("[a-z]+", phone.run("document.querySelector('.words').innerText"))
+        for name in ("ann", "eve", "office"):
+            office.approves(name, {str(number): word for number, word in enumerate(words, 1)})
+        phone.press("Open with face")
+        phone.reads("This phone holds no share")
+
+        cluster.run("home", "member", "remove", "eve", "--yes", passphrase=True)
+        phone.press("home wants to change the members")
+        phone.press("Approve with face")
+        phone.reads("You approved it")
+        office.until(lambda: "cara" in office.shown().changes[0].approved)

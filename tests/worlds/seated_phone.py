@@ -1,0 +1,128 @@
+"""The phone's own code in a seat of a simulated world, without sockets or threads."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+
+from worlds.members import MemberWorld
+from worlds.phone_owner import READY
+
+from cluster.errors import ClusterError, PeerError, WrongPassphrase
+from cluster.joining.gateway import DONE, NOT_DONE
+from cluster.joining.gateway_links import LINKS_PATH, links_answerer
+from cluster.machine.step import Outgoing, Step
+from cluster.messages.codec import encode, header_of
+from cluster.phone.device import DEVICE_VERSION, DeviceRecord, keep_device
+from cluster.phone.phone import Phone
+from cluster.records.journal import RosterRecord, note
+from curve import tagged_hash
+
+SECRET = b"f" * 32
+
+
+class MemoryHost:
+    """The browser's services in a world. A gateway's address is its coordinator's seat, with any port."""
+
+    def __init__(self, world: MemberWorld) -> None:
+        self.world, self.where, self.said = world, "", []
+        self.records, self.things = [], {}
+
+    async def commit(self, records, things) -> None:
+        self.records += records
+        self.things |= things
+
+    async def call(self, where, path, message, *, greets) -> bytes:
+        seat = where.partition(":")[0]
+        coordinator = self.world.seats[seat].machine
+        if coordinator is None or path != LINKS_PATH:
+            raise PeerError("nobody answers", code="first-device-unreachable")
+        members = {entry.identity for entry in coordinator.roster.reachable}
+        try:
+            return DONE + links_answerer(coordinator.board.history, self.world.key(seat), members)(message)
+        except ClusterError as error:
+            return NOT_DONE + str(error).encode()
+
+    def connect(self, where) -> None:
+        self.where = where
+
+    def send(self, message) -> None:
+        self.said.append(message)
+
+    def tell(self, event, facts) -> None:
+        pass
+
+    def now(self):
+        return self.world.now
+
+    def random(self, size) -> bytes:
+        return self.world.entropy()[:size]
+
+    async def pause(self, ms) -> None:
+        pass
+
+
+class SeatedPhone:
+    """Takes over a node's or approver's seat. Create it before the first wallet, and call `open` after."""
+
+    def __init__(self, world: MemberWorld, seat: str, monkeypatch) -> None:
+        self.world, self.seat, self.unlocks = world, seat, 0
+        self.host = MemoryHost(world)
+        self.host.records = world.seats[seat].disk
+        self.host.records.append(note(RosterRecord(world.now.wall_ms, encode(world.roster))))
+        role = "person" if seat in world.people else "node"
+        self.host.things = keep_device(
+            DeviceRecord(DEVICE_VERSION, role, seat, b"", b"", "regtest", "coord:1")
+        )
+        self._loop = asyncio.new_event_loop()
+        monkeypatch.setattr("cluster.phone.phone.unsealed", self._unsealed)
+        world.restart(seat)
+
+    def _unsealed(self, device, secret):
+        if secret != SECRET:
+            raise WrongPassphrase("another passkey")
+        self.unlocks += 1
+        keys = SimpleNamespace(
+            identity=lambda: self.world.seats[self.seat].identity,
+            sealing_key=lambda: tagged_hash("test/seal", self.seat.encode()),
+            secrets=lambda index: self.world._secrets(self.seat, index),
+        )
+        return SimpleNamespace(keys=lambda network: keys, wipe=lambda: None)
+
+    def open(self) -> None:
+        """Start the app anew, and unlock it."""
+        self.phone = Phone(self.host, self.host.records, self.host.things, READY)
+        self.world.seats[self.seat].machine = self
+        self.does(self.phone.live(SECRET))
+
+    def close(self) -> None:
+        self._loop.close()
+
+    def does(self, action):
+        """Run one of the phone's actions, and let its messages spread."""
+        try:
+            return self._loop.run_until_complete(action)
+        finally:
+            self.world.perform(self.seat, self._step())
+            self.world.settle()
+
+    def asks(self, verb: str, *, proven: bool = False, **fields):
+        return self.does(self.phone.ask({"do": verb, **fields}, SECRET if proven else None))
+
+    def receive(self, sender, letter, signature, now, entropy) -> Step:
+        if sender == self._gateway():
+            self._loop.run_until_complete(self.phone.receive(signature + letter))
+        return self._step()
+
+    def tick(self, now, entropy) -> Step:
+        self._loop.run_until_complete(self.phone.tick())
+        return self._step()
+
+    def _gateway(self) -> bytes:
+        return self.world.key(self.host.where.partition(":")[0])
+
+    def _step(self) -> Step:
+        said, self.host.said = self.host.said, []
+        assert all(header_of(message[64:]).addressee in {self._gateway(), bytes(32)} for message in said)
+        send = tuple(Outgoing(self._gateway(), message[64:], message[:64]) for message in said)
+        return Step((), send, wake_at_ms=self.world.now.monotonic_ms + 500)
