@@ -90,8 +90,12 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
         cluster.accept_roster()
         cluster.start(COORDINATOR, *cluster.nodes)
         cluster.make_wallet("vault", 2)
-        stack.callback(cluster.run, "laptop", "stop")
-        yield Office(cluster, stack)
+        stack.callback(cluster.run, "desk", "stop")
+        office = Office(cluster, stack)
+        office.until(
+            lambda: all(peer.heard_s is not None for peer in cluster.node("home").status().heads.peers)
+        )
+        yield office
 
 
 def invitation_on(at: Terminal) -> str:
@@ -200,13 +204,13 @@ def test_the_survivors_replace_a_lost_coordinator_and_client_and_pay(office: Off
     inviter = office.types(
         "home", "member", "replace", COORDINATOR, CLIENT, "--listen", f"127.0.0.1:{free_port()}"
     )
-    newcomer = office.joins("laptop", invitation_on(inviter))
+    newcomer = office.joins("desk", invitation_on(inviter))
     compare(inviter, newcomer)
     office.unlocks("home", inviter)
     fingerprint = fingerprint_on(newcomer)
     address = newcomer.see(r"assent member connect (\S+)\n")[1]
     assert inviter.end() == 0, inviter.screen
-    assert cluster.run("laptop", "wallet", "take", "--yes", passphrase=True).code == 5
+    assert cluster.run("desk", "wallet", "take", "--yes", passphrase=True).code == 5
 
     assert cluster.run("ann", "member", "connect", address, passphrase=True).need()["changes"]
     office.approves("ann", fingerprint)
@@ -223,7 +227,7 @@ def test_the_survivors_replace_a_lost_coordinator_and_client_and_pay(office: Off
     cluster.run("eve", "member", "import", file).need()
 
     office.until(
-        lambda: bool(cluster.run("laptop", "wallet", "take", "--yes", passphrase=True).facts.get("taken"))
+        lambda: bool(cluster.run("desk", "wallet", "take", "--yes", passphrase=True).facts.get("taken"))
     )
-    office.pays("laptop", "rent", "ann", "eve")
+    office.pays("desk", "rent", "ann", "eve")
     assert not list(cluster.root.glob("*/regtest/new-coordinator"))
