@@ -91,15 +91,13 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
         cluster.start(COORDINATOR, *cluster.nodes)
         cluster.make_wallet("vault", 2)
         stack.callback(cluster.run, "desk", "stop")
-        office = Office(cluster, stack)
-        office.until(
-            lambda: all(peer.heard_s is not None for peer in cluster.node("home").status().heads.peers)
-        )
-        yield office
+        yield Office(cluster, stack)
 
 
 def invitation_on(at: Terminal) -> str:
-    return at.see(r"assent join (\S+)\n")[1]
+    while not (found := at.see(r"assent join (\S+)\n|Is it a spare"))[1]:
+        at.type("n")  # asked about nodes whose first heartbeat is still to come
+    return found[1]
 
 
 def codes_on(inviter: Terminal, newcomer: Terminal) -> tuple[str, str]:
