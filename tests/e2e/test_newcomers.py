@@ -198,6 +198,11 @@ def test_a_treasurer_is_replaced_with_one_command_each_and_the_successor_approve
 
 def test_the_survivors_replace_a_lost_coordinator_and_client_and_pay(office: Office) -> None:
     cluster = office.cluster
+
+    def has_wallet(name: str) -> bool:
+        cluster.run(name, "wallet", "take", "--yes", passphrase=True)
+        return bool(cluster.run(name, "wallets").facts.get("wallets"))
+
     cluster.stop(COORDINATOR, kill=True)
     inviter = office.types(
         "home", "member", "replace", COORDINATOR, CLIENT, "--listen", f"127.0.0.1:{free_port()}"
@@ -224,8 +229,6 @@ def test_the_survivors_replace_a_lost_coordinator_and_client_and_pay(office: Off
     cluster.run("home", "member", "export", file).need()
     cluster.run("eve", "member", "import", file).need()
 
-    office.until(
-        lambda: bool(cluster.run("desk", "wallet", "take", "--yes", passphrase=True).facts.get("taken"))
-    )
+    office.until(lambda: has_wallet("desk"))
     office.pays("desk", "rent", "ann", "eve")
     assert not list(cluster.root.glob("*/regtest/new-coordinator"))
