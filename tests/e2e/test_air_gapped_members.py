@@ -29,7 +29,7 @@ def test_one_round_trip_removes_a_treasurer(tmp_path):
         cluster.run("home", "member", "remove", "eve", "--yes", passphrase=True)
         office.until(lambda: any(c.signed for c in office.shown().changes) and office.shown().delivered)
         exported = cluster.run("home", "offline", "export", "--to", "spare", "--out", there).need()
-        assert exported.facts["member_changes"] == ["remove eve"]
+        assert exported["member_changes"] == ["remove eve"]
         at = office.unlocks("spare", office.types("spare", "offline", "sign", there, "--out", back))
         at.see("its age, as home reports")
         at.answer("Do you approve.*: ", "yes")
@@ -40,6 +40,4 @@ def test_one_round_trip_removes_a_treasurer(tmp_path):
         wrong = cluster.run("spare", "offline", "suspend", "ann", "nobody", passphrase=True)
         assert wrong.facts["error"]["code"] == "unknown-member"
         cluster.run("spare", "offline", "suspend", "ben", passphrase=True).need()
-        assert cluster.run("spare", "offline", "members", passphrase=True).need().facts["suspended"] == [
-            "ben"
-        ]
+        assert cluster.run("spare", "offline", "members", passphrase=True).need()["suspended"] == ["ben"]

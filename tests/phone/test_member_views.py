@@ -58,7 +58,7 @@ def test_a_newcomer_joins_in_the_built_page_and_votes_on_the_next_change(browser
             config.write(f'door:\n  listen: "127.0.0.1:{free_port()}"\n  page: "{host.url}"\n')
         cluster.start(COORDINATOR, *cluster.nodes)
         cluster.make_wallet("vault", 2)
-        office, link = Office(cluster, stack), cluster.run(COORDINATOR, "phone", "link").need().facts["link"]
+        office, link = Office(cluster, stack), cluster.run(COORDINATOR, "phone", "link").need()["link"]
         inviter = office.types("home", "member", "replace", "ben", "--with", "cara", "--phone-link", link)
         phone = stack.enter_context(closing(browser.phone(inviter.see(r"\n    (http://\S+)\n")[1])))
         phone.sees("home invites this phone")
