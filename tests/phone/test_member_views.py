@@ -6,6 +6,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 from e2e.joined import ASKED, OWN
+from e2e.terminals import Terminal
 from e2e.test_newcomers import NODES, TREASURERS, Office
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
@@ -15,6 +16,15 @@ from assent.demo.local_cluster import COORDINATOR
 from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
+
+
+class ColdOffice(Office):
+    """Starts real processes, since a warm one computes cheaper fingerprints than the page does."""
+
+    def types(self, name, *words):
+        at = Terminal(*words, "--datadir", str(self.cluster.datadir(name)))
+        self._stack.callback(at.kill)
+        return at
 
 
 def test_a_change_is_approved_twice_and_a_member_is_suspended(handler, looked):
@@ -58,7 +68,7 @@ def test_a_newcomer_joins_in_the_built_page_and_votes_on_the_next_change(browser
             config.write(f'door:\n  listen: "127.0.0.1:{free_port()}"\n  page: "{host.url}"\n')
         cluster.start(COORDINATOR, *cluster.nodes)
         cluster.make_wallet("vault", 2)
-        office, link = Office(cluster, stack), cluster.run(COORDINATOR, "phone", "link").need()["link"]
+        office, link = ColdOffice(cluster, stack), cluster.run(COORDINATOR, "phone", "link").need()["link"]
         inviter = office.types("home", "member", "replace", "ben", "--with", "cara", "--phone-link", link)
         phone = stack.enter_context(closing(browser.phone(inviter.see(r"\n    (http://\S+)\n")[1])))
         phone.sees("home invites this phone")

@@ -79,7 +79,7 @@ export async function admission(app, _, isOld) {
     lead: "This can take days. You may close this page, and open it again later.",
     body: [
       card(found.lines.map((line) => el("p", {}, plain(line))), facts([["Id", el("code", {}, short(found.id))]])),
-      card(el("h2", {}, "The fingerprint"), el("p", { class: "words" }, found.words.join(" ")),
+      card(el("h2", {}, "The fingerprint"), el("p", { class: "words" }, found.words.map((word, at) => `${at + 1}.\u00a0${word}`).join(" ")),
         el("p", { class: "soft" }, "Show or read these words to everybody who approves the change.")),
       found.trouble && notice("wait", plain(found.trouble)),
     ],
