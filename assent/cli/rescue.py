@@ -154,7 +154,8 @@ def rescue(
 def _check_options(role: str, has_coins: bool, listen: str, out: Path | None, psbt_file: Path | None) -> None:
     # A node that listed no coins passes this check, so that a later error can explain how to list them.
     if role not in {"client", "node"} or (role == "node" and has_coins and not listen and out is None):
-        raise UsageError("run a rescue on a client, or on a node with --listen", code="wrong-role")
+        viewer = "a viewer cannot move coins; " if role == "viewer" else ""
+        raise UsageError(f"{viewer}run a rescue on a client, or on a node with --listen", code="wrong-role")
     if psbt_file is not None and (not listen or has_coins or out is not None):
         raise UsageError(
             "--psbt needs --listen, and excludes --coins, --coin and --out; with a coordinator, use `assent sign`",

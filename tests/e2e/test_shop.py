@@ -83,7 +83,17 @@ def test_the_set_up_goes_on_to_the_till(shop: Shop) -> None:
     words = re.findall(r"(\d+)\. ([a-z]+)", till.see(r"this fingerprint:(?s:.*?)12\. [a-z]+\n")[0])
     assert (till.end(), home.end()) == (0, 0), home.screen
     fingerprint = " ".join(word for _, word in sorted(words, key=lambda pair: int(pair[0])))
-    shop("laptop", "member", "approve", "--fingerprint", fingerprint, "--yes", *shop.key("laptop"))
+    [change] = eventually(lambda: shop("laptop", "member", "list")["changes"])
+    shop(
+        "laptop",
+        "member",
+        "approve",
+        change["id"],
+        "--fingerprint",
+        fingerprint,
+        "--yes",
+        *shop.key("laptop"),
+    )
     eventually(lambda: shop("home", "member", "list")["epoch"] == 2)
     shop("home", "chain", "use", shop.btcd.where)
 
@@ -175,14 +185,16 @@ def test_the_tills_service_answers_over_http(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize(("away", "signers"), [("spare", ("home", "laptop")), ("laptop", ("home", "spare"))])
-def test_any_two_signers_spend_the_tills_deposits(shop: Shop, away: str, signers: tuple[str, str]) -> None:
+def test_home_and_either_other_signer_spend_the_tills_deposits(
+    shop: Shop, away: str, signers: tuple[str, str]
+) -> None:
     shop(away, "stop")
     home = shop.devices.begin("home", "pay", FRIEND, "700_000sat", *FEE, "--key", away)
     home.answer("Passphrase: ", "the passphrase of home")
     request_id, number = home.see(r"(?s)request (\w+).*?number: (\d{6})").groups()
     for name in signers:
-        if eventually(lambda name=name: shop.devices.run(name, "pending").stdout + "-").count(request_id[:8]):
-            shop(name, "approve", request_id, "--number", number, *shop.key(name))
+        eventually(lambda name=name: request_id[:8] in shop.devices.run(name, "pending").stdout)
+        shop(name, "approve", request_id, "--number", number, *shop.key(name))
     home.see("waiting for a miner")
     shop.btcd.mine(1)
     assert home.end() == 0, home.screen
