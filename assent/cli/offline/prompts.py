@@ -83,17 +83,16 @@ class OwnerPrompts:
         self.tell(f"  match words: {request_words(subject.request_id)}\n")
 
     def _answer_rows(self, ticket: Ticket, others: Sequence[str]) -> list[str]:
-        """Return who had answered when the bundle was exported. It holds the verdicts of approving nodes only."""
+        """Return who had answered when the bundle was exported. `others` are the nodes whose approval counts."""
         node = self.signer.premises.node
         known = approvals_at_node(node, ticket, ticket.made_at_ms)
         people = {person.name for person in node.roster.people}
         approved = [*others, *(name for name in known.approved if name in people)]
+        listed = {node.roster.name_of(node.me), *approved}
+        rest = (*known.unknown, *known.approved, *known.delayed, *known.missing)
         groups = {
-            "refused by": [name for name in known.refused if name in people],
-            "no approval in this bundle from": [
-                *(name for name in known.unknown if name not in others),
-                *(name for name in known.missing if name in people),
-            ],
+            "refused by": [name for name in known.refused if name not in listed],
+            "no approval in this bundle from": [name for name in rest if name not in listed],
         }
         rows = [f"  approved by: {', '.join(approved) or 'no online device'}"]
         return rows + [f"  {title}: {', '.join(names)}" for title, names in groups.items() if names]
