@@ -6,14 +6,16 @@ from collections.abc import Mapping
 
 from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Profiles, Texts
+from cluster.machine.clock_skew import PeerClocks
 from cluster.machine.step import ApprovalPrompt, Now
-from cluster.machine.turn import Turn
+from cluster.machine.turn import MESSAGE_LIFE_MS, Turn
 from cluster.messages.codec import Message
-from cluster.messages.kinds import Kind, WalletState
-from cluster.node.own_changes import Changes
+from cluster.messages.kinds import Hello, Kind, WalletState
+from cluster.node.own_changes import Changes, Pending
 from cluster.node.peer_changes import PeerChanges
 from cluster.node.wallet_proposals import WalletProposal
-from cluster.peers.ages import AgeHandler
+from cluster.peers.ages import Age, AgeHandler
+from cluster.records.changes import ChangeDelayed, ChangeEnded
 from cluster.records.log import NO_WALLET, Body
 from cluster.requests.approvals import open_relayed
 from cluster.requests.policy_changes import impossible_consents, rule_of
@@ -36,6 +38,9 @@ class PolicyHandler:
         self.heard = PeerChanges(roster, me, judge, wallets)
         self._ages = ages
         ages.sources.append(self.heard.age_ms)
+        self._coordinator_clocks = PeerClocks()
+        self._checked_at_ms: dict[bytes, int] = {}
+        """On a phone, the wall time at which a coordinator's clock first agreed with it during each change."""
 
     def run_on_phone(self) -> None:
         """Take the age of this node's changes from its online peers, and time no peer's change by running time."""
@@ -57,6 +62,10 @@ class PolicyHandler:
         """Update the pending policy changes, this node's and its peers', from a new or replayed log record."""
         self.own.apply(entry, wallet_id)
         self.heard.apply(entry, wallet_id)
+        if isinstance(entry, ChangeDelayed) and self.own.find(entry.change_id) is not None:
+            self._checked_at_ms[entry.change_id] = entry.at_ms
+        elif isinstance(entry, ChangeEnded):
+            self._checked_at_ms.pop(entry.change_id, None)
 
     def propose(self, texts: Texts, wallet_id: bytes, turn: Turn) -> bool:
         """Propose a new profile. Return True if it is now active, or False if it is looser and must wait.
@@ -109,6 +118,8 @@ class PolicyHandler:
 
     def greeted(self, message: Message, turn: Turn) -> None:
         """Handle a coordinator's Hello message, announcing pending policy changes again if it has restarted."""
+        assert isinstance(message.body, Hello)
+        self._coordinator_clocks.receive(message.header.sender, message.body.clock_ms, turn.now)
         self.own.greeted(message.header.sender, message.header.boot_id, turn)
 
     def tick(self, turn: Turn) -> bool:
@@ -117,11 +128,20 @@ class PolicyHandler:
             pending = self.own.pending.values()
             self._ages.ask([change.terms.id for change in pending], turn)
             self.own.ages = {
-                change.terms.id: age
-                for change in pending
-                if (age := self._ages.age_of(change.terms.id, turn.now.wall_ms - change.at_ms)) is not None
+                change.terms.id: age for change in pending if (age := self._age_on_phone(change, turn))
             }
         return self.own.tick(turn)
+
+    def _age_on_phone(self, change: Pending, turn: Turn) -> Age | None:
+        """Return a change's age. A thief can set the wall clock, so a coordinator's must agree with it."""
+        terms, now_ms = change.terms, turn.now.wall_ms
+        offsets_ms = self._coordinator_clocks.ahead_ms(turn.now).values()
+        is_checked = any(abs(offset_ms) <= MESSAGE_LIFE_MS for offset_ms in offsets_ms)
+        if is_checked and terms.id not in self._checked_at_ms:
+            since = change.since
+            turn.store(ChangeDelayed(now_ms, terms.id, since.policy_ms, since.sure), terms.wallet_id)
+        checked_ms = now_ms - self._checked_at_ms[terms.id] if is_checked else None
+        return self._ages.age_of(terms.id, now_ms - change.at_ms, checked_ms)
 
     def due(self, turn: Turn) -> int | None:
         """Return the next deadline on the monotonic clock, or None."""

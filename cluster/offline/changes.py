@@ -36,6 +36,22 @@ def advance_changes(run: OfflineRun, owner: Owner) -> None:
             missing.append(f"{remaining(standing.wait_ms)} of its cooldown")
         if missing:
             owner.tell(f"{_name(pending.terms.id)} waits for {' and '.join(missing)}")
+        else:
+            _warn_of_silent_nodes(run, pending, owner)
+
+
+def _warn_of_silent_nodes(run: OfflineRun, pending: Pending, owner: Owner) -> None:
+    """Name the nodes whose word on the cooldown is missing. A lying first device would have left them out."""
+    node = run.node
+    age = node.policies.own.ages.get(pending.terms.id)
+    if age is None:
+        return
+    silent = [entry.name for entry in node.roster.nodes if entry.identity not in {node.me, *age.witnesses}]
+    if silent:
+        owner.tell(
+            f"{' and '.join(silent)} {'has' if len(silent) == 1 else 'have'} not confirmed that the cooldown is "
+            "over, and this device has no clock; go by your own calendar"
+        )
 
 
 def tell_if_ended(run: OfflineRun, change_id: bytes, owner: Owner) -> bool:

@@ -104,11 +104,15 @@ class AgeHandler:
         """Return the time of the next query on the monotonic clock, or None."""
         return self._asked_ms + ASK_EVERY_MS if self._reports and self._asked_ms is not None else None
 
-    def age_of(self, change_id: bytes, own_clock_ms: int) -> Age | None:
-        """Return a change's age according to the peers, or None while it is unknown.
+    def age_of(self, change_id: bytes, own_ms: int, checked_ms: int | None) -> Age | None:
+        """Return a change's age, or None while it is unknown. It never rests on one party's word.
 
-        If no peer has answered any query for `ALONE_AFTER_MS`, return `own_clock_ms`, the age by the wall clock.
+        Args:
+            own_ms: the age by this phone's wall clock. Peers cannot report a greater one.
+            checked_ms: that part of it whose start and end a coordinator's clock has confirmed, if any. It counts
+                once no peer has answered any query for `ALONE_AFTER_MS`.
         """
         if self._queries > ALONE_AFTER_MS // ASK_EVERY_MS and not self._is_answered:
-            return Age(max(0, own_clock_ms))
-        return witnessed_age(self._reports.get(change_id, {}), self._wallets.values())
+            return None if checked_ms is None else Age(max(0, checked_ms))
+        age = witnessed_age(self._reports.get(change_id, {}), self._wallets.values())
+        return None if age is None else Age(min(age.ms, max(0, own_ms)), age.witnesses)

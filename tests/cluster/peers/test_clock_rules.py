@@ -194,6 +194,33 @@ def test_the_phones_own_clock_counts_once_no_online_signer_answers(world: Solo) 
     assert not world.is_pending(PHONE)
 
 
+def test_a_lying_first_device_cannot_shorten_the_phones_cooldown(world: Solo) -> None:
+    world.node(HOME).clocks.ages.sources.append(lambda change_id, turn: 9 * DAY_MS)
+    world.propose_on_phone()
+    assert not world.open_phone(47 * HOUR_MS)
+    assert world.open_phone(HOUR_MS)
+
+
+def test_a_thief_cannot_skip_the_cooldown_by_taking_the_phone_offline(world: Solo) -> None:
+    world.stop(HOME)
+    world.propose_on_phone()
+    world.stop("coord")
+    assert not world.open_phone(3 * DAY_MS, for_ms=75_000), "the phone cannot tell this from a forged clock"
+
+
+def test_the_phones_own_clock_counts_only_from_when_a_coordinator_agreed_with_it(world: Solo) -> None:
+    world.stop(HOME)
+    world.stop("coord")
+    world.open_phone(0)
+    world.propose_on_phone()
+    world.stop(PHONE)
+    world.later(3 * DAY_MS)
+    world.restart("coord")
+    assert not world.open_phone(0, for_ms=75_000), "the clock may have been set back for the proposal"
+    world.snapshot(PHONE)
+    assert world.open_phone(48 * HOUR_MS, for_ms=75_000)
+
+
 def test_the_spare_takes_the_age_from_home_alone_and_asks_its_owner_again(world: Solo) -> None:
     keeper = world.keepers[SPARE]
 
@@ -210,6 +237,7 @@ def test_the_spare_takes_the_age_from_home_alone_and_asks_its_owner_again(world:
     world.later(HOUR_MS + 10 * MINUTE_MS)
     keeper.yes = None
     assert is_pending(), "its owner chose to decide later"
+    assert any(f"{PHONE} has not confirmed" in line for line in keeper.screen)
     keeper.yes = True
     assert not is_pending()
     assert keeper.screen[-1].endswith("is in force")
