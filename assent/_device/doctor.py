@@ -19,6 +19,7 @@ from assent._client.sync_progress import SyncProgress
 from assent._device import losses
 from assent._device.anchors import is_on_data_disk
 from assent._device.checklist import Check, open_checks
+from assent._device.own_addresses import wallet_with
 from assent._device.policy_upgrade import report_upgrade
 from assent._device.processes import ServiceState, is_service_running
 from assent._device.profile_files import wall_ms
@@ -74,6 +75,12 @@ class ProblemCode(StrEnum):
     NO_DRILL = "no-drill"
     NO_DEPOSIT = "no-deposit"
     NO_PAYMENT = "no-payment"
+    LOSSES_UNCHECKED = "losses-unchecked"
+
+    @property
+    def is_reminder(self) -> bool:
+        """True if a healthy wallet can have this finding, so that it must not fail a script or a monitor."""
+        return self in _REMINDERS
 
 
 _CHECKLIST_CODES = {
@@ -81,10 +88,17 @@ _CHECKLIST_CODES = {
     Check.RECEIVE: ProblemCode.NO_DEPOSIT,
     Check.SEND: ProblemCode.NO_PAYMENT,
 }
+_REMINDERS = {
+    ProblemCode.CLOCK_IN_DOUBT,
+    ProblemCode.BACKUP_COPY_OUTDATED,
+    ProblemCode.NO_RESCUE,
+    ProblemCode.LOSSES_UNCHECKED,
+    *_CHECKLIST_CODES.values(),
+}
 
 
 class Problem(Struct, frozen=True):
-    """One problem: `text` says what is wrong, and `do` says how to fix it."""
+    """One problem or reminder: `text` says what is wrong, and `do` says how to fix it."""
 
     code: ProblemCode
     text: str
@@ -250,14 +264,19 @@ def _check_losses(node: Node, progress: Progress) -> Iterator[Problem]:
     for view in views:
         for lock in single_losses(view.membership, now_ms=wall_ms()):
             yield Problem(ProblemCode.SINGLE_LOSS, f"wallet {view.name}: {lock.text}", lock.mend)
-        yield from _check_rescue(view)
+        yield from _check_rescue(node, view)
         if view.membership.unknown:
-            progress(losses.PoliciesUnknown(view.name, view.membership.unknown))
+            yield Problem(
+                ProblemCode.LOSSES_UNCHECKED,
+                f"the policy of {', '.join(view.membership.unknown)} is not known here, so not every loss that could "
+                f"lock wallet {view.name} was checked",
+                "run `assent policy lint` with the policy file of every node",
+            )
     if views and len(coordinators := views[0].roster.coordinators) == 1:
         progress(losses.OnlyCoordinator(coordinators[0].name))
 
 
-def _check_rescue(view: losses.WalletView) -> Iterator[Problem]:
+def _check_rescue(node: Node, view: losses.WalletView) -> Iterator[Problem]:
     fix = (
         "run `assent policy upgrade --rescue-to ADDRESS` on each device, with an address of another wallet; for "
         "a policy of your own, see `assent pages rescue-everything`"
@@ -268,6 +287,9 @@ def _check_rescue(view: losses.WalletView) -> Iterator[Problem]:
         yield Problem(ProblemCode.NO_RESCUE, text, fix)
     elif rescue.can is Can.NO:
         yield Problem(ProblemCode.NO_RESCUE, f"wallet {view.name} cannot be rescued ({rescue.why})", fix)
+    elif any(wallet_with(script, node, view.name) for script in view.profile.rescue_scripts):
+        text = f"the rescue address of wallet {view.name} is one of its own, so a rescue would save nothing"
+        yield Problem(ProblemCode.NO_RESCUE, text, fix)
 
 
 def _check_separate_machines(node: Node, wallet: str) -> Iterator[Problem]:

@@ -28,7 +28,7 @@ from cluster.wallets.parties import membership_of
 from policy.linting.membership import Membership
 from policy.profile.profile import Profile
 
-__all__ = ["OnlyCoordinator", "PoliciesUnknown", "WalletView", "recognise", "wallet_views"]
+__all__ = ["OnlyCoordinator", "WalletView", "recognise", "wallet_views"]
 
 
 class OnlyCoordinator(Event, frozen=True):
@@ -41,20 +41,6 @@ class OnlyCoordinator(Event, frozen=True):
         return (
             f"note: {self.name} is the only coordinator; if its device is lost, only the rescue pays until it is "
             "recovered (see `assent pages a-dead-coordinator`)"
-        )
-
-
-class PoliciesUnknown(Event, frozen=True):
-    """This node does not know the policies of `nodes`, so its check of single losses is incomplete."""
-
-    wallet: str
-    nodes: tuple[str, ...]
-
-    def describe(self) -> str:
-        """Return how to complete the check."""
-        return (
-            f"note: the policy of {', '.join(self.nodes)} is not known here, so not every loss that could lock wallet "
-            f"{self.wallet} was checked; run `assent policy lint` with the policy file of every node"
         )
 
 

@@ -11,13 +11,14 @@ from msgspec import Struct, structs
 
 from assent._device.allow_payee import own_changes
 from assent._device.joining.ready import built_in_policy_texts
+from assent._device.joining.rescue_address import parse_rescue
+from assent._device.own_addresses import wallet_with
 from assent._device.policies import active_texts
 from assent._device.profile_files import profile_of
 from assent.events import Event, Progress
 from assent.node import Node, Signer
 from cluster.admin.pending import ChangeShown, Difference
 from cluster.errors import ClusterError, Refused, StateError, UsageError
-from cluster.inputs.destinations import read_policy_payee
 from cluster.joining.set_ups import is_plain_address
 from cluster.judge.profiles import Texts
 from cluster.process.config import read_config
@@ -32,6 +33,7 @@ from policy.comparing.diff import compare
 from policy.profile.profile import ChangeRule, Profile
 from policy.profile.wording import duration, shown
 from taproot import Network
+from taproot.scripts import address_to_script
 
 __all__ = [
     "PolicyUpgrade",
@@ -119,7 +121,8 @@ def plan_upgrade(datadir: DataDir, wallet: str, choices: Choices) -> UpgradePlan
         UsageError: `choices` is invalid or must say more.
     """
     node = Node(datadir)
-    _check_rescue_address(choices.rescue_to, datadir.network)
+    if choices.rescue_to:
+        _check_rescue_address(choices.rescue_to, node, wallet)
     is_running = node.is_running()
     roster, active = node.roster() if is_running else _stored_roster(datadir), active_texts(datadir, wallet)
     pending = next(iter(own_changes(node.changes(), wallet)), None) if is_running else None
@@ -181,15 +184,23 @@ def _proposed_texts(node: Node, pending: ChangeShown, active: Texts) -> Texts:
     return Texts(proposed.text, proposed.base, active.payees)
 
 
-def _check_rescue_address(address: str, network: str) -> None:
-    if not address:
-        return
-    if not is_plain_address(address):
-        raise UsageError(f"--rescue-to: {shown(address, 100)} is not an address", code="invalid-address")
+def _check_rescue_address(address: str, node: Node, wallet: str) -> None:
+    """Raise UsageError unless a sweep to `address` would take the coins out of the wallet, and keep them safe."""
+    network = node.datadir.network
     try:
-        read_policy_payee(address, Network(network), "--rescue-to")
-    except ValueError as error:
-        raise UsageError(f"--rescue-to: not a {network} address ({error})", code="invalid-address") from None
+        script = address_to_script(parse_rescue(address, network), Network(network))
+    except (UsageError, ValueError):
+        script = b""
+    if not script or not is_plain_address(address):
+        raise UsageError(
+            f"--rescue-to: {shown(address, 100)} is not a usable {network} address", code="invalid-address"
+        )
+    if owner := wallet_with(script, node, wallet):
+        raise UsageError(
+            f"--rescue-to: that is an address of wallet {owner} itself; take one from a wallet that none of "
+            "these devices can spend from",
+            code="invalid-address",
+        )
 
 
 def _checked(texts: Texts, old: Profile, roster: Roster) -> Profile:

@@ -22,14 +22,18 @@ def doctor(call: Call) -> None:
     On a node, this checks the anchor file (rollback detection), connections, clock, policy and backups, whether
     there is a rescue address, and whether the loss of one device or person would lock a wallet. On a node or a client,
     it checks the chain backend and the wallet service. On mainnet it lists the open steps of a new wallet's
-    checklist. The exit code is 3 if there is a problem.
+    checklist. The exit code is 3 if there is a problem. A reminder, such as that of a missing rescue address,
+    does not change it.
 
     \b
     Examples:
       assent doctor
     """
-    problems = find_problems(call.locate(), call.output.report)
+    findings = find_problems(call.locate(), call.output.report)
+    problems = [finding for finding in findings if not finding.code.is_reminder]
+    reminders = [finding for finding in findings if finding.code.is_reminder]
     rows = [f"{call.output.styled(problem.text, Level.WARNING)}\n  {problem.do}" for problem in problems]
-    call.output.give({"found": problems}, "\n".join(rows) or "all is well here")
+    rows += [f"reminder: {reminder.text}\n  {reminder.do}" for reminder in reminders]
+    call.output.give({"found": problems, "reminders": reminders}, "\n".join(rows) or "all is well here")
     if problems:
         raise click.exceptions.Exit(PROBLEMS_FOUND)

@@ -41,7 +41,8 @@ class Owners(Devices):
         return dict(json.loads(done.stdout))
 
     def open_steps(self, name: str) -> set[str]:
-        codes = {problem["code"] for problem in self(name, "doctor", exits=3)["found"]}
+        said = self(name, "doctor", exits=3)
+        codes = {problem["code"] for problem in (*said["found"], *said["reminders"])}
         return codes & {"chain-away", "no-drill", "no-deposit", "no-payment"}
 
     def use(self, name: str, core: MainnetCore) -> None:

@@ -61,7 +61,7 @@ def test_a_backend_that_works_is_saved_and_doctor_reports_its_death(place, assen
     with CorePeer(BLOCKS) as peer:
         assert assent("chain", "use", where(peer))[0]["height"] == 3
         assert assent("chain", "test")[0]["nodes"] == where(peer)
-        assert assent("doctor")[0] == {"found": []}
+        assert assent("doctor")[0] == {"found": [], "reminders": []}
     [problem] = assent("doctor", code=3)[0]["found"]
     assert problem["code"] == "chain-away"
     assert where(peer) in problem["text"]

@@ -8,15 +8,20 @@ from pathlib import Path
 import pytest
 from worlds.homely import AT_NODE, PASS, Home
 
-from assent._device.doctor import find_problems
+from assent._device.doctor import ProblemCode, find_problems
 from assent._device.policy_upgrade import UpgradeAvailable
 from assent.cli.commands import run
+from assent.node import Node
 from cluster.joining.earlier_policies import EARLIER_POLICIES
+from cluster.joining.set_ups import with_rescue
 from cluster.node.owner_commands import PolicyProposed
 from cluster.settings.payees import with_payee
+from taproot import Network, WalletPath
+from taproot.scripts import script_to_address
 
 RESCUE = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
 BOB = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
+ANYONE_CAN_SPEND = script_to_address(b"\x52\x20" + bytes(range(32)), Network.REGTEST)
 SOLO = EARLIER_POLICIES["solo"]
 
 
@@ -79,6 +84,43 @@ def test_it_includes_a_pending_payee_and_a_repeat_does_not_restart_the_wait(make
         assert upgrade("--set-up", "company", "--force")[1]["error"]["code"] == "wrong-set-up"
         assert pending(home) == [change]
         assert upgrade("--rescue-to", BOB, "--force")[1]["change"]["id"] != change.terms.id.hex()
+
+
+def test_it_refuses_a_rescue_address_that_saves_nothing(make, upgrade):
+    home = make(SOLO)
+    own = home.wallet.public.address(WalletPath(0, 3))
+    with home.running():
+        for wrong in (own, ANYONE_CAN_SPEND):
+            assert upgrade("--rescue-to", wrong)[1]["error"]["code"] == "invalid-address"
+        backup = Node(home.datadir).backup(home.wallet.charter.name).file
+    home.lay_down()
+    home.datadir.backup_dir.mkdir(exist_ok=True)
+    home.datadir.backup_file("savings").write_text(backup)
+    assert upgrade("--rescue-to", own, "--out", "new.yaml")[1]["error"]["code"] == "invalid-address"
+
+
+def test_the_doctor_only_reminds_of_what_an_earlier_release_did_not_ask_for(make, capsys, monkeypatch):
+    def doctor():
+        capsys.readouterr()
+        code, said = run(["doctor", "--json", *AT_NODE]), json.loads(capsys.readouterr().out)
+        return code, said["found"], {reminder["code"]: reminder["text"] for reminder in said["reminders"]}
+
+    for check in ("_check_anchor", "_check_links", "_check_separate_machines", "_check_service"):
+        monkeypatch.setattr(f"assent._device.doctor.{check}", lambda *_: ())
+    monkeypatch.setattr("assent._device.doctor.has_copy_outside", lambda *_: True)
+    home = make(SOLO)
+    with home.running():
+        code, found, reminders = doctor()
+        assert (code, found) == (0, [])
+        assert {"no-rescue", "copy-outdated"} <= set(reminders)
+        assert run(["doctor", *AT_NODE]) == 0
+        assert "no rescue address" in capsys.readouterr().out
+        own = home.wallet.public.address(WalletPath(0, 3))
+        home.world.answer("node0", PolicyProposed(with_rescue(SOLO, own)))
+        home.world.advance(49 * 3_600_000)
+        home.world.run(ms=100)
+        assert "its own" in doctor()[2]["no-rescue"]
+    assert not ProblemCode.SINGLE_LOSS.is_reminder
 
 
 def test_a_company_without_treasurers_is_told_how_to_replace_them(make, upgrade, monkeypatch):

@@ -187,5 +187,5 @@ def test_other_commands_read_the_records_of_programs(pocket, capsys):
     assert [p["key"] for p in pocket("payments")["payments"]] == ["order-1"]
     pocket("backup", "show")
     pocket("rescan")
-    assert pocket("doctor") == {"found": []}
+    assert pocket("doctor") == {"found": [], "reminders": []}
     assert audited() == before
