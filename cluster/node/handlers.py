@@ -126,6 +126,16 @@ class Handlers:
         roster = self.members.board.roster
         return None if roster is self.roster or roster == self.roster else roster
 
+    def take_over(self, previous: Handlers) -> None:
+        """Keep what this process had learned before a change of the roster made it rebuild the node.
+
+        Otherwise every change would repeat the rollback check, which needs peers that may be lost, and would let a
+        running peer pass for a spare.
+        """
+        self.heads.take_over(previous.heads)
+        for key, peer in self.beats.peers.items():
+            peer.fresh_ms = previous.beats.peers[key].fresh_ms
+
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for plan in self.keygen.plans.values():
             if plan.acks:

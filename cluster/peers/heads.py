@@ -166,6 +166,10 @@ class HeadHandler:
         elif self.quarantine is None and (lineage > self.lineage or not self._contains(head)):
             self._start_quarantine(lineage, head.height, NO_ID, None, turn)
 
+    def take_over(self, previous: HeadHandler) -> None:
+        """Keep the result of the check by the machine that this process ran before, on the same open log."""
+        self._vouched = self._vouched or previous.settled
+
     # Effects on signing.
 
     def held(self, wallet_id: bytes) -> Judgement | None:

@@ -103,11 +103,17 @@ def serve_node(
     party.need_roster()
     anchor = anchor_of(party, keys)
 
+    previous: Node | None = None
+
     def assemble(stack: ExitStack) -> Assembled:
+        nonlocal previous
         roster = party.need_roster()
         archive = stack.enter_context(closing(Archive(party.store)))
         judge = judge_of(roster, party.part.identity, archive)
         node = node_of(party, keys, judge, rescuers, anchor, archive)
+        if previous is not None:
+            node.take_over(previous)
+        previous = node
         set_quota(node.signing.tickets, party)
         sessions = terminals(party, keys)
         admin = NodeHandler(node, party.roster_exact, judge, lambda: party.records, sessions)

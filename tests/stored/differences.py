@@ -4,6 +4,7 @@ from __future__ import annotations
 
 PASSING = {
     *("wait_ms", "more_in_ms", "all_in_ms", "announced_until_ms", "heard_s", "clock_off_ms"),
+    *("age_ms", "until_ms"),
     *("records", "record_head"),
     *("lines", "missing", "provider_error"),
 }

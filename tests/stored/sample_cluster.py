@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import date, timedelta
 from pathlib import Path
 from typing import Any
@@ -11,7 +12,10 @@ from worlds.lnd import until
 from worlds.spends import STRANGER
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
+from assent.node import Node
 from cluster.errors import Refused, Waiting
+from cluster.members.statements import Edits, Member
+from cluster.process.party import unseal_seed
 from cluster.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
@@ -54,6 +58,7 @@ def make_cluster(root: Path, port: int) -> dict[str, Any]:
         cluster.start(COORDINATOR, *cluster.nodes)
         for name, scheme in WALLETS.items():
             cluster.make_wallet(name, 2, *scheme)
+        _change_members(cluster)
         for node in cluster.nodes:
             until(f"{node} knows the time", lambda node=node: not _status(cluster, node)["clock_in_doubt"])
         facts = {
@@ -67,9 +72,31 @@ def make_cluster(root: Path, port: int) -> dict[str, Any]:
             node: cluster.run(node, "policy", "show", "--budgets").need() for node in PROFILES
         }
         facts["status"] = {node: cluster.run(node, "status").need() for node in PROFILES}
+        facts["members"] = {node: cluster.run(node, "member", "list").need() for node in PROFILES}
         for status in facts["status"].values():
             del status["verdicts"]  # they are counted from the node's start
     return facts
+
+
+def _change_members(cluster: WarmCluster) -> None:
+    """A final epoch with a viewer, its backup, and the viewer's removal, which one node signed and one refused."""
+    home, phone, offline = nodes = [cluster.node(name) for name in PROFILES]
+
+    def signer(node: Node, name: str) -> Callable[[bytes], bytes]:
+        passphrase = (cluster.root / f"{name}.passphrase").read_bytes().strip()
+        return unseal_seed(node.datadir, passphrase).keys("regtest").identity().sign
+
+    till = Member("viewer", "till", b"\1" * 32, b"\2" * 32)
+    change = home.propose_members(Edits((till,)), signer(home, "home")).id
+    until("the phone has the proposal", lambda: phone.members().changes)
+    phone.approve_members(change, signer(phone, "phone"))
+    until("epoch 2 is final", lambda: all(n.members().epoch == 2 and n.members().final for n in nodes))
+    backup = cluster.root / "epoch-2.json"
+    cluster.run("home", "backup", "export", "--wallet", "savings", "--out", str(backup)).need()
+    change = home.propose_members(Edits(removed=(till.identity,)), signer(home, "home")).id
+    until("every node has the proposal", lambda: all(node.members().changes for node in nodes))
+    offline.refuse_members(change)
+    until("every node has the refusal", lambda: all(node.members().changes[0].refused for node in nodes))
 
 
 def _wallet(cluster: WarmCluster, name: str) -> dict[str, Any]:

@@ -33,13 +33,15 @@ def test_what_was_stored_opens(archive, tmp_path):
 
 
 def nodes_know_the_same(cluster: StoredCluster) -> None:
-    """Compare wallets, policies, pending changes, freezes, requests, budgets and grants."""
+    """Compare wallets, policies, pending changes, freezes, requests, budgets, members and grants."""
     for node in cluster.nodes:
         ends = time.monotonic() + SETTLED_S
         while changed := differences(cluster.facts["status"][node], cluster.told(node, "status")):
             assert time.monotonic() < ends, (node, changed)
         budgets = cluster.told(node, "policy", "show", "--budgets")
         assert differences(cluster.facts["budgets"][node], budgets) == []
+    for node, members in cluster.facts.get("members", {}).items():
+        assert differences(members, cluster.told(node, "member", "list")) == []
     granted = cluster.facts["grant"]["facts"]
     grants = [one for node in cluster.nodes for one in cluster.told(node, "grant", "list")["grants"]]
     assert [differences(granted, one) for one in grants] == [[]]

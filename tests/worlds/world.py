@@ -113,6 +113,7 @@ class Seat:
     identity: TestIdentity
     disk: list[Record] = field(default_factory=list)
     machine: Node | Coordinator | Client | Person | None = None
+    previous: Node | Coordinator | None = None
     boots: int = 0
     steps: int = 0
     wake_at_ms: int | None = None
@@ -396,6 +397,9 @@ class World:
             seat.machine = Client(
                 book=ClientWallets.of(seat.disk), coordinators=connected, board=board, **common
             )
+        previous, seat.previous = seat.previous, None
+        if isinstance(previous, Node):
+            seat.machine.take_over(previous)
         self.perform(name, seat.machine.start(self.clock(name), self.entropy()))
 
     def board_on_disk(self, name: str) -> Board:
@@ -441,6 +445,7 @@ class World:
         if dies:
             self.stop(name)
         elif isinstance(seat.machine, Node | Coordinator) and seat.machine.next_roster is not None:
+            seat.previous = seat.machine
             self.restart(name)  # as the driver does after a change of the roster
 
     def send(self, name: str, outgoing: Outgoing) -> None:

@@ -182,3 +182,22 @@ def test_two_of_five_change_the_roster_with_their_wallet_as_proof():
     world.vote(world.propose_members("node0", world.edits(world.newcomer("dora", "client"))), "node1")
     world.look_up("ann")
     assert world.epochs() == world.epochs("ann") == {2}
+
+
+def test_a_change_does_not_repeat_the_rollback_check_that_a_lost_node_would_stall(world):
+    world.vouched = False
+    world.stop("node2")
+    world.vote(world.propose_members("node0", world.edits(world.newcomer("till", "viewer"))), "node1")
+    world.settle(6_000)
+    assert world.epochs() == {2}
+    assert pays(world, "ann", "ben")
+
+
+def test_a_quick_change_does_not_make_a_running_node_pass_for_a_spare(world):
+    world.settle(11_000)
+    world.hook = lambda letter: [] if "node2" in {letter.sender, letter.addressee} else [letter]
+    world.vote(world.propose_members("node0", world.edits(world.newcomer("till", "viewer"))), "node1")
+    change = world.propose_members("node0", world.edits(removed=["ben"], spares=["node2"]))
+    world.vote(change, "node1", "ann", "eve")
+    world.wait(3 * DAY_MS)
+    assert world.epochs("node0") == {2}
