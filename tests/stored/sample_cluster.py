@@ -92,7 +92,7 @@ def _change_members(cluster: WarmCluster) -> None:
     phone.approve_members(change, signer(phone, "phone"))
     until("epoch 2 is final", lambda: all(n.members().epoch == 2 and n.members().final for n in nodes))
     backup = cluster.root / "epoch-2.json"
-    cluster.run("home", "backup", "export", "--wallet", "savings", "--out", str(backup)).need()
+    cluster.run("home", "backup", "show", "--wallet", "savings", "--out", str(backup)).need()
     change = home.propose_members(Edits(removed=(till.identity,)), signer(home, "home")).id
     until("every node has the proposal", lambda: all(node.members().changes for node in nodes))
     offline.refuse_members(change)
