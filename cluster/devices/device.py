@@ -67,7 +67,10 @@ class Device(ABC):
         me = self._message_signer.public
         self.board = enrolled.get("board") or Board(self.roster.first, me)
         is_approver = self.roster.person(me) is not None
-        self.members = MemberSync(self.board, with_statements=lambda coordinator: is_approver)
+        # A coordinator says nothing while an approver reads a change and answers the prompts.
+        self.members = MemberSync(
+            self.board, with_statements=lambda coordinator: is_approver, peers_only_reply=is_approver
+        )
 
     @property
     def next_roster(self) -> Roster | None:

@@ -21,7 +21,7 @@ RETRY_MS = 4_000
 """How long to wait before repeating a message although nothing has changed on either side."""
 
 SILENT_AFTER_MS = 15_000
-"""Nothing is sent to a peer that has been silent for this long."""
+"""Nothing is sent to a peer that has been silent for this long, unless it speaks only when asked."""
 
 
 @dataclass(slots=True)
@@ -38,8 +38,13 @@ class _Peer:
 class MemberSync:
     """Exchanges links, proposals and votes with the peers that have greeted this machine."""
 
-    def __init__(self, board: Board, *, with_statements: Callable[[bytes], bool]) -> None:
-        """`with_statements(peer)` says whether proposals and votes are exchanged with a peer, or only links."""
+    def __init__(
+        self, board: Board, *, with_statements: Callable[[bytes], bool], peers_only_reply: bool = False
+    ) -> None:
+        """`with_statements(peer)` says whether proposals and votes are exchanged with a peer, or only links.
+
+        With `peers_only_reply`, a peer's silence does not mean that it is gone.
+        """
         self.board = board
         self.older: dict[bytes, tuple[bytes, ...]] = {}
         """The nodes of an older release, as each coordinator lists them."""
@@ -48,6 +53,7 @@ class MemberSync:
         self.carried: frozenset[Held] | None = None
         """The inventory of a coordinator that is not in the roster yet, if the process exchanges items with one."""
         self._with_statements = with_statements
+        self._peers_only_reply = peers_only_reply
         self._peers: dict[bytes, _Peer] = {}
         self._catalogues: dict[bool, tuple[int, dict[Held, Item], frozenset[Held]]] = {}
         self._assembled_version = -1
@@ -85,9 +91,8 @@ class MemberSync:
         """Send each peer what it lacks, or this machine's inventory if the two differ or the peer asked."""
         now_ms = turn.now.monotonic_ms
         for key, peer in self._peers.items():
-            if now_ms - peer.heard_at_ms > SILENT_AFTER_MS or (
-                peer.inventory is None and self.board.is_empty
-            ):
+            is_gone = not self._peers_only_reply and now_ms - peer.heard_at_ms > SILENT_AFTER_MS
+            if is_gone or (peer.inventory is None and self.board.is_empty):
                 continue
             items, inventory = self._catalogue(key)
             differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)

@@ -67,6 +67,18 @@ def test_a_treasurer_is_replaced_after_the_cooldown_and_the_successor_approves(w
     assert pays(world, "ann", "cara")
 
 
+def test_an_approver_who_takes_minutes_at_the_prompts_is_still_heard(world):
+    world.look_up("ann")
+    world.advance(120_000)
+    change = world.propose_members("ann", world.edits(removed=["ben"]))
+    assert world.person("ann").members.has_left(change)
+    world.look_up("eve")
+    world.advance(120_000)
+    world.perform("eve", world.person("eve").answer_members(change, True, world.now, world.entropy()))
+    world.settle()
+    assert world.key("eve") in world.board("node0").votes(change)
+
+
 @pytest.mark.parametrize("fault", ["refusal", "missing approval", "missing receipt"])
 def test_a_contested_change_takes_fourteen_days(world, fault):
     if fault == "missing receipt":
