@@ -44,6 +44,11 @@ WIDTH = 80
 _COLUMN_WIDTHS = (32, 18, 24)
 _HEADINGS = ("Up to", "To", "Who must approve")
 _CODE_WIDTH = 28
+_BUDGET_PARTS = "Each device signs without asking until it has used up its own fraction of a spending budget."
+_HALF_A_BUDGET = (
+    "Here that is half, so while one device always asks or is off, as a spare is, only half of each budget is "
+    "paid without approval."
+)
 _RESCUE = (
     "A rescue sends ALL coins to this address, which the first device chose. Compare every character with the "
     "wallet that it belongs to, and type no if it differs:"
@@ -111,9 +116,9 @@ def _notes(review: PlanReview) -> list[str]:
         ["The first row that fits applies. Fees come on top of a payment's limit."] if len(scopes) > 1 else []
     )
     if any(scope.budgets for scope in scopes):
-        notes.append(
-            "Each device signs without asking until it has used up its own fraction of a spending budget."
-        )
+        notes.append(_BUDGET_PARTS)
+        if (plan.charter.t, plan.charter.n) == (2, 3):
+            notes[-1] += f" {_HALF_A_BUDGET}"
     if review.custom:
         notes.append(
             f"Custom policies, shown above, are assumed to sign everything: {', '.join(review.custom)}."

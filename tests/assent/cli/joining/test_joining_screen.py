@@ -141,6 +141,7 @@ def test_the_summary_is_a_table_with_the_way_to_the_full_policies(met, monkeypat
 """
         in shown.text
     )
+    assert "only half of each budget is paid without approval" in " ".join(shown.text.split())
     assert "Full policy of home, offline: `assent pages solo.yaml`" in shown.text
     assert "Full policy of phone: `assent pages drawer.yaml`" in shown.text
     verbose = Screen(monkeypatch, *codes_for(met[0]), verbose=True)
