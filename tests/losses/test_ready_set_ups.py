@@ -262,12 +262,8 @@ CELLS: list[tuple[SetUp, str, Story]] = [
     (SHOP, "till", pay_without_till),
     (LOCKED_COMPANY, "theo", free_locked_company),
 ]
-ROTATION = [
-    (COUPLE, "ann", replace_first_device),
-    (COUPLE, "ann", rescue_without_first_device),
-    (LOCKED_COMPANY, "theo", free_locked_company),
-]
-"""The cells that always run. Making a set-up costs more than a cell, so they share two."""
+ROTATION = [(COUPLE, "ann", replace_first_device), (COUPLE, "ann", rescue_without_first_device)]
+"""The cells that always run. Making a set-up costs more than a cell, so they share one."""
 
 
 @pytest.fixture(scope="module")
