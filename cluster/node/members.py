@@ -104,8 +104,18 @@ class MemberHandler:
             case LinkSigned():
                 self._signed.add(replace(entry, at_ms=0))
                 self._signed_ids.add(entry.proposal_id)
+            case Suspended():
+                self._drop_approvals(entry.member)
             case _:
                 pass
+
+    def _drop_approvals(self, proposer: bytes) -> None:
+        """Forget the owner's approvals of a suspended party's proposals, unless they are signed or remove it."""
+        for change in (*self.board.proposals.values(), *self.board.open.values()):
+            if change.author == proposer and proposer not in change.body.edits.removed:
+                answered = self._answers.get(change.id)
+                if answered is not None and answered.yes and change.id not in self._signed_ids:
+                    del self._answers[change.id]
 
     def needs(self, entry: Body) -> bool:
         """Return False for a record about a proposal that has been replaced, and True for any other."""
@@ -166,6 +176,8 @@ class MemberHandler:
         return Trust(self._judge.suspensions.counted((*self.board.votes(change.id), self.board.me)), online)
 
     def _void(self, change: Change) -> str:
+        if self.board.linked(change.id):
+            return ""  # nobody can propose it again, and a wallet may still need signatures
         answered = self._answers.get(change.id)
         is_own_exit = change.author in change.body.edits.removed and answered is not None and answered.yes
         if change.author in self._judge.suspensions.keys and not is_own_exit:
