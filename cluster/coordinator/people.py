@@ -95,7 +95,9 @@ class PeopleHandler:
             turn.send(Kind.OPEN_LIST, header.sender, self._list())
 
     def _list(self) -> OpenList:
-        jobs = sorted(self._jobs.whole.values(), key=lambda job: (job.state != State.OPEN, -job.made_at_ms))
+        # An approver would report a former client's request as a forgery.
+        jobs = [job for job in self._jobs.whole.values() if not self._roster.has_left(job.client)]
+        jobs.sort(key=lambda job: (job.state != State.OPEN, -job.made_at_ms))
         return OpenList(
             self._wallets.listed(whole=True),
             tuple(

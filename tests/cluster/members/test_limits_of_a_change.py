@@ -226,3 +226,30 @@ def test_a_suspended_client_cannot_propose_a_wallet():
     world.propose(world.charter())
     world.settle(3_000)
     assert [len(world.node(name).keygen.plans) for name in ("node0", "node1")] == [0, 1]
+
+
+def test_a_link_can_be_completed_although_its_proposer_is_suspended():
+    world = Company()
+    world.make_wallet()
+    world.t = 3
+    world.make_wallet(1, "cold")
+    change = world.propose_members("ann", world.edits(removed=["ben"]))
+    world.vote(change, "node2")
+    world.suspend("ann", "node2")
+    world.vote(change, "node0", "node1")
+    world.wait(15 * DAY_MS)
+    assert world.epochs() == {2}
+    assert not world.node("node2").roster.has_left(world.key("ben"))  # the suspension ended that approval
+    world.vote(change, "node2")
+    assert world.node("node2").roster.has_left(world.key("ben"))
+
+
+def test_an_approver_is_not_warned_of_a_former_clients_request():
+    world = Company()
+    wallet = world.make_wallet()
+    world.request(wallet, payment(wallet, script=STRANGER))
+    world.settle()
+    world.force(world.edits(removed=["client"]), "node0", "node1")
+    for _ in range(2):  # the first command learns of the removal
+        world.look_up("ann")
+    assert world.person("ann").is_loaded and not world.person("ann").unread
