@@ -53,11 +53,11 @@ def fetch_activity(
 ) -> WalletActivity:
     """Return the verified requests of the wallet's other clients, and warn if no coordinator lists them.
 
-    With one client in the roster, nothing is sent. `is_mined` gets a raw signed transaction, and returning True
-    leaves out its request, which saves verifying it.
+    If there has only ever been one client, nothing is sent. `is_mined` gets a raw signed transaction, and returning
+    True leaves out its request, which saves verifying it.
     """
     roster = client.party.need_roster()
-    if len(roster.clients) < 2:
+    if not roster.has_had_several_clients:
         return WalletActivity((), is_complete=True)
     search = None
     with suppress(AuthenticationError, PeerError), client.line() as connection:

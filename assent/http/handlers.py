@@ -291,7 +291,7 @@ class Handlers:
         if was_connected and wallet.source is None:
             wallet.sync()  # a backend closes a connection that has been idle
         wallet.online()
-        if len(_party(wallet).need_roster().clients) > 1:
+        if _party(wallet).need_roster().has_had_several_clients:
             look_at_other_clients(self._session(wallet), wallet)
         return wallet
 

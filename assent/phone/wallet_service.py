@@ -162,7 +162,7 @@ class PhoneWalletService:
 
     def _look_at_other_clients(self, wallet: SyncedWallet) -> None:
         party = wallet.ledger.party
-        if party is not None and len(self.roster.clients) > 1:
+        if party is not None and self.roster.has_had_several_clients:
             with wallet.ledger.locked():
                 client = ClientSession(self.progress, party, self.keys, wallets_of_client(party))
             look_at_other_clients(client, wallet)

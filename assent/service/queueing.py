@@ -59,7 +59,7 @@ class QueueWorker:
         self._coins = coins
         if not (ids := next_to_draft(wallet, state, self._blocked)):
             return False
-        if len(self._client.party.need_roster().clients) > 1:
+        if self._client.party.need_roster().has_had_several_clients:
             look_at_other_clients(self._client, wallet)
         errors = draft_next(wallet, self._authority, ids)
         self._blocked |= errors.keys()

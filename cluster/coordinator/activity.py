@@ -41,7 +41,7 @@ class ActivityHandler:
     """The part of the coordinator that sends `Activity` messages to nodes and clients."""
 
     def __init__(self, roster: Roster, presence: Presence, jobs: Jobs, people: PeopleHandler) -> None:
-        self._has_several_clients = len(roster.clients) > 1
+        self._has_several_clients = roster.has_had_several_clients
         self._presence = presence
         self._jobs = jobs
         self._people = people

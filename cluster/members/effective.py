@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Mapping
 from cluster.members.epoch import with_members
 from cluster.members.history import History
 from cluster.members.statements import Edits, Member
-from cluster.roster.roster import Entry, LaterRoster, PersonEntry, Reachable, Roster
+from cluster.roster.roster import ClientEntry, Entry, LaterRoster, PersonEntry, Reachable, Roster
 from cluster.wallets.charter import Charter
 
 
@@ -76,6 +76,8 @@ def effective_roster(
 def _former(member: Member) -> Entry:
     if member.kind == "person":
         return PersonEntry(member.name, member.identity, member.transport, member.roles)
+    if member.kind == "client":
+        return ClientEntry(member.name, member.identity, member.transport, member.person)
     return Entry(member.name, member.identity)
 
 

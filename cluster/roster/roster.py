@@ -140,8 +140,14 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def former(self) -> tuple[Entry, ...]:
-        """The parties that have been removed. An approver's entry is a `PersonEntry`."""
+        """The parties that have been removed. An approver has a `PersonEntry`, and a client a `ClientEntry`."""
         return ()
+
+    @property
+    def has_had_several_clients(self) -> bool:
+        """True if a client can meet another's payments. Those of a removed client can still be mined."""
+        former = (entry for entry in self.former if isinstance(entry, ClientEntry))
+        return len({entry.identity for entry in (*self.clients, *former)}) > 1
 
     def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
         """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""

@@ -206,7 +206,7 @@ class PaymentCommand:
 
     def _look_at_others(self) -> bool:
         party = self.wallet.ledger.party
-        is_shared = party is not None and len(party.need_roster().clients) > 1
+        is_shared = party is not None and party.need_roster().has_had_several_clients
         return is_shared and look_at_other_clients(self.unlock(), self.wallet)
 
     def _follow_other_client(self, planner: Planner, pending: ChainError) -> Plan:
