@@ -28,6 +28,7 @@ from assent.service.queueing import QueueWorker
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
 from assent.service.signer import ServiceSigner
+from assent.service.suspended import SuspendedDevices
 from taproot import Network
 
 __all__ = ["WalletWorker"]
@@ -71,6 +72,7 @@ class WalletWorker:
         self._signer = ServiceSigner(wallet, requests)
         self._driver = Driver(wallet, Authority.of(client, wallet.ledger.wallet_id), self._signer)
         self._queue = QueueWorker(client, wallet, settings, self._driver.batch_limit)
+        self._suspended = SuspendedDevices(client, wallet)
         self._retries: dict[tuple[_Action, int], Retry] = {}
         self._reconnect = Retry(_LONGEST_RECONNECT_S)
         self._refunds = Retry(_LONGEST_RETRY_S)
@@ -98,6 +100,8 @@ class WalletWorker:
         if self._reconnect.is_due and time.monotonic() >= self._sync_at:
             self._sync()
         elif not self._stamp:
+            self._load()
+        if self._suspended.withdraw(self._state):
             self._load()
         if has_drafted := self._queue.step(self._state):
             self._load()
@@ -197,7 +201,8 @@ class WalletWorker:
                 retry.restart()
 
     def _due_steps(self) -> list[_Step]:
-        return sorted((step for step in self._steps() if self._retry_of(step).is_due), key=self._rank)
+        steps = (step for step in self._steps() if not self._suspended.holds_back(step.payment))
+        return sorted((step for step in steps if self._retry_of(step).is_due), key=self._rank)
 
     def _steps(self) -> Iterator[_Step]:
         state = self._state

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from e2e.tour import REPOSITORY
 from worlds.btcd import MINER
+from worlds.counter import Counter
 from worlds.homely import PASS
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_service import ServedPocket
@@ -18,7 +19,9 @@ from worlds.spends import RESCUE
 
 from assent.cli.commands import run
 from chain.source import NoEvidence
+from cluster.errors import StateError
 from cluster.node.owner_commands import Answer
+from cluster.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.wallets.charter import LeafPlan
 from taproot import Network, address_to_script, script_to_address
 
@@ -213,3 +216,44 @@ def test_the_list_names_who_refused_a_payment_that_others_can_still_sign(make: M
         pocket.serve(5)
     assert run(["payments", "--datadir", "client"]) == 0
     assert "awaiting approval (refused by node1)" in pocket.capsys.readouterr().out
+
+
+def start_on(pocket: ServedPocket, device: str, sats: int) -> None:
+    counter = Counter(pocket)
+    counter(ConfirmDraft(counter(DraftTransfer((Payee(MINER, sats),), rate_kvb=2_000), device).token), device)
+
+
+def test_suspending_a_device_withdraws_its_unsigned_payment_and_no_other(
+    make: MakePocket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pocket, barred = make(ASKING), set[bytes]()
+    pocket.earn(500_000)
+    monkeypatch.setattr("assent.service.suspended.node_beside", lambda datadir: datadir)
+    monkeypatch.setattr("assent.service.suspended.process_at", lambda _: 1)
+    monkeypatch.setattr("assent.service.suspended.barred_parties", lambda _: barred)
+    start_on(pocket, "node1", 5_000)
+    start_on(pocket, "node2", 6_000)
+    world = pocket.world
+    with pocket.serving():
+        assert pocket.serve(10, lambda: len(world.node("node0").questions(world.now)) == 2)
+        barred.add(world.seats["node1"].identity.public)
+        assert pocket.serve(10, lambda: len(world.node("node0").questions(world.now)) == 1)
+        approve(pocket)
+        assert pocket.serve(10, lambda: paid_sats(pocket) == [6_000])
+    assert sorted(payment["status"] for payment in pocket.payments()) == ["broadcast", "withdrawn"]
+
+
+def test_a_devices_payment_is_not_requested_while_the_node_cannot_say_who_is_suspended(
+    make: MakePocket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def unreadable(_: object) -> None:
+        raise StateError("the node cannot say", code="invalid-record")
+
+    pocket = make(POLICY)
+    start_on(pocket, "node1", 5_000)
+    with pocket.serving():
+        with monkeypatch.context() as patch:
+            patch.setattr("assent.service.suspended.barred_parties", unreadable)
+            assert not pocket.serve(5, lambda: paid_sats(pocket))
+        assert pocket.troubles() == ["invalid-record"]
+        assert pocket.serve(10, lambda: paid_sats(pocket) == [5_000])
