@@ -260,9 +260,9 @@ class Node(Process):
         """Refuse a change of members, or withdraw this node's own."""
         return self._call(member_requests.AnswerMembers(_id(change_id), False))
 
-    def suspend_member(self, identity: str) -> MembersShown:
+    def suspend_member(self, identity: str, signer: Signer) -> MembersShown:
         """Void the requests and approvals of the party with this identity key, at this node."""
-        return self._call(member_requests.SuspendMember(_id(identity)))
+        return self._call_as_owner(member_requests.SuspendMember(_id(identity)), signer)
 
     def open_invitation(self, coordinator: bytes, secret: bytes, inviter_key: bytes) -> bool:
         """Ask a coordinator to relay an invitation. Return False if it is not connected or of an older release."""

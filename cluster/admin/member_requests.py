@@ -36,8 +36,9 @@ class AnswerMembers(Request[MembersShown], frozen=True, tag="answer-members"):
 
 
 class SuspendMember(Request[MembersShown], frozen=True, tag="suspend-member"):
-    """Suspend the party with this identity key at this node. It cannot release funds, so it needs no proof."""
+    """Suspend the party with this identity key at this node. Unlike a freeze, its owner cannot undo that at once."""
 
+    needs_proof = True
     member: Id
 
 

@@ -117,7 +117,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.propose_members(Edits(), sign),
         lambda: node.approve_members(ID, sign),
         lambda: node.refuse_members(ID),
-        lambda: node.suspend_member(ID),
+        lambda: node.suspend_member(ID, sign),
         lambda: node.import_members("{}"),
         lambda: lent.sign(b"message"),
         lambda: node.evidence_file("ab"),

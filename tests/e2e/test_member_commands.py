@@ -50,7 +50,7 @@ def cluster(tmp_path_factory):
 
 
 def member(cluster, name, *words):
-    needs_passphrase = words[0] not in {"suspend", "export", "import"}
+    needs_passphrase = words[0] not in {"export", "import"}
     return cluster.run(name, "member", *words, passphrase=needs_passphrase)
 
 

@@ -19,7 +19,7 @@ from cluster.members.statements import Edits
 from cluster.messages.codec import encode
 from cluster.node.member_rules import is_minor
 from cluster.process.device_connection import now
-from cluster.roster.roster import digest
+from cluster.roster.roster import Roster, digest
 
 __all__ = ["Review", "absent_nodes", "check_fingerprint", "known_policies", "review"]
 
@@ -76,13 +76,23 @@ def check_fingerprint(board: Board, proposal_id: bytes, typed: Mapping[int, str]
         )
 
 
-def companions(shown: MembersShown, names: Iterable[str]) -> tuple[str, ...]:
+def companions(shown: MembersShown, first: Roster, names: Iterable[str]) -> tuple[str, ...]:
     """Return the clients and coordinators, not yet suspended, that share a device with these members."""
     names = set(names)
-    # Pairing names a client and a coordinator after the node whose device they share.
+    # Pairing names a client and a coordinator after the node whose device they share. A successor keeps that name on
+    # another device, so the name says where a party runs only if it is in the `first` roster.
     beside = {*map(client_name, names), *(f"{name}-coordinator" for name in names)}
-    others = (m for m in shown.members if m.name not in names and not m.suspended and m.kind != "node")
-    return tuple(member.name for member in others if member.name in beside or member.person in names)
+    paired = {entry.identity.hex() for entry in (*first.clients, *first.coordinators) if entry.name in beside}
+    obeyed = (*shown.members, *(former for former in shown.former if former.kept_in))
+    others = (member for member in obeyed if member.name not in names and not member.suspended)
+    return tuple(dict.fromkeys(m.name for m in others if m.identity in paired or m.person in names))
+
+
+def successors(shown: MembersShown, names: Iterable[str]) -> tuple[str, ...]:
+    """Return those of the names that have passed to a successor, and no longer stand for the party that left."""
+    gone = {former.name for former in shown.former}
+    kept = {former.name for former in shown.former if former.kept_in and not former.suspended}
+    return tuple(name for name in names if name in gone - kept and any(m.name == name for m in shown.members))
 
 
 def _essence(edits: Edits) -> tuple[object, ...]:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from assent._device.members.reviewing import known_policies
-from assent.node import Node
+from assent.node import Node, Signer
 from cluster.admin.member_checks import member_named
 from cluster.admin.member_effects import suspension_warnings
 from cluster.admin.member_files import board_of
@@ -24,10 +24,12 @@ def running_node(datadir: DataDir) -> Node:
     return node
 
 
-def suspend_members(node: Node, names: Sequence[str]) -> tuple[MembersShown, tuple[str, ...]]:
+def suspend_members(
+    node: Node, names: Sequence[str], get_signer: Callable[[], Signer]
+) -> tuple[MembersShown, tuple[str, ...]]:
     """Suspend these members, and return the members with a warning for each wallet that cannot pay without them.
 
-    Raises UsageError, before anybody is suspended, for an unknown name or the node's own.
+    Raises UsageError, before `get_signer` is called, for an unknown name or the node's own.
     """
     shown = node.members()
     if shown.me in names:
@@ -37,8 +39,9 @@ def suspend_members(node: Node, names: Sequence[str]) -> tuple[MembersShown, tup
         )
     # A successor and the predecessor that a wallet still keeps can have one name. The one that has left goes first.
     kept = {member.name: member for member in shown.former if member.kept_in and not member.suspended}
-    for member in [kept.get(name) or member_named(shown, name) for name in names]:
-        shown = node.suspend_member(member.identity)
+    members, signer = [kept.get(name) or member_named(shown, name) for name in names], get_signer()
+    for member in members:
+        shown = node.suspend_member(member.identity, signer)
     try:
         board, known = board_of(node.export_members()), known_policies(node)
     except ClusterError as error:

@@ -24,7 +24,7 @@ from cluster.process.config import read_config
 from cluster.process.device_connection import PersonConnection, now
 from cluster.storage.datadir import DataDir
 
-__all__ = ["ApproverVoter", "NodeVoter", "Voter", "check_changeable", "open_voter"]
+__all__ = ["ApproverVoter", "NodeVoter", "Voter", "check_changeable", "open_voter", "signer_of"]
 
 DELIVERY_S = 10.0
 """Seconds to wait until a coordinator has stored a proposal or vote."""
@@ -65,7 +65,7 @@ def open_voter(
     """
     role = read_config(datadir).role
     if role == "node":
-        yield NodeVoter(Node(datadir), lambda: _signer(unlock(datadir), datadir))
+        yield NodeVoter(Node(datadir), lambda: signer_of(unlock(datadir), datadir))
     elif role == "person":
         with approver_connection(datadir, unlock, progress) as (connection, _):
             is_served = needs_coordinator and not datadir.carrier_file.exists()
@@ -229,7 +229,8 @@ class UnservedVoter(ApproverVoter):
             time.sleep(_POLL_S)
 
 
-def _signer(seed: Seed, datadir: DataDir) -> Signer:
+def signer_of(seed: Seed, datadir: DataDir) -> Signer:
+    """Return the function that signs as a node's owner, and wipe the seed."""
     identity = seed.keys(datadir.network).identity()
     seed.wipe()
     return identity.sign

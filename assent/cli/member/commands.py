@@ -10,9 +10,9 @@ import click
 from assent._client.boards import catch_up, known_members
 from assent._device.approvals import hex_prefix
 from assent._device.members.files import export_members, import_members
-from assent._device.members.reviewing import companions, review
+from assent._device.members.reviewing import companions, review, successors
 from assent._device.members.suspending import running_node, suspend_members
-from assent._device.members.voters import check_changeable
+from assent._device.members.voters import check_changeable, signer_of
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.member import inviting
@@ -25,7 +25,7 @@ from assent.cli.member.voting import (
     spare_option,
     yes_option,
 )
-from assent.cli.owner import confirm
+from assent.cli.owner import confirm, unlock_node
 from assent.events import Level
 from cluster.admin.member_checks import change_with, member_named, removal, resumption
 from cluster.admin.member_replies import MembersShown
@@ -194,6 +194,7 @@ def _prefix(typed_id: str) -> str:
 
 @member.command()
 @common
+@passphrase_options
 @click.option(
     "--whole-device",
     is_flag=True,
@@ -201,7 +202,7 @@ def _prefix(typed_id: str) -> str:
 )
 @_names
 def suspend(call: Call, *, names: tuple[str, ...], whole_device: bool) -> None:
-    """Stop this node from obeying a member, at once and without the passphrase.
+    """Stop this node from obeying a member, at once. This needs the passphrase; `assent freeze` does not.
 
     This works at this node only, so run it on every node. Undoing it takes `assent member resume` and its delay.
 
@@ -213,13 +214,20 @@ def suspend(call: Call, *, names: tuple[str, ...], whole_device: bool) -> None:
     node = running_node(call.locate())
     before = node.members()
     chosen = [member_named(before, name).name for name in names]
-    others = () if before.me in chosen else companions(before, chosen)
+    for name in successors(before, chosen):
+        call.output.talk(
+            f"warning: the earlier {name} has already been removed, so this suspends its SUCCESSOR",
+            Level.WARNING,
+        )
+    others = () if before.me in chosen else companions(before, node.roster(), chosen)
     question = f"Also suspend {' and '.join(others)}?"
     if others and (whole_device or (sys.stdin.isatty() and click.confirm(question, default=True, err=True))):
         chosen += others
     elif others:
         call.output.talk(f"not suspended: {', '.join(others)}; --whole-device includes them", Level.WARNING)
-    shown, warnings = suspend_members(node, chosen)
+    shown, warnings = suspend_members(
+        node, chosen, lambda: signer_of(unlock_node(call, node.datadir), node.datadir)
+    )
     call.output.give(
         {"suspended": chosen, "warnings": warnings, "roster": shown},
         f"suspended at {shown.me}: {', '.join(chosen)}",

@@ -74,7 +74,7 @@ members.live = true;
 
 export async function suspend(app, { name, identity }) {
   const go = async () => {
-    await app.ask({ do: "suspend-member", member: identity });
+    await app.proven({ do: "suspend-member", member: identity });
     app.back();
   };
   return {

@@ -4,6 +4,7 @@ import pytest
 from worlds.members import DAY_MS, HOUR_MS, MemberWorld
 from worlds.world import World
 
+from assent._device.members.reviewing import companions, successors
 from cluster.admin import member_requests as requests
 from cluster.admin.member_checks import change_with, removal, resumption
 from cluster.admin.member_files import board_of, write_members_file
@@ -81,6 +82,31 @@ def test_only_the_passphrase_proposes_and_approves_but_anybody_at_the_socket_ref
     assert (listed.approved, listed.refused) == (("node0", "node1"), ("node2",))
     assert "node2 refused it" in listed.delay.reasons
     assert 0 < 14 * DAY_MS - listed.delay.wait_ms < HOUR_MS
+
+
+def test_a_program_at_the_socket_cannot_suspend_anybody_without_the_passphrase(world):
+    suspension = requests.SuspendMember(world.key("ben"))
+    assert code_of(lambda: call(world, "node0", suspension, token="00")) == "challenge-expired"
+    assert shown(world).suspended == ()
+    assert call(world, "node0", suspension, as_owner=True).suspended == ("ben",)
+
+
+class Paired(MemberWorld):
+    clients = ("client", "node0-client")
+
+
+def test_suspending_a_lost_device_spares_the_successor_that_has_its_clients_name():
+    world = Paired(COMPANY, people=dict.fromkeys(("ann", "ben"), ("treasurer",)))
+    world.make_wallet()
+    world.settle()
+    first = world.board("node1").history.first
+    assert companions(shown(world, "node1"), first, ["node0"]) == ("node0-client",)
+    assert successors(shown(world, "node1"), ["node0-client"]) == ()
+    heir = world.newcomer("heir", "client", name="node0-client", replaces="node0-client")
+    world.vote(world.propose_members("node1", world.edits(heir)), "node2")
+    assert shown(world, "node1").epoch == 2
+    assert companions(shown(world, "node1"), first, ["node0"]) == ()
+    assert successors(shown(world, "node1"), ["node0", "node0-client"]) == ("node0-client",)
 
 
 def test_a_node_and_an_approver_show_the_same_change_and_then_the_same_epoch(world):

@@ -85,7 +85,7 @@ def test_a_rebuilt_phone_signs_for_a_new_client_until_it_suspends_it(seated):
     request_id = view.subject.request_id
     phone.asks("answer", id=request_id.hex(), yes=True, number=request_number(request_id), proven=True)
     assert world.run(lambda: view.final is not None)
-    assert phone.asks("suspend-member", member=dora.identity.hex())["suspended"] == ("dora",)
+    assert phone.asks("suspend-member", member=dora.identity.hex(), proven=True)["suspended"] == ("dora",)
     asks("second")
     assert not phone.asks("pending")["pending"]
 
