@@ -106,7 +106,10 @@ class RestoredFromBackups(Event, frozen=True):
         """Return a message that lists what a backup does not restore, such as the node's policy."""
         return (
             "Restored the node's keys and shares. A backup does not contain the following:\n"
-            "  - the policy: this node refuses everything until you run `assent policy set FILE`\n"
+            "  - the policy: this node refuses everything until you run `assent policy set FILE`. "
+            "A built-in policy lacks your rescue address, payees and partners' names, so prefer what "
+            "`assent policy show` prints on a node with the same rules\n"
+            "  - a chain backend of your own: choose it again with `assent chain use`\n"
             "  - past spending: every budget starts exhausted, and refills as its time window passes\n"
             "  - used addresses: without --next-receive and --next-change, the node recognises the first 1,000; "
             "`assent address --used N` extends that later\n"
