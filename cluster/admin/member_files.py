@@ -62,7 +62,13 @@ def read_members_file(text: str | bytes, board: Board) -> Offer:
 def board_copy(board: Board) -> BoardCopy:
     """Return what another process needs to rebuild a board."""
     charters = tuple(encode(charter).hex() for charter in board.charters.values())
-    return BoardCopy(board.me.hex(), encode(board.history.first).hex(), charters, write_members_file(board))
+    removed = {
+        wallet.hex(): tuple(key.hex() for key in sorted(keys))
+        for wallet, keys in board.removed_before.items()
+    }
+    return BoardCopy(
+        board.me.hex(), encode(board.history.first).hex(), charters, write_members_file(board), removed
+    )
 
 
 def board_of(copy: BoardCopy) -> Board:
@@ -70,6 +76,8 @@ def board_of(copy: BoardCopy) -> Board:
     board = Board(decode(bytes.fromhex(copy.roster), Roster), bytes.fromhex(copy.me))
     charters = (decode(bytes.fromhex(charter), Charter) for charter in copy.charters)
     board.charters.update({charter.wallet_id: charter for charter in charters})
+    for wallet_id, keys in copy.removed_before.items():
+        board.removed_before[bytes.fromhex(wallet_id)] = frozenset(map(bytes.fromhex, keys))
     offer = read_members_file(copy.file, board)
     for link in offer.links:
         board.apply(LinkRecord(0, link))

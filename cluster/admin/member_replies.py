@@ -122,3 +122,4 @@ class BoardCopy(Struct, frozen=True):
     roster: str
     charters: tuple[str, ...]
     file: str
+    removed_before: dict[str, tuple[str, ...]] = {}

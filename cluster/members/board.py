@@ -75,7 +75,8 @@ class Board:
         """A counter that rises with every change of the board."""
         self._votes: dict[bytes, dict[bytes, Signed[Vote]]] = {}
         self._proposed_charters: set[bytes] = set()
-        self._removed_before: dict[bytes, frozenset[bytes]] = {}
+        self.removed_before: dict[bytes, frozenset[bytes]] = {}
+        """By wallet id, the keys that had been removed when this device helped to make that wallet."""
         self._roster: Roster | None = None
         self._open: dict[bytes, Change] | None = None
 
@@ -112,7 +113,7 @@ class Board:
         charter = decode(entry.charter, Charter)
         # Only a device that took part in making a wallet knows that the wallet is newer than its links.
         if isinstance(entry, WalletRecord) and digest(entry.charter) in self._proposed_charters:
-            self._removed_before.setdefault(charter.wallet_id, frozenset(self.history.removed))
+            self.removed_before.setdefault(charter.wallet_id, frozenset(self.history.removed))
         self.charters[charter.wallet_id] = charter
         self._roster = self._open = None
 
@@ -149,7 +150,7 @@ class Board:
         """The roster that this device must obey."""
         if self._roster is None:
             self._roster = effective_roster(
-                self.history, self.charters.values(), self.me, self._removed_before
+                self.history, self.charters.values(), self.me, self.removed_before
             )
         return self._roster
 

@@ -6,6 +6,7 @@ from worlds.forging import Forger
 from worlds.members import DAY_MS, MemberWorld
 from worlds.spends import STRANGER, payment
 
+from cluster.admin.member_files import board_copy, board_of
 from cluster.members import history as histories
 from cluster.members.board import Board
 from cluster.members.exchange import Offer, accept, catalogue, everything
@@ -205,6 +206,7 @@ def test_a_new_wallet_does_not_readmit_a_removed_party():
         world.restart(name)
         roster = world.seats[name].machine.roster
         assert roster.has_left(world.key("clerk")) and roster.has_left(world.key("ben"))
+        assert board_of(board_copy(world.board(name))).roster == roster
 
 
 def test_a_coordinator_restores_a_wallet_whose_proposer_was_removed():
