@@ -68,7 +68,9 @@ def datadir_of(root: Path, role: str) -> DataDir:
 def node_verbs() -> dict[str, type[requests.Request]]:
     world = World()
     handler = NodeHandler(world.node("node0"), b"", world.watch.judges["node0"])
-    return handler.verbs | SESSION_VERBS | requests.by_verb(requests.GetEvidence)
+    return (
+        handler.verbs | SESSION_VERBS | requests.by_verb(requests.GetEvidence, member_requests.OpenInvitation)
+    )
 
 
 @pytest.fixture
@@ -119,6 +121,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.refuse_members(ID),
         lambda: node.suspend_member(ID, sign),
         lambda: node.import_members("{}"),
+        lambda: node.open_invitation(bytes(32), bytes(16), bytes(32)),
         lambda: lent.sign(b"message"),
         lambda: node.evidence_file("ab"),
         lambda: node.confirm_copy(bytes(32), b"ack"),
