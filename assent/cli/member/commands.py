@@ -145,9 +145,11 @@ def approve(call: Call, *, typed_id: str, words: str, yes: bool) -> None:
       assent member approve
       assent member approve 3f9a1c07
     """
-    if not typed_id and (yes or not call.passphrase.asks):
+    # A proposer could find another change with the same eight digits, and here nobody would read it.
+    if len(typed_id) < 16 and (yes or not call.passphrase.asks):
         raise UsageError(
-            "without a confirmation, give the change's ID; `assent member list` shows it", code="invalid-id"
+            "without a confirmation, give all 16 digits of the change's ID from `assent member list`",
+            code="invalid-id",
         )
     prefix = _prefix(typed_id)
     with as_voter(call) as voter:
