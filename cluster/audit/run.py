@@ -56,8 +56,7 @@ class SpokenFile:
 class Run:
     """All the data that the audit rules examine.
 
-    `roster` has everybody who was ever a member. `history` has the valid roster links of all logs, and
-    `false_links` says what is wrong with each of the others.
+    `roster` has everybody who was ever a member. `false_links` says what is wrong with each invalid roster link.
     """
 
     roster: Roster
@@ -66,11 +65,16 @@ class Run:
     wallets: dict[bytes, Wallet]
     transcripts: int
     read_texts: ReadTexts
-    history: History
-    false_links: dict[Link, str]
+    _history: History | None = None
+    false_links: dict[Link, str] = field(default_factory=dict)
     _messages_of: dict[bytes, list[SignedMessage]] = field(default_factory=dict)
     _subjects: dict[tuple[bytes, int, int], Subject | str] = field(default_factory=dict)
     _used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
+
+    @property
+    def history(self) -> History:
+        """The valid roster links of all logs."""
+        return self._history or verified_history(self.roster.first)
 
     @classmethod
     def of(cls, chains: Iterable[ChainFile], transcripts: Iterable[SpokenFile], read_texts: ReadTexts) -> Run:

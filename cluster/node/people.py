@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, header_of
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage
 from cluster.node.ticket import Ticket
 from cluster.node.tickets import Tickets
@@ -29,7 +29,7 @@ class People:
 
     def receive(self, message: Message, signed_reply: SignedMessage, turn: Turn) -> None:
         """Verify, store and acknowledge an approver's reply to a request. Raises BadMessage if it is invalid."""
-        if self._roster.has_left(header_of(signed_reply.letter).sender):
+        if self._roster.has_left(open_inner(signed_reply, Kind.PERSON_SAYS).header.sender):
             return  # the coordinator may not know that yet
         reply = read_person(signed_reply, self._roster, turn.now.wall_ms)
         if self._tickets.trace(message.header.request_id) is not None:

@@ -25,6 +25,7 @@ def party(tmp_path, monkeypatch, listener):
     device.beside("coordinator").create()
     entry = SimpleNamespace(identity=b"hosted", endpoint=f"tcp://127.0.0.1:{listener.getsockname()[1]}")
     monkeypatch.setattr(coordinator, "own_identity_beside", lambda _: entry.identity)
+    monkeypatch.setattr(coordinator, "check_member", lambda party: None)
     return SimpleNamespace(
         datadir=device.beside("client"), coordinators=[entry], config=SimpleNamespace(socks="")
     )

@@ -26,6 +26,7 @@ def party(tmp_path, monkeypatch, hosted):
     device.config_file.touch()
     device.beside("coordinator").create()
     monkeypatch.setattr(coordinator, "own_identity_beside", lambda _: hosted.identity)
+    monkeypatch.setattr(coordinator, "check_member", lambda party: None)
     return SimpleNamespace(
         datadir=device.beside("client"), coordinators=[hosted], config=SimpleNamespace(socks="")
     )

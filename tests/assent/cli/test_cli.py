@@ -427,7 +427,7 @@ def test_a_bug_is_one_line(
     def broken(*_: object) -> None:
         raise ZeroDivisionError("secret things")
 
-    monkeypatch.setattr("assent.cli.setup.read_roster", broken)
+    monkeypatch.setattr("assent.cli.setup.read_history", broken)
     assert run(["roster", "show", "pass"]) == 1
     out, err = capsys.readouterr()
     assert err.count("\n") == 1

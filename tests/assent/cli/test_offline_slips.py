@@ -17,7 +17,7 @@ def test_the_number_is_shown_once_and_before_any_yes():
     asks = Verdict(Decision.ASK, ("policy-ask",), NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), 0)
     subject = SimpleNamespace(request_id=NO_ID, route=SimpleNamespace(approvals=2))
     view = SimpleNamespace(nodes={}, votes={}, open=True, subject=subject)
-    verdicts, told = Verdicts(SimpleNamespace(name_of=bytes.decode)), []
+    verdicts, told = Verdicts(SimpleNamespace(name_of=bytes.decode, nodes=())), []
     for node in (b"home", b"phone"):
         view.nodes[node] = NodeView("online", asks)
         report_news(lambda event: told.append(event.describe()), verdicts, view)

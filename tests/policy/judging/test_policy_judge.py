@@ -366,6 +366,7 @@ USES_ALL = profile(
         "{pays_only: [friends, own]}", "{pays_only: [friends, own], listed_for: 1h, asked_by_role: boss}"
     )
     .replace("then: approve", "then: {ask: {owner: true, people: {treasurer: 1}}, wait: {delay: 1h}}")
+    .replace("    then: {ask", "    quorum: {roles: [home], or_after: 3d}\n    then: {ask")
 )
 ALL_KNOWN = facts(
     chain=chain(),
