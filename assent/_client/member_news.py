@@ -48,12 +48,15 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
         yield News("member-suspended", text, "`assent member resume` ends that")
     if shown.unacknowledged:
         text = (
-            f"{', '.join(shown.unacknowledged)} has not acknowledged epoch {shown.epoch}, "
-            "and may still obey removed members"
+            f"no acknowledgement of epoch {shown.epoch} has reached this device from "
+            f"{', '.join(shown.unacknowledged)}, which may still obey removed members"
         )
-        yield News(
-            "epoch-unacknowledged", text, "start or open it, or take it a file from `assent member export`"
+        # A client's copy of the acknowledgements is only as new as its last exchange with a coordinator.
+        advice = (
+            "check with `assent member list`; start or open each node that it still names, "
+            "or take it a file from `assent member export`"
         )
+        yield News("epoch-unacknowledged", text, advice)
     if shown.changes or shown.epoch > 1:
         yield from older_releases(shown)
 

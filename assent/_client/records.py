@@ -40,7 +40,7 @@ def wallet_of(book: ClientWallets, name: str) -> Proposed:
     if wallets:
         raise ConfigError(f"this client has several wallets ({names})", code="ambiguous-wallet")
     raise ConfigError(
-        "this client has no finished wallet yet; fetch the cluster's wallets with `assent wallet take`, "
-        "or create one with `assent keygen`",
+        "this device has no finished wallet yet; fetch the cluster's wallets with `assent wallet take` "
+        "(if the cluster has none, a client must first create one with `assent keygen`; a viewer cannot)",
         code="no-wallet",
     )

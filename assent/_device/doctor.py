@@ -14,6 +14,7 @@ from msgspec import Struct
 from assent._client.backend_advice import uses_private_chain
 from assent._client.backup_copies import has_complete_copy_outside, has_copy_outside
 from assent._client.member_news import member_news, members_if_known
+from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config, service_file
 from assent._client.sync_progress import SyncProgress
 from assent._device import losses
@@ -33,13 +34,14 @@ from cluster.members.copies import newest_roster
 from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
+from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
 from cluster.transport.connector import LinkState
 from cluster.walletdb.backends import connect_backends
 from cluster.wallets.backup import read_backup
 from policy.linting.losses import Can, abilities, single_losses
 
-__all__ = ["Problem", "ProblemCode", "find_problems"]
+__all__ = ["Problem", "ProblemCode", "find_problems", "lacks_wallet"]
 
 CONNECT_S = 5.0
 """Seconds to wait for a freshly started node to connect to its coordinators."""
@@ -134,6 +136,17 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         problems += _check_backend(client, progress)
     problems += (Problem(_CHECKLIST_CODES[step], text, fix) for step, text, fix in open_checks(datadir))
     return problems
+
+
+def lacks_wallet(datadir: DataDir) -> bool:
+    """Return True for a client or viewer whose records can be read and hold no finished wallet."""
+    if not read_config(datadir).is_client_or_viewer:
+        return False
+    try:
+        with opened(datadir, "client") as party:
+            return not wallets_of_client(party).wallets
+    except ClusterError:
+        return False
 
 
 def _check_service(datadir: DataDir, progress: Progress) -> Iterator[Problem]:

@@ -68,8 +68,8 @@ class StoredPolicyInvalid(Event, frozen=True):
 
 def difference_lines(direction: str, changes: Sequence[Difference]) -> list[str]:
     """Format the comparison of two policies as a summary line, followed by one line for each difference."""
-    summaries = {"same": "the same", "both": "looser and tighter", "first": "the first profile here"}
-    rows = [f"against the profile in force: {summaries.get(direction, direction)}"]
+    summaries = {"same": "the same", "both": "looser and tighter", "first": "there is none yet"}
+    rows = [f"compared with the active policy: {summaries.get(direction, direction)}"]
     for change in changes:
         position = f" (line {change.line})" if change.line else ""
         rows.append(f"  {change.direction}: {one_line(change.text)}{position}")

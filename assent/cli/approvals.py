@@ -6,6 +6,7 @@ The owner approves or rejects payments and proposed wallets, and confirms that t
 from __future__ import annotations
 
 import time
+from collections.abc import Collection
 
 import click
 
@@ -16,7 +17,7 @@ from assent.cli.member.screens import change_text
 from assent.cli.output import Output, words_table
 from assent.cli.owner import confirm, owner_signer
 from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
-from assent.cli.request_rows import after_rejection, approval_rows, spend_rows_of, status_rows
+from assent.cli.request_rows import after_rejection, approval_rows, people_in, spend_rows_of, status_rows
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import Approvals, DecisionResult, Matter, RequestShown, WalletProposed
@@ -43,7 +44,8 @@ def pending(call: Call) -> None:
     matters = [with_fingerprint(matter) for matter in Node(datadir).pending()]
     shown = members_if_known(datadir)
     changes = [change for change in (shown.changes if shown else ()) if change.needs_answer]
-    text = "\n\n".join((*(_for_stdout(call.output, m) for m in matters), *map(change_text, changes)))
+    blocks = [_for_stdout(call.output, matter, people_in(shown)) for matter in matters]
+    text = "\n\n".join((*blocks, *map(change_text, changes)))
     call.output.give({"pending": matters, "member_changes": changes}, text or "nothing waits for you")
     for news in member_news(shown):
         if news.code != "member-change-open":
@@ -82,7 +84,7 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
     _reject_rescue_option(gatherer)
     node = Node(datadir)
     matter = with_fingerprint(find_matter(node, subject))
-    for text, level in _rows(matter):
+    for text, level in _rows(matter, people_in(members_if_known(datadir))):
         call.output.talk(text, level)
     interactive = call.passphrase.asks
     if interactive and not yes and not confirmed_by_user(_question(matter)):
@@ -129,9 +131,8 @@ def refuse(call: Call, *, subject: str, gatherer: str) -> None:
     reply, approvals = node.refuse(matter.id), _approvals_now(node, matter)
     _print_result(call.output, reply, approvals, "refused", Level.REFUSAL)
     if isinstance(matter, RequestShown):
-        call.output.talk(
-            "\n".join([*(approval_rows(approvals) if approvals else ()), after_rejection(approvals)])
-        )
+        rows = approval_rows(approvals, people_in(members_if_known(datadir))) if approvals else []
+        call.output.talk("\n".join([*rows, after_rejection(approvals)]))
 
 
 @click.group()
@@ -188,30 +189,30 @@ def _question(matter: Matter) -> str:
     return "Approve? Type yes"
 
 
-def _rows(matter: Matter) -> list[tuple[str, Level]]:
+def _rows(matter: Matter, people: Collection[str]) -> list[tuple[str, Level]]:
     """Return the lines that describe a request, proposed wallet or policy change, each with its colour level."""
     rows = [(f"{matter.kind} {matter.id}", Level.INFO)]
     if isinstance(matter, RequestShown):
-        return rows + _request_rows(matter)
+        return rows + _request_rows(matter, people)
     rows += [(f"  {one_line(line)}", Level.INFO) for line in matter.lines]
     if isinstance(matter, WalletProposed) and matter.words:
         rows.append((words_table(matter.words), Level.INFO))
     return rows
 
 
-def _request_rows(request: RequestShown) -> list[tuple[str, Level]]:
+def _request_rows(request: RequestShown, people: Collection[str]) -> list[tuple[str, Level]]:
     warnings = {f"  {one_line(line)}" for line in request.warnings or ()}
     rows = [f"  wallet {request.wallet}, from client {request.client}, state {request.state}"]
     rows += spend_rows_of(request)
     rows += [f"  match words: {request.match_words}"] if request.match_words else []
-    rows += status_rows(request)
+    rows += status_rows(request, people)
     level = Level.REFUSAL if request.decision == "refuse" else Level.WARNING
     reasons = [(f"  why: {one_line(reason)}", level) for reason in request.reasons]
     return [(row, Level.WARNING if row in warnings else Level.INFO) for row in rows] + reasons
 
 
-def _for_stdout(output: Output, matter: Matter) -> str:
-    return "\n".join(output.styled(output.amounts(text), level) for text, level in _rows(matter))
+def _for_stdout(output: Output, matter: Matter, people: Collection[str]) -> str:
+    return "\n".join(output.styled(output.amounts(text), level) for text, level in _rows(matter, people))
 
 
 def _print_result(

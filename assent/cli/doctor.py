@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._device.doctor import find_problems
+from assent._device.doctor import find_problems, lacks_wallet
 from assent.cli.call import Call, common
 from assent.events import Level
 
@@ -12,6 +12,11 @@ __all__ = ["doctor"]
 
 PROBLEMS_FOUND = 3
 """The exit code of `assent doctor` when it finds a problem. Configuration errors use the same code."""
+
+_NO_WALLET = (
+    "reminder: this device has no wallet yet\n"
+    "  check with `assent status` that it reaches a coordinator, then run `assent wallet take`"
+)
 
 
 @click.command()
@@ -29,11 +34,13 @@ def doctor(call: Call) -> None:
     Examples:
       assent doctor
     """
-    findings = find_problems(call.locate(), call.output.report)
+    datadir = call.locate()
+    findings = find_problems(datadir, call.output.report)
     problems = [finding for finding in findings if not finding.code.is_reminder]
     reminders = [finding for finding in findings if finding.code.is_reminder]
     rows = [f"{call.output.styled(problem.text, Level.WARNING)}\n  {problem.do}" for problem in problems]
     rows += [f"reminder: {reminder.text}\n  {reminder.do}" for reminder in reminders]
+    rows += [_NO_WALLET] if lacks_wallet(datadir) else []
     call.output.give({"found": problems, "reminders": reminders}, "\n".join(rows) or "all is well here")
     if problems:
         raise click.exceptions.Exit(PROBLEMS_FOUND)

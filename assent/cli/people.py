@@ -83,7 +83,8 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
     _print_reply(call.output, answered, roster, verdicts, approve=yes)
     approver.check_delivered(view, roster, approve=yes)
     outlook = AFTER_APPROVAL if yes else after_rejection(answered.approvals)
-    call.output.talk("\n".join([*approval_rows(answered.approvals), outlook]))
+    people = [person.name for person in roster.people]
+    call.output.talk("\n".join([*approval_rows(answered.approvals, people), outlook]))
 
 
 def as_person(call: Call, gatherer: str = "") -> AbstractContextManager[tuple[PersonConnection, Roster]]:
@@ -136,9 +137,8 @@ def _text(request: OpenRequest, roster: Roster) -> str:
         describe(subject.spend, request.replaces), named_payments(subject), requester_says(subject)
     )
     rows.append(f"  match words: {request_words(subject.request_id)}")
-    return "\n".join(
-        [*rows, f"  state {view.state}, as the coordinator says", *approval_rows(request.approvals)]
-    )
+    rows.append(f"  state {view.state}, as the coordinator says")
+    return "\n".join([*rows, *approval_rows(request.approvals, [entry.name for entry in roster.people])])
 
 
 def _facts(request: OpenRequest, roster: Roster) -> Facts:

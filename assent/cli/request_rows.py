@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from assent.cli.output import foreign
+from cluster.admin.member_replies import MembersShown
 from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShown
 from cluster.errors import one_line
 
-__all__ = ["after_rejection", "approval_rows", "spend_rows", "spend_rows_of", "status_rows"]
+__all__ = ["after_rejection", "approval_rows", "people_in", "spend_rows", "spend_rows_of", "status_rows"]
 
 _PAYS = re.compile(r"pay [0-9_]+sat to ")
 
@@ -45,12 +46,12 @@ def spend_rows_of(request: RequestShown) -> list[str]:
     return spend_rows(request.lines, request.payments or (), says)
 
 
-def status_rows(request: RequestShown) -> list[str]:
+def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
     """Return a request's status at a node, who has answered, and where to find the number that approval needs."""
     status = _ENDED.get(request.state) or _OPEN.get(request.decision, request.decision)
     rows = [f"  status: {status}"]
     if request.approvals is not None:
-        rows += approval_rows(request.approvals)
+        rows += approval_rows(request.approvals, people)
     if request.number and request.state == "open":
         rows.append(
             f"  number: approving takes the six digits that `assent pay` and `assent payments` show on "
@@ -59,19 +60,29 @@ def status_rows(request: RequestShown) -> list[str]:
     return rows
 
 
-def approval_rows(approvals: Approvals) -> list[str]:
-    """Return a line for each kind of answer, with the nodes and approvers that gave it."""
+def people_in(shown: MembersShown | None) -> frozenset[str]:
+    """Return the names of the approvers among the members, if those are known."""
+    return frozenset(member.name for member in (shown.members if shown else ()) if member.kind == "person")
+
+
+def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
+    """Return a line for each kind of answer, with the nodes and approvers that gave it.
+
+    The approvals of `people` have their own line, because they do not count towards the nodes that must sign.
+    """
     needed = approvals.nodes_needed
+    nodes = [name for name in approvals.approved if name not in people]
     groups = {
+        "people who approved": [name for name in approvals.approved if name in people],
         "refused by": approvals.refused,
         "waiting for a delay": approvals.delayed,
         "no approval yet from": approvals.missing,
         "not known on this device": approvals.unknown,
     }
     return [
-        f"  approved by: {', '.join(approvals.approved) or 'nobody yet'} "
+        f"  approved by: {', '.join(nodes) or 'no node yet'} "
         f"(it takes {needed} node{'' if needed == 1 else 's'})"
-        if approvals.approved or not approvals.unknown
+        if nodes or not approvals.unknown
         else f"  it takes the approval of {needed} node{'' if needed == 1 else 's'}",
         *(f"  {title}: {', '.join(names)}" for title, names in groups.items() if names),
     ]

@@ -36,7 +36,7 @@ _ALARM = re.compile(
 )
 _WARNING = re.compile(
     r"\b(?:HIDDEN|UNREACHABLE|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"
-    r"|change of members|suspended|not acknowledged|older release|has been removed)"
+    r"|change of members|suspended|no acknowledgement|older release|has been removed)"
 )
 
 

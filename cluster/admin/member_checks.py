@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.admin.member_replies import MemberChange, MemberShown, MembersShown
-from cluster.errors import StateError, UsageError
+from cluster.errors import StateError, UsageError, one_line
 from cluster.members.board import Board, Change
 from cluster.members.proposing import ChangeOpen, check_free
 from cluster.members.statements import MAX_EDITS, Edits
@@ -90,8 +90,8 @@ def change_with(shown: MembersShown, prefix: str) -> MemberChange:
     """Return the open change whose id starts with `prefix`, or the only one. Raise UsageError if that is unclear."""
     matches = [change for change in shown.changes if change.id.startswith(prefix)]
     if len(matches) > 1:
-        ids = ", ".join(change.id[: len(prefix) + 8] for change in matches)
-        raise UsageError(f"several changes of members are open ({ids}); give one id", code="ambiguous-id")
+        listed = ", ".join(f"{c.id[: len(prefix) + 8]} ({one_line('; '.join(c.lines))})" for c in matches)
+        raise UsageError(f"several changes of members are open; give one id: {listed}", code="ambiguous-id")
     if not matches:
         raise UsageError(
             f"no change of members {f'{prefix} ' if prefix else ''}is open here: it may have been made, withdrawn "

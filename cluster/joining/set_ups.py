@@ -15,6 +15,7 @@ from policy.quorum import MAX_ROLES
 __all__ = [
     "COMPANY",
     "LEAST_TREASURERS",
+    "PARTNERS",
     "READY_NAMES",
     "SET_UPS",
     "SPARE",
@@ -58,7 +59,7 @@ LEAST_TREASURERS = 2
 """The number of treasurers that the company policy requires to approve."""
 
 _ADDRESS = "[0-9A-Za-z]{26,90}"
-_PARTNERS = "[ann, bob]"
+PARTNERS = "[ann, bob]"
 """Stands for the roles of the partners' devices in a couple's policies."""
 
 _PARTNERS_FILLED_IN = re.compile(r"^change: \{nodes: \[([^]]*)\]", re.MULTILINE)
@@ -114,9 +115,9 @@ def ready_policy(
     text = with_rescue(profile, rescue).partition("\ntests:\n")[0].rstrip() + "\n"
     text = re.sub(r"^name: .*", f"name: {name}", text, count=1, flags=re.MULTILINE)
     text = re.sub(r"^network: \w+", f"network: {roster.network}", text, count=1, flags=re.MULTILINE)
-    if _PARTNERS in text:
+    if PARTNERS in text:
         roles = [*dict.fromkeys(partners or (node.role for node in roster.nodes[:2]))][:MAX_ROLES]
-        return text.replace(_PARTNERS, f"[{', '.join(roles)}]")
+        return text.replace(PARTNERS, f"[{', '.join(roles)}]")
     others = ", ".join(node.role for node in roster.nodes if node.name != name)
     return re.sub(r"^(change: \{nodes: )\[[^]]*\]", rf"\g<1>[{others}]", text, count=1, flags=re.MULTILINE)
 
@@ -155,7 +156,7 @@ def built_in_name(
         known += [(name, EARLIER_POLICIES[name]) for name in EARLIER_SET_UPS.get(set_up, ())]
     partners = _partners_in(text, roster)
     for name, ready in known:
-        is_placed = _PARTNERS not in ready or _is_placed(name, node, partners, roster)
+        is_placed = PARTNERS not in ready or _is_placed(name, node, partners, roster)
         if is_placed and text == ready_policy(ready, node.name, roster, rescue, partners):
             return name
     return ""

@@ -92,4 +92,4 @@ def _silences(change: Change, board: Board, rule: ChangeRule, trust: Trust, age_
         if vote is None:
             yield f"{node.name} has sent no receipt"
         elif vote.body.answer is Answer.NONE and vote.body.age_ms < rule.cooldown_ms <= age_ms:
-            yield f"{node.name} has not reported that its owner had the whole cooldown to refuse"
+            yield f"{node.name} has not reported that its owner had time to refuse (switch it on, or approve there)"

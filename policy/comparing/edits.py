@@ -97,7 +97,7 @@ def _listed(old: Profile, new: Profile, before: Layers, after: Layers) -> Iterat
     listed = after[0].ground.listed
     layers = tuple(replace(layer, ground=replace(layer.ground, listed=listed)) for layer in before)
     more, fewer = listed - old.listed_scripts, old.listed_scripts - listed
-    text = _more_fewer(len(more), len(fewer), "place")
+    text = _more_fewer(len(more), len(fewer), "destination")
     if old.missing_payees or new.missing_payees:
         text = _MISSING_PAYEES
     elif old.payee_files or new.payee_files:  # payees in files do not appear in the profile's text
@@ -122,7 +122,7 @@ def _some(scripts: frozenset[bytes], profile: Profile) -> str:
 
 def _more_fewer(more: int, fewer: int, what: str) -> str:
     parts = [
-        f"{count} {what}{'' if count == 1 else 's'} {word}"
+        f"{count} {word} {what}{'' if count == 1 else 's'}"
         for count, word in ((more, "more"), (fewer, "fewer"))
         if count
     ]
@@ -390,7 +390,7 @@ def _differing(was: Value, now: Value) -> str:
             return _MISSING_PAYEES
         case Destinations(), Destinations():
             more, fewer = len(now.scripts - was.scripts), len(was.scripts - now.scripts)
-            return _more_fewer(more, fewer, "place") or "different destinations"
+            return _more_fewer(more, fewer, "destination") or "different destinations"
         case CoinSet(), CoinSet():
             have, had = (
                 {*now.outpoints, *now.paths},

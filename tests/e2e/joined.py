@@ -20,7 +20,7 @@ from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_scr
 
 COMMON = r"\n    ([a-z ]+?) +on every screen"
 OWN = r"\n    ([a-z ]+?) +only on this one"
-ASKED = r"Confirmation code shown on (\S+) \(or no\): "
+ASKED = r"Confirmation code shown on (\S+|the newcomer's device) \(or no\): "
 QUICK = ("--kdf-memory", "19")
 FRIEND = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
 

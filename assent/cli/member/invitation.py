@@ -38,6 +38,10 @@ class _TerminalHost(TerminalCodes):
         super().__init__(call)
         self._gateway = gateway
 
+    def confirmation_code(self, name: str, *, is_retry: bool) -> str | None:
+        # The newcomer's screen does not show its future name beside the code.
+        return super().confirmation_code("the newcomer's device", is_retry=is_retry)
+
     def show_invitation(self, invitation: MemberInvitation) -> None:
         talk = self._call.output.talk
         talk(

@@ -63,7 +63,7 @@ def _progress(change: MemberChange) -> Iterator[str]:
     answers = {
         "approved by": change.approved,
         "REFUSED by": change.refused,
-        "signed by": change.signed,
+        "approved, delay over, and so signed by": change.signed,
         "no receipt from": change.no_receipt,
     }
     yield from (f"{verb} {', '.join(names)}" for verb, names in answers.items() if names)

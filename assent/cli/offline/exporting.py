@@ -86,7 +86,7 @@ def check_request_wanted(call: Call, request_prefix: str) -> bool:
     return attempt is not None and attempt.was_broadcast
 
 
-def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle) -> None:
+def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen: bool = False) -> None:
     """Output a bundle for an air-gapped signer as a file, text or QR codes, and print the user's next steps."""
     signer, request_id, talk = bundle.signer, bundle.request_id, call.output.talk
     facts: dict[str, object] = {"state": "exported", "for": signer, "good_until_ms": bundle.expires_at_ms}
@@ -119,6 +119,7 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle) -> None:
             if request_id is None
             else f"  to ask about that after this payment, run: assent offline export --to {signer}"
         )
-    talk(f"Next, take the bundle to {signer} and run: assent offline sign")
+    command = "join" if request_id is None and (is_keygen or bundle.keygen_waits_for) else "sign"
+    talk(f"Next, take the bundle to {signer} and run: assent offline {command}")
     suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
     call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")

@@ -42,7 +42,7 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
             if signer is not None:
                 with open_relay(call) as relay:
                     bundle = next_keygen_bundle(relay, signer)
-                give_bundle(call, giving, bundle)
+                give_bundle(call, giving, bundle, is_keygen=True)
         case _:
             raise UsageError(
                 "this bundle is addressed to the air-gapped signer; read it there with `assent offline sign`",
@@ -56,7 +56,7 @@ def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
     with open_relay(call) as relay:
         result = import_answer(relay, answer, call.output.report)
     if isinstance(result, ExportedBundle):
-        give_bundle(call, giving, result)
+        give_bundle(call, giving, result, is_keygen=True)
         return
     if result.signed is not None:
         from assent.cli.offline.broadcast import finish_payment

@@ -10,13 +10,14 @@ from pathlib import Path
 import click
 from msgspec import to_builtins
 
+from assent._client.member_news import members_if_known
 from assent._device.approvals import hex_prefix, only_match
 from assent._device.policies import active_texts, simulate
 from assent._device.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import owner_signer
 from assent.cli.policy.options import base_option, policy_wallet_option
-from assent.cli.request_rows import spend_rows_of, status_rows
+from assent.cli.request_rows import people_in, spend_rows_of, status_rows
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import RequestShown
@@ -92,7 +93,8 @@ def explain_request(call: Call, *, request: str) -> None:
     shown = only_match(node.find(verdict.id), prefix, "assent pending")
     assert isinstance(shown, RequestShown)  # no wallet or policy change has the id of a request
     rows = [f"request {verdict.id} of wallet {verdict.wallet}, {verdict.state}"]
-    rows += [output.amounts(row) for row in (*spend_rows_of(shown), *status_rows(shown))]
+    people = people_in(members_if_known(node.datadir))
+    rows += [output.amounts(row) for row in (*spend_rows_of(shown), *status_rows(shown, people))]
     reasons = [output.amounts(one_line(line)) for line in verdict.lines]
     level = _VERDICT_LEVELS.get(verdict.decision, Level.WARNING)
     rows += [output.styled(summary, level) for summary in reasons[:1]] + reasons[1:]

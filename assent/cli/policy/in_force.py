@@ -137,7 +137,7 @@ def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, w
         "changes": changes,
     }
     rows = (
-        ["nothing was in force: the first profile"]
+        ["there is no active policy to compare with"]
         if weighing.first
         else difference_lines(direction, changes)
     )

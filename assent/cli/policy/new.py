@@ -9,7 +9,9 @@ import click
 from assent._device.builtin_policies import fill_in
 from assent._device.shipped import shipped
 from assent.cli.call import NETWORKS, Call, common
+from assent.events import Level
 from cluster.errors import UsageError
+from cluster.joining.set_ups import PARTNERS
 from cluster.settings.files import SettingsError, profile_of_text
 from cluster.storage.files import write_private
 from policy.profile.wording import shown
@@ -85,4 +87,10 @@ def policy_new(
             code="invalid-policy",
         ) from None
     write_private(target, text.encode(), replace=False)
+    if PARTNERS in text:
+        call.output.talk(
+            f"ann and bob in {target} are examples: before you set this policy, change them everywhere to the roles "
+            "of the partners' nodes, which `assent roster show` lists",
+            Level.WARNING,
+        )
     call.output.give({"file": str(target), "network": network}, str(target))

@@ -52,3 +52,9 @@ def test_no_address_is_left_out_without_a_word(tmp_path: Path, name: str, has_pa
     assert run([*typed, "--out", str(file)]) == 0
     assert (FRIEND in file.read_text()) == has_payees
     assert capsys.readouterr().err.count("are left out") == (1 if has_payees else 2)
+
+
+@pytest.mark.parametrize(("name", "warns"), [("couple", True), ("couple-spare", True), ("solo", False)])
+def test_the_example_partners_are_pointed_out(tmp_path: Path, name: str, warns: bool, capsys) -> None:
+    assert run(["policy", "new", name, "--network", "signet", "--out", str(tmp_path / "new.yaml")]) == 0
+    assert ("ann and bob" in capsys.readouterr().err) is warns

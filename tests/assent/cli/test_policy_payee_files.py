@@ -35,7 +35,7 @@ def test_a_running_node_is_given_the_list_and_compares_with_it(
         assert "The list `friends` holds 2 addresses." in capsys.readouterr().out
         (here / "staff.csv").write_text(f"{ANN}   # ann\n")
         assert run(["policy", "diff", "new.yaml", *AT_NODE]) == 0
-        assert f"the lists hold 1 place fewer; gone: {BOB}" in " ".join(capsys.readouterr().out.split())
+        assert f"the lists hold 1 fewer destination; gone: {BOB}" in " ".join(capsys.readouterr().out.split())
         assert run(["policy", "set", "new.yaml", *AT_NODE, *PASS]) == 0
         assert "in force: version 2" in capsys.readouterr().out
         assert run(["policy", "shadow", "new.yaml", *AT_NODE, *PASS]) == 0

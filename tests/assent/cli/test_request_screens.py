@@ -13,7 +13,7 @@ from worlds.spends import STRANGER
 
 from assent.cli.commands import run
 from assent.cli.offline.prompts import OwnerPrompts
-from assent.cli.request_rows import after_rejection
+from assent.cli.request_rows import after_rejection, approval_rows
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.pending import Approvals
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
@@ -167,6 +167,12 @@ def test_nodes_and_approvers_see_who_has_answered_and_not_the_requester():
     company.says("eve", yes=False)
     expected = Approvals(["ann"], ["eve"], [], ["node0", "node1", "node2", "bob"], [], 2, True)
     assert seen_by(company, "bob") == seen_by_node(company) == expected
+
+
+def test_people_are_not_listed_among_the_nodes_that_approved():
+    approvals = Approvals(["node0", "tom", "wes"], [], [], [], [], 3, True)
+    rows = approval_rows(approvals, {"tom", "wes"})
+    assert rows == ["  approved by: node0 (it takes 3 nodes)", "  people who approved: tom, wes"]
 
 
 def test_nobody_is_missing_from_a_signed_request():

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from assent._device.doctor import ProblemCode, find_problems
+from assent._device.doctor import ProblemCode, find_problems, lacks_wallet
 from assent._device.events import NoAnchor, PartyCreated, SealingSeed
 from assent._device.new_party import PartyOptions, create_party
 from assent._device.recover.client import recover_client
@@ -145,3 +145,8 @@ def test_the_node_command_loads_no_recovery_pairing_or_payment_code() -> None:
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
     workflows = {name for name in loaded.split() if name.startswith(("assent._device.", "assent._client"))}
     assert workflows == {"assent._device.hardened_keys", "assent._device.locating"}
+
+
+def test_the_doctor_notices_a_client_without_a_wallet(cluster: Cluster) -> None:
+    assert lacks_wallet(DataDir(cluster.root / "laptop", "regtest"))
+    assert not lacks_wallet(DataDir(cluster.root / "home", "regtest"))

@@ -13,7 +13,7 @@ from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_of
 from cluster.admin.requests import Decide, GetChallenge
 from cluster.coordinator.awaited import awaited
-from cluster.errors import ClusterError
+from cluster.errors import ClusterError, UsageError
 from cluster.messages.codec import encode
 
 COMPANY = """\
@@ -140,6 +140,8 @@ def test_bad_input_has_a_stable_code_and_changes_nothing(world):
     assert shown(world).suspended == ("ben",)
     world.propose_members("node1", world.edits(removed=["eve"]))
     assert code_of(lambda: change_with(shown(world), "")) == "ambiguous-id"
+    with pytest.raises(UsageError, match=r"[0-9a-f]{8} \(remove [^)]*eve"):
+        change_with(shown(world), "")
 
 
 def test_a_file_brings_a_node_that_no_coordinator_reaches_into_the_epoch(world):

@@ -95,7 +95,7 @@ def test_one_payee_more_waits_and_the_others_hear_of_it_without_the_list(world: 
     pending = world.pending()
     diff = world.node("node0").policies.own.diff(pending)
     assert diff.direction is Direction.LOOSER
-    assert "the lists hold 1 place more; new: bcrt1q" in diff.changes[-1].text
+    assert "the lists hold 1 more destination; new: bcrt1q" in diff.changes[-1].text
     world.run(ms=60_000)
     [question] = [one for one in world.node("node1").questions(world.now) if one.subject == pending.terms.id]
     assert any("different payees, in a file that is not available" in line for line in question.lines)
