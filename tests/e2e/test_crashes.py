@@ -270,7 +270,7 @@ def dies_signing(cluster, label, name, moment):
 
 
 BESIDES = {
-    "boot", "clock", "hour", "HELLO", "NONCE_REQUEST", "CLOCK_ASK", "CLOCK_SAID", "CLOCK_RELAY",
+    "boot", "clock", "clock-corrected", "hour", "HELLO", "NONCE_REQUEST", "CLOCK_ASK", "CLOCK_SAID", "CLOCK_RELAY",
     "HEARTBEAT", "BEATS", "HEAD_ASK", "HEAD_SAID", "HEAD_RELAY", "HELD_LIST", "HELD_ASK", "ACTIVITY",
 }  # fmt: skip
 """Kinds that occur at start-up or periodically, and are not steps of a request or of key generation."""
