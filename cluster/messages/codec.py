@@ -6,7 +6,7 @@ fields. Every failure raises `BadMessage` with a code. No input raises any other
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import Protocol, TypeVar
@@ -176,8 +176,9 @@ def open_inner(inner: SignedMessage, *kinds: Kind) -> Message:
     return opened
 
 
-def _kind_names(kinds: Iterable[Kind]) -> str:
-    return " or ".join(kind.name for kind in kinds)
+def _kind_names(kinds: Sequence[Kind]) -> str:
+    """Name the first few kinds, so that an error stays one short line."""
+    return " or ".join(kind.name for kind in kinds[:5]) + (" or similar" if kinds[5:] else "")
 
 
 def stored_message(stored: SignedMessage) -> Message:

@@ -185,7 +185,8 @@ def test_the_waiting_payment_is_finished_on_the_stored_chain(stored):
         with server.turn:
             chain.mine([server.sent[unfinished["txid"]]])
         assert devices.told("home", "balance")["ready_sats"] == request["change_sats"]
-        assert devices.told("home", "receive")["index"] == facts["received"]["index"] + 1
+        clients = len(devices.told("home", "roster", "show")["clients"])  # they take turns at the indexes
+        assert devices.told("home", "receive")["index"] == facts["received"]["index"] + clients
 
 
 def test_the_policy_change_takes_force_after_its_cooldown(stored):

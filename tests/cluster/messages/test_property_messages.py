@@ -18,6 +18,7 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 
 from cluster.machine.step import Outgoing
+from cluster.members.statements import Edits, Member
 from cluster.messages.codec import SIGNATURE_DOMAIN, MessageSigner, encode, header_of, open_message
 from cluster.messages.kinds import (
     KINDS,
@@ -41,7 +42,7 @@ from cluster.messages.kinds import (
     SignedMessage,
 )
 from cluster.messages.offline import BundleAsk
-from cluster.node.owner_commands import Answer, Freeze
+from cluster.node.owner_commands import Answer, Freeze, MembersAnswered, MembersProposed
 from cluster.requests.drills import copy_digest
 from cluster.requests.subject import read_once
 from cluster.roster.roster import digest
@@ -103,6 +104,7 @@ class Stage:
         self.lost: set[str] = set()
         self.world.hook = self.keep
         wallet = self.world.make_wallet()
+        self.change_members()
         self.world.hook = self.lose_first_nonces  # or nobody would have to ask for nonces
         view = self.world.request(wallet, payment(wallet))
         assert self.world.run(lambda: view.final is not None)
@@ -122,6 +124,18 @@ class Stage:
         self.message_signer = MessageSigner(
             self.world.seats["coord"].identity, self.world.roster.cluster_id, b"evil" * 4
         )
+
+    def change_members(self) -> None:
+        """Spread a roster link, and a proposal that stays open."""
+        world, till = self.world, Member("viewer", "till", b"\1" * 32, b"\2" * 32)
+        world.answer("node0", MembersProposed(Edits((till,))))
+        world.run(ms=1_000)
+        world.answer("node1", MembersAnswered(next(iter(world.node("node1").members.board.open)), True))
+        world.run(ms=6_000)
+        world.answer("node0", MembersProposed(Edits(removed=(till.identity,))))
+        for device in ("ann", "client"):
+            world.restart(device)
+        world.run(ms=1_000)
 
     def sign_with_an_outsider(self) -> None:
         """Run two rounds with an external co-signer, which signs last."""
