@@ -14,7 +14,7 @@ from unittest.mock import patch
 import pytest
 from simulator import __main__ as command
 from simulator import ranges
-from simulator.outcome import FAULTS, REQUESTS
+from simulator.outcome import FAULTS, least_requests
 from simulator.plants import PLANTS, Plant
 from simulator.ranges import Told, seeds_of, tell
 from simulator.rosters import FIRST_SEED
@@ -43,7 +43,7 @@ def test_the_audit_finds_nothing_against_the_honest(first: int) -> None:
     for seed in range(first, min(first + AT_ONCE, SEEDS.stop)):
         outcome = unbroken(seed)
         assert outcome.faulty == "", f"make simulate SEEDS={seed}"
-        assert outcome.requests >= REQUESTS
+        assert outcome.requests >= least_requests(seed)
         assert outcome.faults.total() >= FAULTS
 
 
