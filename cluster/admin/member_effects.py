@@ -42,11 +42,11 @@ def check_effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: i
     for charter in board.charters.values():
         before, after = (_membership(board, charter, e, known) for e in (NO_EDITS, edits))
         if before != after and before.profiles and (harm := _harm(before, after, now_ms)):
-            code, why = harm
+            cannot_pay, why = harm
             raise Refused(
                 f"after this change, wallet {charter.name} {why}; replace the member instead, or only suspend it "
                 "(`assent member suspend`)",
-                code=code,
+                code="no-way-to-pay" if cannot_pay else "no-way-to-change",
             )
 
 
@@ -86,15 +86,15 @@ def _membership(board: Board, charter: Charter, edits: Edits, known: KnownPolici
     return membership_of(with_members(board.history.first, staying), charter, known.get(charter.name, {}))
 
 
-def _harm(before: Membership, after: Membership, now_ms: int) -> tuple[str, str] | None:
-    """Return an error code and the end of a sentence about the wallet, or None if the change is acceptable."""
+def _harm(before: Membership, after: Membership, now_ms: int) -> tuple[bool, str] | None:
+    """Return whether the wallet could no longer pay, and the end of a sentence about it, or None if all is well."""
     was, left = abilities(before, now_ms=now_ms), abilities(after, now_ms=now_ms)
     loses_rescue = left.rescue.can is Can.NO and was.rescue.can is not Can.NO
     if left.is_locked and (not was.is_locked or _pays_less(was, left) or loses_rescue):
-        return "no-way-to-pay", f"would have no way to pay a new payee ({left.pay.why})"
+        return True, f"would have no way to pay a new payee ({left.pay.why})"
     spare_nodes = len(after.nodes) + len(after.outsiders) - after.threshold
     if len(was.unchangeable) <= spare_nodes < len(left.unchangeable):
-        return "no-way-to-change", f"could never loosen the policies of {', '.join(left.unchangeable)}"
+        return False, f"could never loosen the policies of {', '.join(left.unchangeable)}"
     return None
 
 

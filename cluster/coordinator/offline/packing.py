@@ -36,7 +36,7 @@ _MAX_MESSAGES_BYTES = 800 * 1024
 """The size limit for the coordinator's own messages in a bundle."""
 
 _MAX_MEMBER_MESSAGES = 64
-"""The room for roster changes, which are never dropped for other messages."""
+"""The space for roster changes, which are never dropped for other messages."""
 
 
 @dataclass(slots=True)
