@@ -65,8 +65,8 @@ class Run:
     wallets: dict[bytes, Wallet]
     transcripts: int
     read_texts: ReadTexts
-    _history: History | None = None
     false_links: dict[Link, str] = field(default_factory=dict)
+    _history: History | None = None
     _messages_of: dict[bytes, list[SignedMessage]] = field(default_factory=dict)
     _subjects: dict[tuple[bytes, int, int], Subject | str] = field(default_factory=dict)
     _used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
@@ -102,7 +102,7 @@ class Run:
             role, name = roster.role_of(identity), roster.name_of(identity)
             owned.append(RecordLog(source, identity, name, role, valid, heads_of(source), invalid))
         wallets = complete_wallets(owned, messages)
-        run = cls(roster, tuple(owned), messages, wallets, len(spoken), read_texts, history, false_links)
+        run = cls(roster, tuple(owned), messages, wallets, len(spoken), read_texts, false_links, history)
         run._note_requests()
         return run
 

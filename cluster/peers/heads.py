@@ -224,7 +224,7 @@ class HeadHandler:
     def _behind_text(self) -> str:
         names = " and ".join(sorted(map(self._roster.name_of, self._ahead())))
         return (
-            f"this node lacks a change of members that {names} reports; if the coordinator does not pass it on, use "
+            f"this node lacks a change of members reported by {names}; if the coordinator does not pass it on, use "
             "`assent member export` there and `assent member import` here, or suspend a node whose report is false"
         )
 

@@ -238,7 +238,8 @@ class Losses:
                 if world.running(name) is node:  # a crash may have been planned for any of its steps
                     with contextlib.suppress(NothingToAnswer):
                         world.answer(name, one)
-            if stopped and world.running(name) is node:
+            # A node that lacks a change of members rightly refuses. The probe shows that it resumes later.
+            if stopped and world.running(name) is node and not node.heads._ahead():
                 self.faults["owner lets a node go on"] += 1
                 begun = node.heads.lineage > lineage or not quarantined
                 if not (begun and node.heads.settled):

@@ -184,10 +184,17 @@ class Rosters:
 
     def _unsettled(self) -> Iterator[str]:
         machines = (self.world.seats[name].machine for name in (*self.honest, "coord"))
-        if len({machine.members.board.history.current.id for machine in machines}) > 1:
+        histories = [machine.members.board.history for machine in machines]
+        if len({history.current.id for history in histories}) > 1 and not self._is_split(histories):
             yield "the honest machines ended in different epochs"
         for name in self.honest:
             yield from self._stalled(name)
+
+    def _is_split(self, histories) -> bool:
+        """Return True if a compromised quorum has made two rivals final, a cost that docs/design/members.md states."""
+        finals = [history.final for history in histories]
+        are_rivals = any(not a.follows(b) and not b.follows(a) for a in finals for b in finals)
+        return are_rivals and len(self.forger.evil) > len(self.world.node_names) // 2
 
     def _violations(self) -> Iterator[str]:
         yield from self._unsettled()
