@@ -94,8 +94,8 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
         yield Office(cluster, stack)
 
 
-def invitation_on(at: Terminal) -> str:
-    while not (found := at.see(r"assent join (\S+)\n|Is it a spare"))[1]:
+def invitation_on(at: Terminal, pattern: str = r"assent join (\S+)\n") -> str:
+    while not (found := at.see(f"{pattern}|Is it a spare"))[1]:
         at.type("n")  # asked about nodes whose first heartbeat is still to come
     return found[1]
 

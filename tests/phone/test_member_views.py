@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing
 import pytest
 from e2e.joined import ASKED, OWN
 from e2e.terminals import Terminal
-from e2e.test_newcomers import NODES, TREASURERS, Office
+from e2e.test_newcomers import NODES, TREASURERS, Office, invitation_on
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from worlds.members import DAY_MS
@@ -70,7 +70,7 @@ def test_a_newcomer_joins_in_the_built_page_and_votes_on_the_next_change(browser
         cluster.make_wallet("vault", 2)
         office, link = ColdOffice(cluster, stack), cluster.run(COORDINATOR, "phone", "link").need()["link"]
         inviter = office.types("home", "member", "replace", "ben", "--with", "cara", "--phone-link", link)
-        phone = stack.enter_context(closing(browser.phone(inviter.see(r"\n    (http://\S+)\n")[1])))
+        phone = stack.enter_context(closing(browser.phone(invitation_on(inviter, r"\n    (http://\S+)\n"))))
         phone.sees("home invites this phone")
         looked(phone, "admission-offer")
         phone.press("Begin with face")
