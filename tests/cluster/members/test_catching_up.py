@@ -49,7 +49,7 @@ def test_a_recovered_node_waits_for_the_epoch_that_a_peer_reports(world):
     world.stop("node2")
     recover(world)
     assert is_held(world)
-    assert any("node1 reports" in notice.text for notice in world.seats["node0"].told)
+    assert any("reported by node1" in notice.text for notice in world.seats["node0"].told)
     world.carry("node1", "node0")
     world.settle(16_000)
     assert not is_held(world)
