@@ -12,12 +12,19 @@ from pathlib import Path
 from cluster.admin.node_facts import backup_file_of
 from cluster.errors import StateError
 from cluster.judge.judgement import Judge
-from cluster.members.copies import with_history
+from cluster.members.copies import history_of, with_history
 from cluster.node.node import Node
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.process.party import Party
 from cluster.storage.files import move, read_file, write_private
-from cluster.wallets.backup import MAX_FILE_BYTES, backup_of, is_superseded
+from cluster.wallets.backup import (
+    MAX_FILE_BYTES,
+    BackupError,
+    backup_of,
+    is_newer,
+    is_superseded,
+    read_backup,
+)
 
 __all__ = ["refresh_backups"]
 
@@ -28,27 +35,38 @@ def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[st
     A failure is only reported, because the node must go on signing. The next start tries again.
     """
     for plan in node.keygen.plans.values():
-        name, file = plan.charter.name, party.datadir.backup_file(plan.charter.name)
+        file = party.datadir.backup_file(plan.charter.name)
         try:
-            if not (plan.acks and file.exists() and _is_outdated(file, party, node, plan)):
-                continue
-            _write_and_read_back(file, backup_file_of(node, judge, party.roster_exact, plan).file.encode())
-            text = (
-                f"the backup {file} was updated; copy it again, to replace the copies that you made earlier"
-            )
+            text = _refresh(file, party, node, judge, plan) if plan.acks and file.exists() else ""
         except StateError as error:
             text = f"cannot update the backup ({error}); export a new copy, and replace the earlier ones"
-        report(name, text)
+        except BackupError as error:
+            text = f"cannot update the backup, as the new one would not be valid ({error}); keep your earlier copies"
+        if text:
+            report(plan.charter.name, text)
 
 
-def _is_outdated(file: Path, party: Party, node: Node, plan: WalletProposal) -> bool:
+def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletProposal) -> str:
+    """Rewrite one file if that is due, and return what to tell the owner, or ""."""
+    stored = read_file(file, max_bytes=MAX_FILE_BYTES)
+    if is_newer(stored):
+        return f"the backup {file} is from a newer release, so it is not updated; upgrade Assent"
+    if not _is_outdated(stored, party, node, plan):
+        return ""
+    content = backup_file_of(node, judge, party.roster_exact, plan).file.encode()
+    history_of(read_backup(content)[0])  # a recovery must accept it
+    _write_and_read_back(file, content)
+    return f"the backup {file} was updated; copy it again, to replace the copies that you made earlier"
+
+
+def _is_outdated(stored: bytes, party: Party, node: Node, plan: WalletProposal) -> bool:
     wallets = node.keygen.wallets
     wallet = wallets[plan.charter.wallet_id]
     history = node.members.board.history
     current = with_history(
         backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history
     )
-    return is_superseded(read_file(file, max_bytes=MAX_FILE_BYTES), current)
+    return is_superseded(stored, current)
 
 
 def _write_and_read_back(file: Path, content: bytes) -> None:

@@ -18,6 +18,7 @@ from typing import Annotated, TypeVar
 
 import msgspec
 from msgspec import Meta, Struct
+from msgspec.structs import fields as struct_fields
 from msgspec.structs import replace
 
 from cluster.messages.codec import decode, encode
@@ -41,6 +42,7 @@ __all__ = [
     "backup_of",
     "every_wallet",
     "in_order",
+    "is_newer",
     "is_superseded",
     "validate_backup",
     "made_ms_in",
@@ -316,6 +318,18 @@ def read_backup(data: bytes) -> tuple[Backup, Wallet]:
                 "the backup was altered: its name, network or descriptor does not match its wallet"
             )
     return backup, wallet
+
+
+def is_newer(file: bytes) -> bool:
+    """Return True if a backup file has a later version than this release knows, or all its fields and further ones."""
+    try:
+        fields = msgspec.json.decode(file, type=dict[str, object])
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return False
+    version, known = fields.get("version"), {field.name: field.required for field in struct_fields(_File)}
+    is_later = isinstance(version, int) and version > LINKED_VERSION
+    is_whole = all(name in fields for name, is_required in known.items() if is_required)
+    return fields.get("format") == FORMAT and (is_later or (is_whole and bool(fields.keys() - known.keys())))
 
 
 def is_superseded(file: bytes, current: Backup) -> bool:

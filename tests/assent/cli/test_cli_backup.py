@@ -240,6 +240,16 @@ def test_a_node_rewrites_its_backup_only_if_it_is_incomplete_or_damaged(home: Ho
         assert (refreshed(home), file.read_bytes()) == ([], kept)
 
 
+@pytest.mark.parametrize("news", [{"version": 3}, {"version": 3, "roster": None}, {"added": "field"}])
+def test_a_backup_of_a_newer_release_is_left_as_it_is(home: Home, told: Any, news: dict[str, Any]) -> None:
+    current = json.loads(told("node0", "show", "--wallet", "vault")["backup"])
+    file, newer = home.datadir.backup_file("vault"), json.dumps(current | news).encode()
+    file.write_bytes(newer)
+    [text] = refreshed(home)
+    assert file.read_bytes() == newer
+    assert "newer release" in text
+
+
 def test_a_backup_that_cannot_be_read_back_does_not_replace_the_old_one(
     home: Home, told: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
