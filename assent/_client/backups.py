@@ -251,4 +251,6 @@ def _import_links(party: Party, copy: Backup, at_ms: int) -> None:
         party.append_records(entry)
         board.apply(entry)
 
-    accept(board, Offer(copy.links), at_ms, store)
+    # Acknowledgements come last. A final epoch would shut out a rival that lost, whose removals still count.
+    bare = (replace(link, acknowledgements=()) for link in copy.links)
+    accept(board, Offer((*bare, *copy.links)), at_ms, store)

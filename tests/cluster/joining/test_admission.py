@@ -23,8 +23,10 @@ from cluster.joining.admission.plan import Plan
 from cluster.joining.admission.steps import Compare
 from cluster.joining.pairing import Abort, Send
 from cluster.joining.plan import commitment
+from cluster.members.board import Board
 from cluster.members.statements import Proposal
 from cluster.messages.codec import decode, encode
+from cluster.records.journal import note
 from curve import tagged_hash
 
 POLICY = """\
@@ -109,7 +111,8 @@ def test_the_proposal_is_signed_only_after_both_typed_and_the_newcomer_stored():
     me = TestIdentity("dora").public
     assert last.store.records(me, (), 0) == ()
     world.vote(proposal_id, "node1")
-    assert len(last.store.records(me, tuple(world.board("node1").history.links.values()), 0)) == 2
+    records = last.store.records(me, tuple(world.board("node1").history.links.values()), 0)
+    assert Board.of(map(note, records), me).history.final.members[me].name == "dora"
 
 
 def test_the_newcomers_agreement_alone_proposes_nothing(fresh):
