@@ -27,7 +27,6 @@ from cluster.records.payments import MAX_KEY_CHARS, AddressKeyRecord
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import MAX_LABEL_CHARS
-from cluster.wallets.wallet import Wallet
 from taproot import RECEIVE, PublicWallet, WalletPath
 
 __all__ = [
@@ -237,7 +236,7 @@ def _hand_out_for_key(party: Party, wallet: SyncedWallet, key: str, *, for_progr
         _next_index(party, entry, book),
         wallet.ledger.now_ms(),
     )
-    address = _address_within_gap(complete.public, index, _gap_start(complete, book))
+    address = _address_within_gap(complete.public, index, _gap_start(entry, book))
     wallet.ledger.append([AddressRecord(now_ms, index), AddressKeyRecord(now_ms, key, index)])
     why_unsynced = wallet.trouble or ("`assent balance` syncs it" if never_synced else "")
     return NewAddress(address, index, _warning(book, why_unsynced))
@@ -250,7 +249,7 @@ def _next_index(party: Party, entry: Proposed, book: WalletDb) -> int:
 
 def _check_some_are_left(party: Party, entry: Proposed, book: WalletDb, advice: str) -> None:
     wallet = require_complete(entry.wallet)
-    unpaid, limit = _next_index(party, entry, book) - _gap_start(wallet, book), wallet.public.gap_limit
+    unpaid, limit = _next_index(party, entry, book) - _gap_start(entry, book), wallet.public.gap_limit
     if unpaid >= limit - limit // 10:
         raise UsageError(
             f"{unpaid:_} addresses in a row are unpaid, which is close to the gap limit of {limit:_}; {advice}",
@@ -273,15 +272,18 @@ def _warning(book: WalletDb, why_unsynced: str) -> str:
 def _record(party: Party, entry: Proposed, book: WalletDb, index: int) -> str:
     """Record that the address at `index` is handed out, and return it."""
     wallet = require_complete(entry.wallet)
-    address = _address_within_gap(wallet.public, index, _gap_start(wallet, book))
+    address = _address_within_gap(wallet.public, index, _gap_start(entry, book))
     if index >= entry.next_address:
         party.append_records(AddressRecord(time.time_ns() // 1_000_000, index), wallet_id=wallet.wallet_id)
     return address
 
 
-def _gap_start(wallet: Wallet, book: WalletDb) -> int:
+def _gap_start(entry: Proposed, book: WalletDb) -> int:
+    used = require_complete(entry.wallet).next_receive
+    if entry.lane is not None and used == entry.lane.start:
+        used = 0  # a lane's start lies above unpaid addresses, and no other device scans from there
     # An unconfirmed payment does not count: if it is replaced, a recovery would stop before the later addresses.
-    return max(wallet.next_receive, book.next_confirmed_index(RECEIVE))
+    return max(used, book.next_confirmed_index(RECEIVE))
 
 
 def _address_within_gap(public: PublicWallet, index: int, next_receive: int) -> str:
