@@ -106,6 +106,20 @@ class Problem(Struct, frozen=True):
     text: str
     do: str
 
+    @property
+    def is_reminder(self) -> bool:
+        """True if this finding must not fail a script or a monitor."""
+        return self.code.is_reminder
+
+
+class _Unconfirmed(Problem, frozen=True):
+    """A finding from records that may be out of date."""
+
+    @property
+    def is_reminder(self) -> bool:
+        """True, since the problem may have ended."""
+        return True
+
 
 def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     """Return the problems of the node or client in `datadir`. For a node, also check the client on its device.
@@ -128,8 +142,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     problems += _check_service_settings(datadir if config.is_client_or_viewer else datadir.beside("client"))
     problems += _check_service(datadir, progress)
     problems += _check_backend(datadir, progress)
-    news = member_news(members_if_known(datadir))
-    problems += (Problem(ProblemCode(code), text, do) for code, text, do in news)
+    problems += _check_members(datadir, config)
     client = datadir.beside("client")
     if client.config_file.exists():
         client.open()
@@ -147,6 +160,13 @@ def lacks_wallet(datadir: DataDir) -> bool:
             return not wallets_of_client(party).wallets
     except ClusterError:
         return False
+
+
+def _check_members(datadir: DataDir, config: Config) -> Iterator[Problem]:
+    """Yield what is unsettled about the members. A client knows only the acknowledgements that it last fetched."""
+    for code, text, do in member_news(members_if_known(datadir)):
+        is_stale = config.is_client_or_viewer and code == ProblemCode.EPOCH_UNACKNOWLEDGED
+        yield (_Unconfirmed if is_stale else Problem)(ProblemCode(code), text, do)
 
 
 def _check_service(datadir: DataDir, progress: Progress) -> Iterator[Problem]:

@@ -36,8 +36,8 @@ def doctor(call: Call) -> None:
     """
     datadir = call.locate()
     findings = find_problems(datadir, call.output.report)
-    problems = [finding for finding in findings if not finding.code.is_reminder]
-    reminders = [finding for finding in findings if finding.code.is_reminder]
+    problems = [finding for finding in findings if not finding.is_reminder]
+    reminders = [finding for finding in findings if finding.is_reminder]
     rows = [f"{call.output.styled(problem.text, Level.WARNING)}\n  {problem.do}" for problem in problems]
     rows += [f"reminder: {reminder.text}\n  {reminder.do}" for reminder in reminders]
     rows += [_NO_WALLET] if lacks_wallet(datadir) else []
