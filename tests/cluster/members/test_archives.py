@@ -13,6 +13,7 @@ from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 from worlds.world import Seat
 
+from assent._client.addresses import mark_used, new_address
 from assent._client.backups import CopyOutdated, export_backup, verify_copy
 from assent._device.audit import load_record_log
 from assent._device.datadir import kdf_cost
@@ -31,13 +32,14 @@ from cluster.devices.activity import read_activity
 from cluster.errors import ClusterError
 from cluster.evidence.file import read_evidence
 from cluster.evidence.proof import NotProven, prove
+from cluster.joining.admission.plan import Pending, Plan
 from cluster.joining.party import part_of
 from cluster.keys.seed import Seed
 from cluster.members.board import Board
 from cluster.members.copies import MAX_COPIED_BYTES, copied_links, history_of, verified_history
 from cluster.members.exchange import accept, everything
 from cluster.members.history import id_of
-from cluster.members.statements import LINK, Edits, Member, Proposal
+from cluster.members.statements import ACKNOWLEDGEMENT, LINK, Edits, Member, Proposal
 from cluster.messages.activity import ActivityEntry
 from cluster.messages.codec import MessageSigner, encode, open_inner
 from cluster.messages.kinds import Final, Kind, PartialSignatures
@@ -248,6 +250,54 @@ def test_a_node_rewrites_its_backup_after_a_link_and_its_last_acknowledgement(st
         assert (len(told), file.read_bytes() == world.backup()) == (is_rewritten, is_rewritten)
 
 
+def test_a_backup_is_never_replaced_by_one_that_cannot_be_read(story, tmp_path, monkeypatch):
+    world, file, node = story.world, tmp_path / "vault.json", story.world.node("node1")
+    backup = backup_in(story, 3)
+    history, (second, third) = history_of(backup), backup.links
+    rival = signed_link(
+        world, history.epochs[second.parent], world.edits(world.newcomer("eve", "viewer")), *world.node_names
+    )
+    acks = (
+        history.signatures.sign(ACKNOWLEDGEMENT, id_of(rival), world.seats[n].identity)
+        for n in world.node_names
+    )
+    # Stolen nodes hold back their acknowledgements of a link that lost, until the winner is final.
+    split = verified_history(world.roster, (rival, second, third))
+    split.add(split.verified(replace(rival, acknowledgements=tuple(acks))))
+    monkeypatch.setattr(node.members.board, "history", split)
+    file.write_bytes(story.files[3].read_bytes())
+    party = SimpleNamespace(datadir=SimpleNamespace(backup_file=lambda _: file), roster_exact=backup.roster)
+    refresh_backups(party, node, world.watch.judges["node1"].inner, lambda *_: None)
+    assert history_of(read_backup(file.read_bytes())[0]).current.id == id_of(third)
+
+
+def with_late_loser(story):
+    """Return the backup of epoch 3, and behind its final link a rival that removes `till`."""
+    world, backup = story.world, backup_in(story, 3)
+    second = history_of(backup_in(story, 2)).current
+    rival = signed_link(world, second, Edits(removed=(world.key("till"),)), "node0", "node1")
+    return backup.with_links((*backup.links, rival), 3)
+
+
+def test_a_newcomer_learns_the_removals_of_a_rival_that_lost(story):
+    world, backup = story.world, with_late_loser(story)
+    dora = history_of(backup).current.members[world.key("dora")]
+    plan = Plan(
+        backup.roster, backup.links, world.key("node1"), Proposal(1, Edits((dora,))), bytes(32), bytes(32)
+    )
+    assert plan.board(b"").roster.has_left(world.key("till"))
+    for pending, later in ((plan, ()), (replace(plan, links=()), backup.links)):
+        board = Board.of(map(note, Pending(1, pending).records(dora.identity, later, 0)), dora.identity)
+        assert (board.roster.has_left(world.key("till")), board.history.final.number) == (True, 3)
+
+
+def test_a_client_learns_the_removals_of_a_rival_that_lost_from_a_copy(story, tmp_path):
+    recovered(tmp_path, "client", "dora", story.files[2])
+    (tmp_path / "copy.json").write_bytes(write_backup(with_late_loser(story)))
+    verify_copy(datadir_in(tmp_path), tmp_path / "copy.json", lambda event: None)
+    assert story.world.key("till") in device_history(datadir_in(tmp_path)).removed
+
+
 # Recovery.
 
 
@@ -323,6 +373,34 @@ def test_a_client_accepts_a_copy_of_any_epoch_and_learns_from_a_newer_one(story,
     own, third, second, first = (roster["epoch_words"] for roster in shown)
     assert own == third != second != first
     assert len({tuple(roster["words"]) for roster in shown}) == 1
+
+
+def test_a_start_that_is_carried_by_hand_does_not_move_the_gap_limit(story, tmp_path):
+    recovered(tmp_path, "viewer", "till", story.files[2])
+    datadir = datadir_in(tmp_path)
+
+    def receive():
+        return new_address(lambda event: None, datadir, "", sync=False).index
+
+    mark_used(datadir, "", 995, 0)
+    assert receive() == 998
+    assert code_of(receive) == "index-beyond-gap"
+    mark_used(datadir, "", 1_000, 0)
+    assert receive() == 1_002
+
+
+def test_acknowledgements_that_a_client_has_not_fetched_do_not_fail_its_doctor(
+    story, tmp_path, capsys, monkeypatch
+):
+    monkeypatch.setattr("assent._device.doctor._check_backend", lambda *_: ())
+    backup, file = backup_in(story, 2), tmp_path / "early.json"
+    file.write_bytes(write_backup(backup.with_links((replace(backup.links[0], acknowledgements=()),), 2)))
+    for role, name, kind in (("client", "dora", "reminders"), ("node", "node1", "found")):
+        (tmp_path / role).mkdir(mode=0o700)
+        recovered(tmp_path / role, role, name, file)
+        code = run(["doctor", "--json", "--datadir", str(datadir_in(tmp_path / role).root)])
+        assert "epoch-unacknowledged" in [item["code"] for item in json.loads(capsys.readouterr().out)[kind]]
+        assert code == (3 if kind == "found" else 0)
 
 
 def test_a_phone_is_restored_with_the_links_of_its_parcel_or_file(story):
