@@ -66,10 +66,12 @@ class Packer:
     def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
         """Build the bundle (file for an air-gapped signer). Return a reply that holds it or says why that failed."""
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
+        # Write the messages in the bundle's order: a signer takes a lower sequence number for a replay.
+        members = turn.packed(lambda: self._brief_members(bundle_job, turn))
         messages = turn.packed(lambda: self._brief(node, round_trip, turn))
         bundle = Bundle(
             turn.now.wall_ms,
-            (*turn.packed(lambda: self._brief_members(bundle_job, turn)), *_fitting(messages)),
+            (*members, *_fitting(messages)),
             _valid_reservations(bundle_job, turn.now),
             drill=bundle_job.ask.drill,
         )

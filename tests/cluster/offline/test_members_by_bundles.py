@@ -119,14 +119,19 @@ def test_nothing_is_signed_for_a_client_that_a_link_in_the_same_bundle_removes(w
 
 def test_the_links_are_in_a_message_that_an_older_signer_skips(world):
     world.made_online(world.edits(world.newcomer("dora", "client")))
-    bundle = world.export()
+    world.switch_off("node1")
+    bundle = world.export(world.asks(), SPARE)
     brought = VerifiedBundle.read(unwrap(bundle).bundle, world.roster, world.key(SPARE))
     run = OfflineRun(world.premises(SPARE), brought)
     run.begin()
-    [wrapper] = wrappers(bundle)
+    wrapper, *others = map(stored_message, body(unwrap(bundle).bundle).letters)
+    assert [wrapper] == wrappers(bundle)
     assert wrapper.header.kind is Kind.POLICY_RELAY, "every release skips this kind if its node refuses it"
     with pytest.raises(BadMessage):
         run.receive(wrapper)
+    assert Kind.PROPOSE in {message.header.kind for message in others}
+    for message in others:  # the skipped message must not make these look like replays
+        run.receive(message)
 
 
 def test_a_long_history_leaves_out_what_the_signer_has_acknowledged(world, monkeypatch):
