@@ -25,8 +25,10 @@ MAX_COPIED_BYTES = 2 * 1024 * 1024
 
 def copied_links(history: History, max_bytes: int = MAX_COPIED_BYTES) -> tuple[Link, ...]:
     """Return the links for a file, parents first. If not all fit, those that do lead to an earlier epoch."""
-    links = []
-    for link in history.links.values():
+    links, line = [], {epoch.id for epoch in history.current.line()}
+    for key, known in history.links.items():
+        # A rival that lost may have been acknowledged since. A reader must not take it for the final epoch.
+        link = known if key in line else replace(known, acknowledgements=())
         needs_proof = len(link.signatures) < majority(history.first)
         copy = link if needs_proof else replace(link, wallet=None)
         max_bytes -= len(encode(copy))

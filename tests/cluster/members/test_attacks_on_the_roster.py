@@ -498,3 +498,20 @@ def test_one_lying_peer_does_not_end_a_phones_delay(world):
     forger.deliver("node1", statements=[forger.vote("node2", statement, Answer.YES, 99 * DAY_MS)])
     world.vote(change, "node1")
     assert not any(record.kind == "link-signed" for record in world.seats["node1"].disk)
+
+
+def test_a_phone_does_not_take_the_age_from_a_suspended_peer(world):
+    phone = world.node("node1").members
+    phone.counts_delays = False
+    change = world.propose_members("node0", world.edits(treasurer(world, "cara")))
+    world.suspend("node2", "node1")
+    assert list(phone.reported_ages_ms(phone.board.open[change])) == [world.key("node0")]
+
+
+def test_suspending_a_proposer_stops_a_signature_from_going_to_a_later_link(world):
+    change = world.propose_members("ben", world.edits(world.newcomer("friend", "client")))
+    world.vote(change, "node0")
+    world.suspend("ben", "node0")
+    world.change(world.edits(world.newcomer("till", "viewer")), "node1", "node2", wait_ms=0)
+    world.vote(change, "node1")
+    assert world.epochs() == {2}

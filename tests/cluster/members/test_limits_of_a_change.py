@@ -9,6 +9,7 @@ from worlds.spends import STRANGER, payment
 from cluster.admin.member_files import board_copy, board_of
 from cluster.members import history as histories
 from cluster.members.board import Board
+from cluster.members.copies import copied_links, verified_history
 from cluster.members.exchange import Offer, accept, catalogue, everything
 from cluster.members.statements import Edits
 from cluster.messages.codec import encode
@@ -127,6 +128,24 @@ def test_a_device_gets_level_although_it_missed_a_rival_that_has_lost_for_good(l
     accept(away, Offer((links.board.history.links[winner.id],)), 0, away.apply)
     accept(away, everything(links.board), 0, away.apply)
     assert catalogue(away, with_statements=False) == catalogue(links.board, with_statements=False)
+
+
+def test_copied_links_lead_to_the_winner_although_the_loser_was_acknowledged_too(links):
+    edits = [links.world.edits(links.world.newcomer(name, "viewer")) for name in "ab"]
+    links.add(edits[0], 3)
+    winner = links.add(edits[1], 5, links.first)
+    links.add(edits[0], 5, links.first)
+    history = links.board.history
+    assert verified_history(history.first, copied_links(history)).current.id == history.final.id == winner.id
+
+
+def test_only_a_wallets_own_members_admit_a_newcomer_to_it(links):
+    own = replace(links.cold, t=2, members=links.cold.members[2:], name="own")
+    links.board.apply(WalletRecord(0, encode(own), b""))
+    till = links.world.edits(links.world.newcomer("till", "client"))
+    for signatures, counts in ((3, False), (4, True)):
+        links.add(till, signatures, links.first)
+        assert links.board.roster.counts_in(links.world.key("till"), own.wallet_id) == counts
 
 
 def test_an_unsigned_link_does_not_make_a_device_verify_a_wallet(links, monkeypatch):
