@@ -85,7 +85,7 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
         connection.send(step)
         connection.wait(lambda: search.answered, WALLETS_TIMEOUT_S)
         roster, clocks = client.party.need_roster(), connection.client.clocks_apart(now())
-        wall_ms = now().wall_ms
+        wall_ms, can_drill = now().wall_ms, not client.party.is_viewer
         status = ClusterStatus(
             role=client.party.config.role,
             name=client.party.config.name,
@@ -100,7 +100,12 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
                 if roster.node(identity) is not None
             ],
             wallets=[
-                ClientWallet(name, wallet.stage, wallet.drilled_ms, is_drill_due(wallet.drilled_ms, wall_ms))
+                ClientWallet(
+                    name,
+                    wallet.stage,
+                    wallet.drilled_ms,
+                    can_drill and is_drill_due(wallet.drilled_ms, wall_ms),
+                )
                 for name, wallet in client.book.wallets.items()
             ],
             wallets_to_take=len(search.listed - client.book.by_id.keys()),

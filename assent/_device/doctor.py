@@ -182,7 +182,7 @@ def _check_service(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
             "look for the cause in the log of `assent run`, or start it with `assent service run --background`",
         )
     elif is_running is not None:
-        progress(ServiceState(is_running))
+        progress(ServiceState(is_running, read_config(datadir).role == "viewer"))
 
 
 def _check_service_settings(client: DataDir) -> Iterator[Problem]:

@@ -70,9 +70,13 @@ class ServiceState(Event, frozen=True):
     """Whether the wallet service of this device's client is running."""
 
     is_running: bool
+    is_viewer: bool = False
 
     def describe(self) -> str:
         """Return the state, and what it means for payments."""
+        if self.is_viewer:
+            state = "running" if self.is_running else "off; the HTTP API and webhooks need `assent run`"
+            return f"wallet service: {state}"
         if self.is_running:
             return "wallet service: running, so open payments finish by themselves"
         return (

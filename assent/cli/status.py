@@ -73,8 +73,8 @@ def status(call: Call) -> None:
 
 def _print_with_service(output: Output, datadir: DataDir, facts: Struct, rows: list[str]) -> None:
     """Print a status with the state of the wallet service, which is null in JSON if the device has no client."""
-    is_running = is_service_running(datadir)
-    service = [] if is_running is None else [f"  {ServiceState(is_running).describe()}"]
+    is_running, is_viewer = is_service_running(datadir), read_config(datadir).role == "viewer"
+    service = [] if is_running is None else [f"  {ServiceState(is_running, is_viewer).describe()}"]
     _print(output, datadir, {**to_builtins(facts), "service_running": is_running}, [*rows, *service])
 
 
@@ -101,7 +101,8 @@ def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
     ]
     rows += [_node_line(node) for node in cluster.nodes]
     for wallet in cluster.wallets:
-        rows += [f"  wallet {wallet.name}: {wallet.stage}", *_drill_lines(wallet.drill_passed_ms)]
+        rows.append(f"  wallet {wallet.name}: {wallet.stage}")
+        rows += _drill_lines(wallet.drill_passed_ms) if wallet.drill_due else []
     if cluster.wallets_to_take:
         rows.append(
             f"  wallets of the cluster that are not here: {cluster.wallets_to_take} (assent wallet take)"

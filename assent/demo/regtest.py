@@ -167,7 +167,7 @@ def _load_kernel() -> Any:
         import pbk
     except ImportError as fault:
         raise ConfigError(
-            "the demo needs Bitcoin Core's validation code; install the extra `assent[demo]`",
+            "the private test chain needs Bitcoin Core's validation code; install the extra `assent[demo]`",
             code="missing-extra",
         ) from fault
     return pbk

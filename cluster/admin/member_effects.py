@@ -112,7 +112,7 @@ def _guesses(before: Membership, after: Membership, me: str, now_ms: int) -> Ite
 
 
 def _lines(wallet: Membership, now_ms: int) -> tuple[str, ...]:
-    people = (f"{person.name} ({', '.join(person.roles)})" for person in wallet.people)
+    people = (f"{person.name} ({', '.join(person.roles) or 'no role'})" for person in wallet.people)
     return (
         f"people: {', '.join(people) or 'none'}",
         f"clients: {', '.join(client.name for client in wallet.clients) or 'none'}",

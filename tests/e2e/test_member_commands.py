@@ -106,6 +106,7 @@ def test_the_wallet_service_knows_the_suspensions_of_its_node_even_while_that_is
     terminal.answer("Propose and approve", "y")
     terminal.answer("Passphrase", PASSPHRASE)
     assert terminal.end() == 0, terminal.screen
+    assert "unless its owner runs `assent member approve`" in terminal.screen
     cluster.start("branch")
     [change] = member(cluster, "home", "list").need()["changes"]
     assert change["spares"] == ["branch"]

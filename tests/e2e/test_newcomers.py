@@ -165,6 +165,8 @@ def test_a_killed_inviter_changes_nothing_and_its_next_invitation_ends_the_old(o
     newcomer.kill()
     assert is_unchanged(office)
     assert "may not have been proposed" in office.cluster.run("cara", "requests", passphrase=True).talk
+    again = office.cluster.run("cara", "join", passphrase=True).talk
+    assert "ask for a new invitation" in again and "Until then, `assent join`" in again
 
     inviter = office.types("home", "member", "add", "dora", "--as", "client")
     invitation_on(inviter)

@@ -111,7 +111,9 @@ def test_the_till_shows_addresses_and_sees_deposits(shop: Shop) -> None:
     assert shop("till", "balance")["available_sats"] == shop("home", "balance")["available_sats"] == 400_000
     event = json.loads(shop.devices.run("till", "watch", "--once", "--confirmations", "1").stdout)
     assert (event["event"], event["label"], event["sats"]) == ("received", "order 1", 400_000)
-    assert shop("till", "status", *shop.key("till"))["role"] == "viewer"
+    status = shop.devices.run("till", "status", *shop.key("till")).stdout
+    assert status.startswith("viewer till")
+    assert "drill" not in status and "payments" not in status, "it can neither run a drill nor pay"
     for command in ("history", "coins", "wallets", "descriptor", "doctor"):
         shop("till", command)
 

@@ -19,7 +19,7 @@ _FIRST_COMMAND = {
     "person": "`assent requests` lists the payments to approve",
     "client": "`assent wallet take` fetches the wallets",
     "viewer": "`assent receive` shows an address",
-    "coordinator": "`assent run` serves the cluster",
+    "coordinator": "it serves the cluster while it runs",
 }
 
 
@@ -76,5 +76,7 @@ def _show(output: Output, applicant: Applicant) -> None:
     running = "Keep this device's coordinator running (`assent run`). " if applicant.address else ""
     output.talk(
         f"\n{running}This device is a member once the owners have approved and any delay has passed; then "
-        f"{_FIRST_COMMAND[read_config(datadir).role]}. `assent join` shows this again."
+        f"{_FIRST_COMMAND[read_config(datadir).role]}. Until then, `assent join` shows this again."
     )
+    if not applicant.is_proposed:
+        output.talk("If `assent member list` on a node does not show this change, ask for a new invitation.")

@@ -59,6 +59,12 @@ def test_the_screen_shows_that_a_single_loss_would_then_lock_the_wallet(company)
     assert (effect.assumed, effect.warnings) == ("", ())
 
 
+def test_the_screen_says_that_a_newcomer_has_no_role(company):
+    edits = company.edits(company.newcomer("cara", "person"))
+    [effect] = effects(company.board("home"), edits, company.known, now_ms=company.now.wall_ms)
+    assert "cara (no role)" in effect.after[0]
+
+
 def test_a_guess_about_unknown_policies_warns_but_does_not_refuse(company):
     edits, own = (
         company.edits(removed=["tara", "theo"]),
