@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
+from worlds.forging import Forger
 from worlds.members import MemberWorld
 from worlds.world import TestIdentity
 
@@ -210,3 +211,33 @@ def test_a_plan_with_another_key_is_refused_before_opening(fresh):
     newcomer.receive(encode(replace(heard, plan=encode(swapped))))
     assert failure(newcomer.step().action) == "invalid-plan"
     assert random("dora") not in newcomer.message
+
+
+def agreed(world: MemberWorld) -> tuple[Inviter, Newcomer, Propose]:
+    inviter, newcomer, inviter_code, newcomer_code = comparing(world)
+    assert inviter.enter_code(newcomer_code) and newcomer.enter_code(inviter_code)
+    newcomer.step()
+    exchange(inviter, newcomer)
+    return inviter, newcomer, inviter.step(0)
+
+
+@pytest.mark.parametrize("fault", ["other edits", "other signer"])
+def test_a_newcomer_takes_only_the_agreed_proposal_with_the_inviters_signature(fresh, fault):
+    inviter, newcomer, action = agreed(fresh)
+    forger = Forger(fresh, [])
+    right = forger.proposal("node0", action.edits)
+    other = forger.proposal("node0", VACANCY.edits(keys_of("thief")))
+    inviter.proposed(other if fault == "other edits" else replace(right, signature=other.signature))
+    exchange(inviter, newcomer)
+    assert failure(newcomer.step().action) == "plan-changed"
+
+
+def test_another_proposal_of_the_inviter_ends_the_invitation():
+    world = MemberWorld(POLICY)
+    world.settle()
+    inviter, _, _ = agreed(world)
+    inviter.check_unchanged(world.board_on_disk("node0"))
+    world.propose_members("node0", world.edits(world.newcomer("till", "viewer")))
+    with pytest.raises(Refused) as refused:
+        inviter.check_unchanged(world.board_on_disk("node0"))
+    assert refused.value.code == "admission-overtaken"
