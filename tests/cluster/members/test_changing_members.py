@@ -213,3 +213,17 @@ def test_a_quick_change_does_not_make_a_running_node_pass_for_a_spare(world):
     world.vote(change, "node1", "ann", "eve")
     world.wait(3 * DAY_MS)
     assert world.epochs("node0") == {2}
+
+
+def test_an_owner_cannot_take_back_a_signature_or_suspend_the_node_itself(world):
+    change = world.propose_members("node0", world.edits(world.newcomer("till", "viewer")))
+    with pytest.raises(NothingToAnswer, match="cannot suspend itself"):
+        world.suspend("node1", "node1")
+    with pytest.raises(NothingToAnswer, match="not in the roster"):
+        world.suspend("till", "node1")
+    with pytest.raises(NothingToAnswer, match="no open change"):
+        world.vote(bytes(32), "node1")
+    world.stop("coord")
+    world.vote(change, "node1")
+    with pytest.raises(NothingToAnswer, match="cannot be taken back"):
+        world.vote(change, "node1", yes=False)
