@@ -134,7 +134,8 @@ class RelayingLinks(CoordinatorLinks):
                 isinstance(request, Relayed)
                 and (reply := self._relay.answer(frame.peer, request.message)) is not None
             ):
-                self._endpoint.send(frame.peer, encode(Relayed(reply)), UNSIGNED)
+                # A second device with this invitation shares the rate limit, and must learn that it comes too late.
+                self._endpoint.send(frame.peer, encode(Relayed(reply)), UNSIGNED, to_all=True)
         elif isinstance(request, Invite) and self._board.may_vote(sender):
             self._relay.open(sender, request, self._taken)
         elif isinstance(request, Carried):

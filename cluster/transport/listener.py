@@ -154,9 +154,10 @@ class CoordinatorEndpoint:
                 frames.append(frame)
         return frames
 
-    def send(self, peer: bytes, letter: bytes, signature: bytes) -> bool:
-        """Queue a message on the peer's newest connection, or on all those of a shared key, without blocking.
+    def send(self, peer: bytes, letter: bytes, signature: bytes, *, to_all: bool = False) -> bool:
+        """Queue a message on the peer's newest connection, without blocking.
 
+        With `to_all`, or for a shared key, it goes to all of the peer's connections.
         Return False if the peer is not connected, is revoked, or has a full queue.
 
         Raises:
@@ -175,7 +176,7 @@ class CoordinatorEndpoint:
                 # open.
                 self._routes[peer].remove(route)
                 continue
-            if peer not in self._shared:
+            if not to_all and peer not in self._shared:
                 break
         self.counters.unsent += not is_sent
         return is_sent

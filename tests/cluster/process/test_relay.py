@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import os
+from contextlib import ExitStack, closing
+
 import pytest
+from worlds.lnd import until
+from worlds.members import MemberWorld
 
 from cluster.errors import UsageError
 from cluster.joining.admission.invitation import CoordinatorAddress, MemberInvitation, guest_key
@@ -10,8 +15,11 @@ from cluster.joining.admission.inviter import INVITATION_MS
 from cluster.joining.admission.messages import MAX_NEWCOMER_BYTES
 from cluster.joining.gateway import PairingSeal
 from cluster.joining.invitation import Invitation
-from cluster.messages.unsigned import Invite
-from cluster.process.relay import IDLE_S, Relay
+from cluster.messages.codec import encode
+from cluster.messages.unsigned import UNSIGNED, Invite, Relayed
+from cluster.process.relay import IDLE_S, Relay, RelayingLinks
+from cluster.transport import CoordinatorEndpoint, NodeEndpoint
+from cluster.transport.connector import LinkState
 
 ANN, BEN = b"a" * 32, b"b" * 32
 INVITE = Invite(b"s" * 16, b"i" * 32)
@@ -42,6 +50,27 @@ def test_each_side_gets_the_newest_message_of_the_other():
     relay.answer(GUEST, bytes(MAX_NEWCOMER_BYTES + 1))
     assert relay.answer(INVITE.inviter_key, b"plan") == b"keys"
     assert relay.answer(b"x" * 32, b"keys") is None
+
+
+def test_two_devices_with_one_invitation_both_hear_the_inviter(monkeypatch):
+    """They share a key, and so its rate limit. The second must still learn that the invitation has been used."""
+    world, relay = MemberWorld(""), Relay(Clock())
+    relay.open(world.key("node0"), INVITE, frozenset())
+    with ExitStack() as stack:
+        endpoint = stack.enter_context(closing(CoordinatorEndpoint("tcp://127.0.0.1:*", os.urandom(32), {})))
+        links = RelayingLinks(endpoint, world.board_on_disk("coord"), relay)
+        links.receive()
+        where = (endpoint.address, endpoint.public_key, guest_key(INVITE.secret).secret)
+        devices = [stack.enter_context(closing(NodeEndpoint(*where))) for _ in range(2)]
+        for count, device in enumerate(devices, 1):
+            until("it connects", lambda device=device: device.state is LinkState.CONNECTED)
+            device.send(encode(Relayed(b"")), UNSIGNED)
+            until("it is heard", lambda count=count: links.receive() or endpoint.counters.received == count)
+            monkeypatch.setattr("cluster.process.relay.PAUSE_S", 1e9)
+        until("the first gets its reply", devices[0].receive)
+        monkeypatch.setattr("cluster.process.relay.PAUSE_S", 0)
+        devices[0].send(encode(Relayed(b"")), UNSIGNED)
+        until("the second gets a reply", lambda: links.receive() or devices[1].receive())
 
 
 def test_a_phone_reaches_the_inviter_only_with_the_secret():
