@@ -106,6 +106,11 @@ class Devices:
         for name in (*self.names[1:], *self.treasurers):
             self.join(name)
         self.compare()
+        if "shop" in more:
+            host = self.typed[self.host]
+            seen = host.seen
+            host.answer(r"Invite the till now\?.*: ", "n")
+            host.seen = seen  # the first address is above that prompt
         [address] = self.addresses()
         return address
 
