@@ -19,7 +19,7 @@ from cluster.devices.taking import import_records
 from cluster.errors import ConfigError, UsageError
 from cluster.members.copies import copied_links, history_of, with_history
 from cluster.members.exchange import Offer, accept
-from cluster.members.history import History, id_of
+from cluster.members.history import History, acknowledgements_last, id_of
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.records.journal import WalletCreationTime, note
@@ -251,6 +251,4 @@ def _import_links(party: Party, copy: Backup, at_ms: int) -> None:
         party.append_records(entry)
         board.apply(entry)
 
-    # Acknowledgements come last. A final epoch would shut out a rival that lost, whose removals still count.
-    bare = (replace(link, acknowledgements=()) for link in copy.links)
-    accept(board, Offer((*bare, *copy.links)), at_ms, store)
+    accept(board, Offer(acknowledgements_last(copy.links)), at_ms, store)

@@ -9,7 +9,7 @@ from msgspec.structs import asdict, replace
 from cluster.errors import ConfigError
 from cluster.members.effective import effective_roster
 from cluster.members.epoch import with_members
-from cluster.members.history import History, majority
+from cluster.members.history import History, acknowledgements_last, majority
 from cluster.messages.codec import encode
 from cluster.messages.kinds import NO_ID
 from cluster.messages.members import Link
@@ -40,9 +40,8 @@ def copied_links(history: History, max_bytes: int = MAX_COPIED_BYTES) -> tuple[L
 
 def verified_history(first: Roster, links: Iterable[Link] = ()) -> History:
     """Verify links, given parents first and perhaps repeatedly. Raise RosterError if one is invalid."""
-    history, links = History(first, digest(encode(first))), tuple(links)
-    # Acknowledgements come last. A final epoch would shut out a rival that lost, whose removals still count.
-    for link in (*(replace(link, acknowledgements=()) for link in links), *links):
+    history = History(first, digest(encode(first)))
+    for link in acknowledgements_last(links):
         if news := history.verified(link):
             history.add(news)
     return history

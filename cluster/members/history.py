@@ -33,6 +33,15 @@ def id_of(link: Link) -> bytes:
     return link_id(link.parent, link.number, statement_id(link.proposal))
 
 
+def acknowledgements_last(links: Iterable[Link]) -> tuple[Link, ...]:
+    """Return a file's links first without acknowledgements, and then whole.
+
+    A final epoch would otherwise shut out a rival that lost, whose removals still count.
+    """
+    links = tuple(links)
+    return (*(replace(link, acknowledgements=()) for link in links), *links)
+
+
 def majority(roster: Roster) -> int:
     """Return the number of nodes whose signatures make a link count, whatever their wallets."""
     return len(roster.nodes) // 2 + 1

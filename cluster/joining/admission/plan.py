@@ -7,11 +7,11 @@ from typing import Annotated, Literal
 
 from mnemonic import Mnemonic
 from msgspec import Meta, Struct
-from msgspec.structs import replace
 
 from cluster.members.board import Board
 from cluster.members.describing import fingerprint
 from cluster.members.exchange import Offer, accept
+from cluster.members.history import acknowledgements_last
 from cluster.members.statements import Proposal, statement_id
 from cluster.messages.codec import decode, encode
 from cluster.messages.members import MAX_LINKS, Link, Statement
@@ -49,7 +49,7 @@ class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         if encode(first) != self.roster:
             raise RosterError("the roster is not canonically encoded")
         board = Board(first, me)
-        accept(board, _acknowledgements_last(self.links), 0, board.apply)
+        accept(board, Offer(acknowledgements_last(self.links)), 0, board.apply)
         return board
 
 
@@ -95,11 +95,6 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
             board.apply(entry)
 
         for offered in (self.plan.links, links):
-            accept(board, _acknowledgements_last(offered), wall_ms, store)
+            accept(board, Offer(acknowledgements_last(offered)), wall_ms, store)
         own = next(member for member in self.plan.proposal.edits.added if member.identity == me)
         return tuple(entries) if board.history.current.members.get(me) == own else ()
-
-
-def _acknowledgements_last(links: tuple[Link, ...]) -> Offer:
-    """Offer links twice, since a final epoch would shut out a rival that lost, whose removals still count."""
-    return Offer((*(replace(link, acknowledgements=()) for link in links), *links))
