@@ -118,6 +118,18 @@ def test_a_coordinator_that_a_rival_removed_is_not_counted_as_left(links):
         links.board.check(world.edits(removed=["coord"]))
 
 
+def test_a_key_that_a_losing_rival_removed_cannot_be_proposed(links):
+    world = links.world
+    till = world.newcomer("till", "viewer")
+    links.add(Edits((till,)), 4)
+    links.add(world.edits(removed=["till"]), 4)
+    winner = links.first
+    for name in "abc":
+        winner = links.add(world.edits(world.newcomer(name, "viewer")), 4, winner)
+    with pytest.raises(RosterError, match="cannot come back"):
+        links.board.check(Edits((till,)))
+
+
 def test_a_device_gets_level_although_it_missed_a_rival_that_has_lost_for_good(links):
     world = links.world
     winner = links.add(world.edits(removed=["clerk"]), 4)
