@@ -17,6 +17,16 @@ _ORDER = N.to_bytes(32)
 _wipe = ffi.memmove
 
 
+def _copy_coordinates(x_out: Any, x: Any, y: Any, y_out: Any) -> int:
+    ffi.memmove(x_out, x, 32)
+    ffi.memmove(y_out, y, 32)
+    return 1
+
+
+# Takes the place of the hash in `secp256k1_ecdh`, the library's only constant-time multiplication of any point.
+_unhashed = ffi.callback("int(unsigned char *, unsigned char *, unsigned char *, void *)", _copy_coordinates)
+
+
 class SecretBytes:
     """Secret bytes of any length in a wipeable buffer, used as input to `SecretScalar.derive`.
 
@@ -195,6 +205,18 @@ class SecretScalar:
         shared = SecretBytes(ffi.buffer(out))
         ffi.memmove(out, _ZERO, 32)
         return shared
+
+    def public_ecdh(self, point: Point) -> Point:
+        """Return self · point, multiplied in constant time. The result cannot be wiped: use it only to publish.
+
+        Raises:
+            ValueError: `point` is infinity.
+        """
+        if point.is_infinity:
+            raise ValueError("no shared secret with infinity")
+        x, y = ffi.new(BYTES32), ffi.new(BYTES32)
+        require(lib.secp256k1_ecdh(context, x, point._key, self._live(), _unhashed, y))
+        return Point.from_bytes(bytes((2 + (y[31] & 1),)) + ffi.buffer(x)[:])
 
     def expose(self) -> bytes:
         """Return the secret as 32 ordinary bytes, which cannot be wiped. Use only to encrypt, publish or test it."""
