@@ -106,9 +106,10 @@ class SecretScalar:
             ValueError: the hash is zero modulo N (negligible probability).
         """
         preimage, size = _join(parts)
-        secret = cls._hashed(tag.encode(), preimage, size)
-        ffi.memmove(preimage, bytes(size), size)
-        return secret
+        try:
+            return cls._hashed(tag.encode(), preimage, size)
+        finally:
+            ffi.memmove(preimage, bytes(size), size)
 
     @classmethod
     def derive_pair(

@@ -67,13 +67,15 @@ class VSS:
     def secshare_for(self, participant_id: int) -> SecretScalar:
         """Return a participant's share f(participant_id + 1). The offset ensures that it is never the secret f(0)."""
         x = Scalar(participant_id + 1)
-        value = self._coeffs[-1].mul(Scalar(1))
-        for coeff in reversed(self._coeffs[:-1]):
-            product = value.mul(x)
-            value.wipe()
-            value = product.add(coeff)
-            product.wipe()
-        return value
+        steps = [self._coeffs[-1].mul(Scalar(1))]
+        try:
+            for coeff in reversed(self._coeffs[:-1]):
+                steps.append(steps[-1].mul(x))
+                steps.append(steps[-1].add(coeff))
+            return steps.pop()
+        finally:
+            for step in steps:
+                step.wipe()
 
     def commit(self) -> VSSCommitment:
         """Return the public commitment to the coefficients."""

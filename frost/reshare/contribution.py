@@ -110,7 +110,7 @@ def _encrypt(
     polynomial: VSS, nonce: SecretScalar, proposal: ReshareProposal, dealer: int, receiver: int
 ) -> bytes:
     with Scratch() as scratch:
-        shared = nonce.ecdh(proposal.hostpoints[receiver])
+        shared = scratch.hold(nonce.ecdh(proposal.hostpoints[receiver]))
         pad = scratch.hold(derive_pad(shared, proposal, dealer, receiver, nonce.point()))
         value = scratch.hold(polynomial.secshare_for(receiver))
         return scratch.hold(value.add(pad)).expose()

@@ -30,6 +30,13 @@ def test_an_error_while_joining_leaves_no_copy_in_its_traceback() -> None:
     assert [bytes_of(frame.f_locals["joined"]) for frame in frames] == [bytes(64)]
 
 
+def test_an_error_while_hashing_leaves_no_copy_in_its_traceback(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("curve.secret._reduce", lambda _: False)
+    with pytest.raises(ValueError, match="zero") as caught:
+        SecretScalar.derive("tag", SecretBytes(SECRET))
+    assert bytes_of(caught.traceback[-1].frame.f_locals["preimage"]) == bytes(32)
+
+
 def test_an_error_while_adding_leaves_no_copy_in_its_traceback() -> None:
     a = SecretScalar.from_bytes(SECRET)
     with pytest.raises(ValueError, match="zero") as caught:

@@ -113,6 +113,16 @@ def test_ecdh() -> None:
         a.ecdh(Point.INFINITY)
 
 
+@given(numbers, numbers)
+def test_public_ecdh_is_the_product(a: int, b: int) -> None:
+    assert secret(a).public_ecdh(secret(b).point()) == Scalar(a * b) * Point.GENERATOR
+
+
+def test_public_ecdh_refuses_infinity() -> None:
+    with pytest.raises(ValueError, match="infinity"):
+        secret(1).public_ecdh(Point.INFINITY)
+
+
 def test_a_wiped_secret_is_gone() -> None:
     gone = secret(77)
     buffer = gone._buffer
@@ -131,6 +141,7 @@ def test_a_wiped_secret_is_gone() -> None:
         lambda: live.add(gone),
         lambda: live.mul(gone),
         lambda: gone.ecdh(Point.GENERATOR),
+        lambda: gone.public_ecdh(Point.GENERATOR),
         lambda: gone.masked(bytes(32)),
         lambda: SecretScalar.derive("t", gone),
         lambda: SecretScalar.weighted_sum((Scalar(1), gone)),
