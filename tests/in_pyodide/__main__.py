@@ -28,6 +28,7 @@ FAST = (
     "tests/curve",
     "tests/musig2/test_musig2_sessions.py",
     "tests/frost/test_frost_sessions.py",
+    "tests/frost/test_reshare_vectors.py",
     "tests/taproot/test_addresses_quickly.py",
     "tests/taproot/test_bip371.py",
     "tests/taproot/test_bip373.py",
