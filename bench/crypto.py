@@ -1,7 +1,8 @@
 """CPU time of one FROST signature (signer's nonce, round two, coordinator), against bare C calls.
 
 The key has three tweaks (branch, index, Taproot) like every wallet address, and sessions have public shares.
-`ecc.ecc.frost`, another implementation of the same BIP, is measured too. MuSig2 is in `bench.musig`.
+`ecc.ecc.frost`, another implementation of the same BIP, is measured too. MuSig2 is in `bench.musig`,
+and resharing in `bench.reshare`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import Any
 from ecc.ecc import frost as other
 from ecc.ecc import ssa
 
-from bench import musig
+from bench import musig, reshare
 from bench.draw import MSG, TWEAKS, Draw
 from bench.measure import interleaved
 from bench.raw import Coordinator, Signer
@@ -279,7 +280,7 @@ def rows(case: Case) -> Iterator[tuple[str | float | None, ...]]:
 
 
 def tables() -> Iterator[Table]:
-    """Yield one table with the FROST and MuSig2 rows."""
+    """Yield one table with the FROST and MuSig2 rows, and one for resharing."""
     all_rows: list[tuple[Cell, ...]] = [row for t, n in QUORUMS for row in rows(deal(t, n))]
     all_rows += [row for way in musig.WAYS for row in musig.rows(way)]
     yield Table(
@@ -293,3 +294,4 @@ def tables() -> Iterator[Table]:
             "ecc: PyPI's ecc.ecc.frost and ecc.ecc.musig2, same BIPs, same inputs; they have no self-check.",
         ),
     )
+    yield reshare.table([deal(t, n).shares for t, n in QUORUMS])

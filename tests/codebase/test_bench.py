@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from bench import musig, speed
+from bench import musig, reshare, speed
 from bench.__main__ import tables_of
 from bench.crypto import QUORUMS, Rivals, deal
 from bench.machines import TimedWorld, sign, spend
@@ -23,6 +23,19 @@ def test_the_baseline_does_the_whole_job(t: int, n: int) -> None:
 @pytest.mark.parametrize("way", musig.WAYS, ids=lambda way: way.name)
 def test_the_baseline_of_musig2_does_the_whole_job(way: musig.Way) -> None:
     musig.Rivals(way).check()
+
+
+def test_the_timed_steps_of_resharing_make_a_whole_change() -> None:
+    change = reshare.Change(deal(2, 3).shares)
+    assert change.deal() == change.check_all()[0].raw
+    assert change.certify() in change.link
+    assert change.recover().key == change.follow().key != change.epoch.key
+
+
+@pytest.mark.parametrize(("target_ms", "has_failed"), [(0, True), (10**9, False)])
+def test_resharing_fails_the_run_when_it_misses_its_target(monkeypatch, target_ms, has_failed) -> None:
+    monkeypatch.setitem(reshare.TARGETS_MS, (2, 3), target_ms)
+    assert reshare.table([deal(2, 3).shares], turns=1).has_failed == has_failed
 
 
 def test_rivals_take_turns_and_preparation_is_not_timed() -> None:
