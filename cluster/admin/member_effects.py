@@ -83,7 +83,9 @@ def _membership(board: Board, charter: Charter, edits: Edits, known: KnownPolici
     members = {key: m for key, m in ever.items() if board.roster.counts_in(key, charter.wallet_id)}
     members |= {member.identity: member for member in edits.added}
     staying = (member for key, member in members.items() if key not in edits.removed)
-    return membership_of(with_members(board.history.first, staying), charter, known.get(charter.name, {}))
+    return membership_of(
+        with_members(board.history.first, staying, board.roster.nodes), charter, known.get(charter.name, {})
+    )
 
 
 def _harm(before: Membership, after: Membership, now_ms: int) -> tuple[bool, str] | None:

@@ -10,7 +10,7 @@ from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown,
 from cluster.machine.member_sync import MemberSync
 from cluster.members.board import Board, Change
 from cluster.members.describing import lines
-from cluster.members.history import majority, quorum_of
+from cluster.members.quorum import majority, quorum_of
 from cluster.members.statements import Answer, Member
 from policy.profile.wording import duration, remaining
 
@@ -78,8 +78,8 @@ def _names(board: Board, keys: Iterable[bytes]) -> tuple[str, ...]:
 
 
 def _quorum(board: Board) -> int:
-    first = board.history.first
-    return min((quorum_of(charter, first) for charter in board.charters.values()), default=majority(first))
+    first = board.history.current.roster
+    return min((quorum_of(charter, first) for charter in board.current_charters()), default=majority(first))
 
 
 def _member(member: Member, board: Board, suspended: Collection[bytes]) -> MemberShown:

@@ -11,6 +11,7 @@ from typing import Protocol
 
 from cluster.coordinator.activity import ActivityHandler
 from cluster.coordinator.closing import ClosingHandler
+from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.keygen import KeygenHandler
@@ -38,6 +39,7 @@ from cluster.machine.scheduler import SIGNING, HandlerScheduler
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.members.board import Board
+from cluster.members.quorum import proof_of
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
 from cluster.messages.hello import REVISION
 from cluster.messages.kinds import (
@@ -119,7 +121,8 @@ class Coordinator:
         self.people = PeopleHandler(roster, self._presence, self.signing.jobs, self.keygen.kept, mailbox)
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
         self.board = Board(roster.first, identity.public)
-        self.members = MemberSync(self.board, with_statements=self.board.may_vote)
+        self.members = MemberSync(self.board, with_statements=self.board.hears)
+        self._dealers = DealerChooser(self.board, identity)
         packer = Packer(roster, self._known, self.keygen, self.people, self.policies, self.members)
         self._offline = OfflineHandler(packer, self._presence, self.signing, self._receive_offline)
         self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED), self._offline)
@@ -229,8 +232,10 @@ class Coordinator:
 
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
         self.members.assemble(self._wallet_proofs, turn)
+        dealers_due = self._dealers.tick(turn)
         self.members.send(turn, self._older_nodes)
         return (
+            dealers_due,
             self.keygen.tick(turn),
             self._rebuilding.tick(turn),
             self._drills.tick(turn),
@@ -238,15 +243,22 @@ class Coordinator:
         )
 
     def _older_nodes(self) -> tuple[bytes, ...]:
-        return tuple(node.identity for node in self.roster.nodes if node.identity in self.members.unable)
+        older = (
+            self.members.without_nodes if self.board.highest_number or self.board.history.shares else set()
+        )
+        return tuple(
+            node.identity for node in self.roster.nodes if node.identity in self.members.unable | older
+        )
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for wallet_id in self.keygen.kept.listed(whole=True):
-            shown = self.keygen.kept.shown(wallet_id)
-            yield WalletProof(shown.charter, shown.recovery_data, shown.acks)
+            yield proof_of(self.keygen.wallets[wallet_id], self.keygen.kept.shown(wallet_id).acks)
 
     def _receive(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
         role = self.roster.role_of(sender)
+        if not role and self.board.hears(sender):
+            self._receive_leaving(open_message(message, signature, sender), turn)
+            return
         if not role:
             raise BadMessage("letter-stranger", "the sender is not in the roster")
         opened = open_message(message, signature, sender)
@@ -269,6 +281,17 @@ class Coordinator:
         self._closing.observe(opened)
         self._activity.observe(opened, turn)
         self._handle(opened, role, turn)
+
+    def _receive_leaving(self, message: Message, turn: Turn) -> None:
+        """Exchange links and statements with a removed node that a resharing still needs, and ignore all else."""
+        header = message.header
+        self._verifier.check(header, turn.now.wall_ms)
+        self.members.heard(header, turn.now.monotonic_ms)
+        self._rest.disturb()
+        if header.kind is Kind.HELLO:
+            turn.send(Kind.HELLO, header.sender, self._own_hello(turn), session_id=REVISION)
+        elif header.kind is Kind.MEMBERS:
+            self.members.carry(message, turn)
 
     def _receive_offline(self, message: Message, turn: Turn) -> None:
         """Handle a message from an air-gapped signer's file. Unlike a live one, it does not mark the node online."""

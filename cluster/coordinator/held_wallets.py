@@ -65,7 +65,7 @@ class HeldWallets:
             raise BadMessage("held-wallet", "the coordinator has too many wallets")
         try:
             charter = decode(held.charter, Charter)
-            check_charter(charter, self._roster)
+            check_charter(charter, self._roster, is_made=True)
             wallet = read_wallet(charter, held.recovery_data, known_keys(self._keygens.wallets))
         except (ValueError, RosterError, KeygenError):
             raise BadMessage("held-wallet", "the node's copy is not a valid wallet of this cluster") from None

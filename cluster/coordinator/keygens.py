@@ -29,6 +29,7 @@ from cluster.records.journal import (
 from cluster.records.log import Body
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter
+from cluster.wallets.origin import as_in
 from cluster.wallets.scheme import KeygenCoordinator
 from cluster.wallets.scheme_table import check_new, gather
 from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys, read_wallet
@@ -115,7 +116,7 @@ class Keygens:
 
     def borrow(self, wallet: Wallet) -> None:
         """Add a wallet without storing it on disk, for an emergency coordinator that runs with no database."""
-        self._wallets[wallet.wallet_id] = wallet
+        self._wallets[wallet.wallet_id] = as_in(self._roster, wallet)
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the proposals and wallets from one record, either newly written or replayed at start."""
@@ -160,8 +161,8 @@ class Keygens:
             keygen.certificate = keygen.gathering.finish(
                 [keygen.seconds[i] for i in range(keygen.charter.n)]
             )[0]
-        self._wallets[keygen.charter.wallet_id] = read_wallet(
-            keygen.charter, recovery_data, known_keys(self.wallets)
+        self._wallets[keygen.charter.wallet_id] = as_in(
+            self._roster, read_wallet(keygen.charter, recovery_data, known_keys(self.wallets))
         )
 
     def _acknowledged(self, wallet_id: bytes, ack: bytes) -> None:
@@ -185,7 +186,7 @@ class Keygens:
 
     def of_wallet(self, wallet_id: bytes) -> Keygen:
         """Return the key generation that produced an existing wallet."""
-        charter = self.wallets[wallet_id].charter
+        charter = self.wallets[wallet_id].first_charter
         return next(
             keygen for keygen in self.all.values() if keygen.charter == charter and keygen.recovery_data
         )

@@ -6,12 +6,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from cluster.machine.restoring import replaying
+from cluster.members.board import later_roster
 from cluster.messages.codec import decode, open_inner
 from cluster.messages.kinds import ApproverReply, Kind
 from cluster.records.changes import ChangeAnswered
 from cluster.records.journal import ApproverReplyRecord, WalletRecord, read
 from cluster.records.log import Body, Record
+from cluster.roster.roster import Roster
 from cluster.wallets.charter import Charter
+from cluster.wallets.origin import as_in
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
 
@@ -34,11 +37,17 @@ class ApproverRecords:
     @classmethod
     def of(cls, records: Iterable[Record]) -> ApproverRecords:
         """Replay an approver's records in order. Raise ValueError if one is invalid."""
-        book = cls()
+        book, records = cls(), list(records)
         for height, record in enumerate(records):
             with replaying(record, height):
                 book.apply(read(record), record.wallet_id)
+        if roster := later_roster(records):
+            book.follow(roster)
         return book
+
+    def follow(self, roster: Roster) -> None:
+        """Give each wallet the members and threshold that it has in this roster."""
+        self.wallets.update({key: as_in(roster, wallet) for key, wallet in self.wallets.items()})
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the approver's stored wallets and replies from one record of its log."""

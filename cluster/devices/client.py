@@ -104,6 +104,7 @@ class Client(Device):
         self._swaps: SwapSearch | None = None
         self._call: ServiceCall | None = None
         self._exchanges = Exchanges(self._greetings)
+        self._follow_shares()
 
     def start(self, now: Now, entropy: bytes) -> Step:
         """Greet the coordinator with a `Hello` message. Queries about open requests follow once it has replied."""
@@ -283,6 +284,9 @@ class Client(Device):
         return super().clocks_ahead_ms(now) | nodes
 
     # Internals.
+
+    def _follow_shares(self) -> None:
+        self.book.follow(self.roster)
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         self.book.apply(entry, wallet_id)

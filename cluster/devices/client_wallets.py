@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from cluster.machine.restoring import replaying
+from cluster.members.board import later_roster
 from cluster.messages.codec import decode, encode, open_inner
 from cluster.messages.kinds import Kind, SignedMessage
 from cluster.records.drills import DrillPassed
@@ -24,9 +25,10 @@ from cluster.records.journal import (
 )
 from cluster.records.log import Body, Record
 from cluster.records.members import LaneRecord
-from cluster.roster.roster import digest
+from cluster.roster.roster import Roster, digest
 from cluster.wallets.charter import Charter
 from cluster.wallets.lanes import Lane
+from cluster.wallets.origin import as_in
 from cluster.wallets.scheme import Known
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
@@ -50,8 +52,9 @@ def full_name(charter: Charter) -> str:
 class Proposed:
     """A wallet that this client proposed or imported, and its outcome so far.
 
-    `failed` is the failure code, if any. `made_ms` is the creation time, or 0 if unknown. `lane` has the address
-    indexes that a later client or viewer was given.
+    `charter` is the first charter, and `wallet.charter` has the present members. `failed` is the failure code, if
+    any. `made_ms` is the creation time, or 0 if unknown. `lane` has the address indexes that a later client or viewer
+    was given.
     """
 
     charter: Charter
@@ -81,12 +84,20 @@ class ClientWallets:
     @classmethod
     def of(cls, records: Iterable[Record]) -> ClientWallets:
         """Replay a client's records. Raise ValueError if one is invalid."""
-        book = cls()
+        book, records = cls(), list(records)
         for height, record in enumerate(records):
             if record.kind not in _NOT_OF_WALLETS:
                 with replaying(record, height):
                     book.apply(read(record), record.wallet_id)
+        if roster := later_roster(records):
+            book.follow(roster)
         return book
+
+    def follow(self, roster: Roster) -> None:
+        """Give each wallet the members and threshold that it has in this roster."""
+        for proposed in self.proposed.values():
+            if proposed.wallet is not None:
+                proposed.wallet = as_in(roster, proposed.wallet)
 
     @property
     def wallets(self) -> dict[str, Proposed]:

@@ -135,6 +135,10 @@ class Device(ABC):
         """Apply a new log record to the device's state. This is the only way in which persistent state may change."""
 
     @abstractmethod
+    def _follow_shares(self) -> None:
+        """Give the device's wallets the members and thresholds that they have in its roster."""
+
+    @abstractmethod
     def _handle(self, message: Message, turn: Turn) -> None:
         """Handle a coordinator's message. Raise BadMessage if it is invalid."""
 
@@ -160,6 +164,8 @@ class Device(ABC):
         if self.board.history.links:
             self.roster = self.board.roster
         self._apply(entry, wallet_id)
+        if self.roster.shares:
+            self._follow_shares()
 
     def _greet(self, turn: Turn, coordinator: bytes | None = None) -> None:
         hello = Hello(PROTOCOL_VERSION, SCHEMES, self._roster_digest, 0, NO_ID, turn.now.wall_ms, ())

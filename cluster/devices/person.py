@@ -55,6 +55,7 @@ from cluster.requests.policy_changes import ReadTexts
 from cluster.requests.subject import parse_request
 from cluster.roster.roster import RosterError
 from cluster.wallets.charter import Charter, check_charter
+from cluster.wallets.origin import as_in
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
 
@@ -77,6 +78,7 @@ class Person(Device):
         self.book = book
         self._identity = enrolled["identity"]
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
+        self._follow_shares()
         self._asked_ms: dict[tuple[str, bytes, bytes], int] = {}
         self.listed: tuple[OpenRequest, ...] | None = None
         self.has_listed = False
@@ -197,6 +199,10 @@ class Person(Device):
         return self._end(turn)
 
     # Internals.
+
+    def _follow_shares(self) -> None:
+        self.book.follow(self.roster)
+        self.wallets.update({key: as_in(self.roster, wallet) for key, wallet in self.wallets.items()})
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         self.book.apply(entry, wallet_id)
@@ -319,7 +325,7 @@ class Person(Device):
         if known is None:
             try:
                 charter = decode(shown.charter, Charter)
-                check_charter(charter, self.roster)
+                check_charter(charter, self.roster, is_made=True)
                 if not self.wallets.keys() >= self._awaited_wallets(charter):
                     return  # fetched again once the wallets that its leaves refer to have arrived
                 wallet = read_wallet(charter, shown.recovery_data, known_keys(self.wallets))
@@ -331,7 +337,7 @@ class Person(Device):
             turn.store(WalletRecord(at_ms, shown.charter, shown.recovery_data), wallet_id)
             turn.store(WalletComplete(at_ms, shown.acks), wallet_id)
             known = self.book.wallets[wallet_id]
-        elif encode(known.charter) != shown.charter:
+        elif encode(known.first_charter) != shown.charter:
             raise BadMessage("wallet-changed", "the charter differs from the stored one with this wallet id")
         used = (min(shown.next_receive, MAX_INDEX), min(shown.next_change, MAX_INDEX))
         self.wallets[wallet_id] = known.with_used(*used)

@@ -33,6 +33,7 @@ from cluster.records.clocks import (
 )
 from cluster.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.records.log import Body
+from cluster.records.members import NodeJoined
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import UnrequestedSpend
@@ -118,6 +119,8 @@ class PolicyJudge:
 
     def _apply_to_clock(self, entry: Body) -> None:
         match entry:
+            case NodeJoined():
+                self._apply_to_clock(RecoveredRecord(entry.at_ms, confirmed=False))
             case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
                 # An unconfirmed time comes from the wall clock, which may be years off in either direction.
                 guessed_ms = max(self._exhausted_ms or 0, at_ms, self._last_ms or 0)

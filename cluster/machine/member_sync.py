@@ -10,9 +10,18 @@ from dataclasses import dataclass
 
 from cluster.machine.turn import Turn
 from cluster.members.board import Board
-from cluster.members.exchange import Item, Offer, accept, assembled, catalogue, held_statement, lacking
+from cluster.members.exchange import (
+    Item,
+    Offer,
+    accept,
+    assembled,
+    assembled_shares,
+    catalogue,
+    held_statement,
+    lacking,
+)
 from cluster.messages.codec import Message
-from cluster.messages.hello import reads_members
+from cluster.messages.hello import reads_members, reads_node_changes
 from cluster.messages.kinds import Header, Kind
 from cluster.messages.members import Held, Members, WalletProof
 from cluster.records.members import LinkRecord
@@ -50,17 +59,23 @@ class MemberSync:
         """The nodes of an older release, as each coordinator lists them."""
         self.unable: set[bytes] = set()
         """The peers whose `Hello` showed that they cannot read roster changes."""
+        self.without_nodes: set[bytes] = set()
+        """The peers whose `Hello` showed that they know no changes of nodes."""
         self.carried: frozenset[Held] | None = None
         """The inventory of a coordinator that is not in the roster yet, if the process exchanges items with one."""
         self._with_statements = with_statements
         self._peers_only_reply = peers_only_reply
         self._peers: dict[bytes, _Peer] = {}
-        self._catalogues: dict[bool, tuple[int, dict[Held, Item], frozenset[Held]]] = {}
+        self._catalogues: dict[tuple[bool, bool], tuple[int, dict[Held, Item], frozenset[Held]]] = {}
         self._assembled_version = -1
 
     def heard(self, header: Header, now_ms: int) -> None:
         """Note the header of any verified message from a peer."""
         peer = self._peers.get(header.sender)
+        if header.kind is Kind.HELLO:
+            self.without_nodes.discard(header.sender)
+            if not reads_node_changes(header.session_id):
+                self.without_nodes.add(header.sender)
         if header.kind is Kind.HELLO and not reads_members(header.session_id):
             self._peers.pop(header.sender, None)
             self.unable.add(header.sender)
@@ -81,9 +96,11 @@ class MemberSync:
         self.older[sender] = body.older
 
     def assemble(self, proofs: Callable[[], Iterable[WalletProof]], turn: Turn) -> None:
-        """Store the links that the nodes' votes complete. `proofs` lists the finished wallets."""
+        """Store the links that the nodes' votes and certificates complete. `proofs` lists the finished wallets."""
         if self._assembled_version != self.board.version:
             for link in assembled(self.board, proofs):
+                turn.store(LinkRecord(turn.now.wall_ms, link))
+            for link in assembled_shares(self.board):
                 turn.store(LinkRecord(turn.now.wall_ms, link))
             self._assembled_version = self.board.version
 
@@ -128,9 +145,9 @@ class MemberSync:
         return self.carried is not None and self.carried == self._catalogue(self.board.me)[1]
 
     def _catalogue(self, key: bytes) -> tuple[dict[Held, Item], frozenset[Held]]:
-        with_statements = self._with_statements(key)
-        cached = self._catalogues.get(with_statements)
+        with_statements, with_nodes = kind = self._with_statements(key), key not in self.without_nodes
+        cached = self._catalogues.get(kind)
         if cached is None or cached[0] != self.board.version:
-            items = catalogue(self.board, with_statements=with_statements)
-            cached = self._catalogues[with_statements] = (self.board.version, items, frozenset(items))
+            items = catalogue(self.board, with_statements=with_statements, with_nodes=with_nodes)
+            cached = self._catalogues[kind] = (self.board.version, items, frozenset(items))
         return cached[1], cached[2]

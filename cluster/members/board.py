@@ -1,4 +1,4 @@
-"""A device's copy of everything about roster changes: the links, the open proposals and the votes on them.
+"""A device's copy of everything about roster changes: the links, the open proposals, the votes and the dealings.
 
 Copies converge in any order. Each proposer has one proposal and each voter one vote on it, the newest of each
 wins, and a link only gains signatures.
@@ -6,14 +6,25 @@ wins, and a link only gains signatures.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Generic, TypeVar
 
-from cluster.members.effective import effective_roster, missing_signatures
+from cluster.members.attempt import Said
+from cluster.members.dealings import Dealings
+from cluster.members.effective import current_charter, effective_roster, missing_signatures
 from cluster.members.epoch import Epoch
 from cluster.members.history import History
-from cluster.members.statements import NO_EDITS, Edits, Proposal, Vote, read_statement, statement_id
+from cluster.members.statements import (
+    NO_EDITS,
+    Edits,
+    NodeEdits,
+    NodeProposal,
+    Proposal,
+    Vote,
+    read_statement,
+    statement_id,
+)
 from cluster.messages.codec import decode, encode
 from cluster.messages.members import Statement
 from cluster.records.held import WalletHeld
@@ -69,6 +80,9 @@ class Board:
         self.me = me
         self.history = History(first, digest(encode(first)))
         self.charters: dict[bytes, Charter] = {}
+        """The first charter of each wallet that this device has, by wallet id."""
+        self.highest_number = 0
+        """The highest number in any proposal about nodes that this device remembers, even a withdrawn one."""
         self.proposals: dict[bytes, Change] = {}
         """The newest proposal of each author, whether open or not."""
         self.version = 0
@@ -79,6 +93,8 @@ class Board:
         """By wallet id, the keys that had been removed when this device helped to make that wallet."""
         self._roster: Roster | None = None
         self._open: dict[bytes, Change] | None = None
+        self._dealings = Dealings(self.history)
+        self._dealings_for: Mapping[bytes, Change] | None = None
 
     @classmethod
     def of(cls, records: Iterable[Record], me: bytes) -> Board | None:
@@ -119,7 +135,11 @@ class Board:
 
     def _add_statement(self, entry: StatementRecord) -> None:
         statement, body = entry.statement, read_statement(entry.statement)
-        key, old = statement_id(statement), self.replaced_by(statement, body)
+        key = statement_id(statement)
+        if not isinstance(body, Proposal | Vote):
+            self._dealings.add(Said(key, statement, body))
+            return
+        old = self.replaced_by(statement, body)
         if old is not None and old.rank >= (body.serial, key):
             return  # another process of this device stored a newer one
         stored_ms = (*(() if old is None else old.stored_ms), entry.at_ms)[-MAX_VERSIONS:]
@@ -129,6 +149,7 @@ class Board:
             )
             return
         self.proposals[statement.author] = Signed(key, statement, body, stored_ms)
+        self.highest_number = max(self.highest_number, body.edits.number)
         self._open = None
         if old is not None and not self.history.signers(old.id):
             self._votes.pop(old.id, None)
@@ -138,6 +159,8 @@ class Board:
         if not isinstance(entry, StatementRecord):
             return True
         body = read_statement(entry.statement)
+        if not isinstance(body, Proposal | Vote):
+            return self.dealings.is_live(body.topic)
         if isinstance(body, Vote) and body.proposal_id not in self.open:
             return False
         newest = self.replaced_by(entry.statement, body)
@@ -161,11 +184,28 @@ class Board:
 
     @property
     def open(self) -> Mapping[bytes, Change]:
-        """The proposals that can still be voted on, by id. That includes links that a wallet lacks signatures for."""
+        """The proposals that can still be voted on, by id. That includes links that a wallet still waits for."""
         if self._open is None:
             waiting = (change for change in self.proposals.values() if not self.obstacle(change))
             self._open = {change.id: change for change in (*waiting, *self._unfinished())}
         return self._open
+
+    @property
+    def dealings(self) -> Dealings:
+        """The attempts to deal keys that can still succeed, with the statements about them."""
+        if self._dealings_for is not self.open:
+            self._dealings_for = self.open
+            current = self.history.current
+            self._dealings.refresh(current.after(c.id, c.body.edits) for c in self.unlinked_node_changes())
+        return self._dealings
+
+    def unlinked_node_changes(self) -> list[Change]:
+        """Return the open proposals about nodes that are not part of the current epoch yet."""
+        return [c for c in self.open.values() if isinstance(c.body, NodeProposal) and not self.linked(c.id)]
+
+    def current_charters(self) -> list[Charter]:
+        """Return the charters of this device's wallets, with their present members and thresholds."""
+        return [current_charter(self.history, first) for first in self.charters.values()]
 
     def votes(self, proposal_id: bytes) -> Mapping[bytes, Signed[Vote]]:
         """Return the newest votes on a proposal, by author."""
@@ -185,6 +225,10 @@ class Board:
         """Return True if this key may propose changes and vote on them."""
         return self.roster.role_of(identity) in {"node", "person"}
 
+    def hears(self, identity: bytes) -> bool:
+        """Return True if statements are exchanged with this party. A node that is leaving needs them to deal."""
+        return self.may_vote(identity) or any(node.identity == identity for node in self.roster.leaving)
+
     def obstacle(self, change: Change) -> str:
         """Return why a proposal cannot lead to a new epoch or end a suspension now, or "" if it can."""
         current = self.history.current
@@ -192,7 +236,7 @@ class Board:
             return "the change was withdrawn"
         if self.linked(change.id):
             return "the change has been made"
-        if change.author not in current.members and current.first.node(change.author) is None:
+        if not current.has(change.author):
             return "its proposer has left the roster"
         try:
             self.check(change.body.edits)
@@ -203,33 +247,50 @@ class Board:
     def check(self, edits: Edits) -> None:
         """Raise RosterError, with the reason, unless these edits can be made in the current epoch."""
         current = self.history.current
-        if any(current.first.node(key) is None for key in edits.spares):
+        if any(current.nodes.entry(key) is None for key in edits.spares):
             raise RosterError("only a node can be a spare")
-        if any(member.identity in self.history.removed for member in edits.added):
+        newcomers = (
+            *(member.identity for member in edits.added),
+            *(new.entry.identity for new in edits.nodes),
+        )
+        if not self.history.removed.isdisjoint(newcomers):
             raise RosterError("a removed key cannot come back; use a new seed phrase")
-        if not edits.resumed or edits.added or edits.removed:
+        if not edits.resumed or edits.added or edits.removed or isinstance(edits, NodeEdits):
             self._check_coordinators(current.after(b"", edits))
-        elif any(key not in current.members and current.first.node(key) is None for key in edits.resumed):
+        elif not all(current.has(key) or self.roster.node(key) for key in edits.resumed):
             raise RosterError("the suspended party has left the roster")
 
     def _check_coordinators(self, after: Epoch) -> None:
         """Refuse to remove the last coordinator that no rival link has removed."""
-        is_removed = any(after.former[key].kind == "coordinator" for key in after.edits.removed)
+        removed = after.former.keys() & after.edits.removed
+        is_removed = any(after.former[key].kind == "coordinator" for key in removed)
         left = {key for key, member in after.members.items() if member.kind == "coordinator"}
         if is_removed and left <= self.history.removed:
             raise RosterError("the change would leave no coordinator; replace the last one instead")
 
     def short_wallets(self, change: Change) -> dict[str, int]:
         """Return how many more nodes must sign a change before it applies to each wallet, by the wallet's name."""
-        signers = self.history.signers(change.id)
-        missing = {c.name: missing_signatures(change.body.edits, signers, c) for c in self.charters.values()}
+        history, edits = self.history, change.body.edits
+        missing = {c.name: missing_signatures(history, change.id, edits, c) for c in self.charters.values()}
         return {name: count for name, count in missing.items() if count}
 
     def _unfinished(self) -> Iterator[Change]:
+        undealt: set[bytes] = set()  # their dealers' owners may approve late
+        for key_id, target in self.history.current.targets.items():
+            chain = self.history.shares[key_id]
+            if not chain.has_reached(target):
+                undealt |= target.changes - chain.current.target.changes
         for epoch in self.history.current.line():
             if link := self.history.links.get(epoch.id):
                 body = read_statement(link.proposal)
                 assert isinstance(body, Proposal)  # checked when the link was added
                 change = Signed(epoch.proposal_id, link.proposal, body)
-                if self.short_wallets(change):
+                if change.id in undealt or self.short_wallets(change):
                     yield change
+
+
+def later_roster(records: Sequence[Record]) -> Roster | None:
+    """Return the roster in the records of a device that holds no share, or None if they have no link."""
+    has_links = any(record.kind == "roster-link" for record in records)
+    board = Board.of(records, b"") if has_links else None
+    return None if board is None else board.roster

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import accumulate
 
 from msgspec.structs import asdict, replace
 
 from cluster.errors import ConfigError
 from cluster.members.effective import effective_roster
 from cluster.members.epoch import with_members
-from cluster.members.history import History, acknowledgements_last, majority
+from cluster.members.history import History, acknowledgements_last
+from cluster.members.quorum import counted_signatures, majority
 from cluster.messages.codec import encode
 from cluster.messages.kinds import NO_ID
 from cluster.messages.members import Link
@@ -29,13 +31,12 @@ def copied_links(history: History, max_bytes: int = MAX_COPIED_BYTES) -> tuple[L
     for key, known in history.links.items():
         # A rival that lost may have been acknowledged since. A reader must not take it for the final epoch.
         link = known if key in line else replace(known, acknowledgements=())
-        needs_proof = len(link.signatures) < majority(history.first)
-        copy = link if needs_proof else replace(link, wallet=None)
-        max_bytes -= len(encode(copy))
-        if max_bytes < 0:
-            break
-        links.append(copy)
-    return tuple(links)
+        parent = history.epochs[link.parent]
+        needs_proof = counted_signatures(link, parent) < majority(parent.roster)
+        links.append(link if needs_proof else replace(link, wallet=None))
+    links += (link for chain in history.shares.values() for _, link in chain.needed_links())
+    sizes = accumulate(len(encode(link)) for link in links)
+    return tuple(link for link, size in zip(links, sizes, strict=True) if size <= max_bytes)
 
 
 def verified_history(first: Roster, links: Iterable[Link] = ()) -> History:
@@ -50,7 +51,7 @@ def verified_history(first: Roster, links: Iterable[Link] = ()) -> History:
 def with_history(backup: Backup, history: History) -> Backup:
     """Return a backup with the links of `history` in place of its own."""
     links = copied_links(history)
-    kept = history if len(links) == len(history.links) else verified_history(history.first, links)
+    kept = history if len(links) == len(list(history.all_links())) else verified_history(history.first, links)
     return backup.with_links(links, kept.current.number)
 
 
@@ -76,14 +77,14 @@ def joint_history(histories: Sequence[History]) -> History:
     if any(history.first != first for history in histories):
         raise ConfigError("these files belong to different rosters", code="different-rosters")
     try:
-        return verified_history(first, (link for history in histories for link in history.links.values()))
+        return verified_history(first, (link for history in histories for link in history.all_links()))
     except RosterError as error:
         raise ConfigError(f"these files do not fit together ({error})", code="different-rosters") from None
 
 
 def roster_records(history: History, at_ms: int) -> list[Record]:
     """Return the records that start a device's log in the current epoch."""
-    links = (LinkRecord(at_ms, link) for link in history.links.values())
+    links = (LinkRecord(at_ms, link) for link in history.all_links())
     return [note(entry) for entry in (RosterRecord(at_ms, encode(history.first)), *links)]
 
 
@@ -101,7 +102,7 @@ def all_time_roster(history: History) -> Roster:
         return history.first
     members = {key: m for epoch in history.epochs.values() for key, m in epoch.members.items()}.values()
     return LaterRoster(
-        **asdict(with_members(history.first, members)),
+        **asdict(with_members(history.first, members, history.nodes.values())),
         first=history.first,
         viewers=tuple(Reachable(m.name, m.identity, m.transport) for m in members if m.kind == "viewer"),
         former=(),

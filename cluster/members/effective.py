@@ -1,29 +1,78 @@
 """Derives the roster that a device obeys from its links and its wallets.
 
 A quorum of nodes must not gain power over a wallet that needs more of them. So a newcomer counts in a wallet only
-once t of its members have signed, and a removed party stays in it until t nodes have.
+once t of its members have signed, and a removed party stays in it until t nodes have. A removed node also stays
+while the wallet would be left with fewer than t.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
 
 from cluster.members.epoch import with_members
 from cluster.members.history import History
+from cluster.members.nodes import Exit
+from cluster.members.share_chain import ShareChain
 from cluster.members.statements import Edits, Member
-from cluster.roster.roster import ClientEntry, Entry, LaterRoster, PersonEntry, Reachable, Roster
+from cluster.roster.roster import ClientEntry, Entry, LaterRoster, NodeEntry, PersonEntry, Reachable, Roster
 from cluster.wallets.charter import Charter
+from cluster.wallets.origin import charter_with
 
 
-def _threshold(charter: Charter) -> int:
-    return min(charter.t, charter.n)
+def chain_of(history: History, first: Charter) -> ShareChain | None:
+    """Return the chain of the wallet with this first charter, or None if no change has named it."""
+    chains = (chain for chain in history.shares.values() if chain.origin.describes(first))
+    # A proposer can invent a key with the same members, but only t of them can give it a link.
+    return max(chains, key=lambda chain: chain.current.rank if chain.links else (0, b""), default=None)
 
 
-def missing_signatures(edits: Edits, signers: Collection[bytes], charter: Charter) -> int:
-    """Return how many more nodes must sign a change before all of it applies to this wallet."""
-    has_power = any(member.kind != "coordinator" for member in edits.added)
-    counted = len(charter.participants(signers)) if has_power else len(signers)
-    return max(0, _threshold(charter) - counted) if has_power or edits.removed else 0
+def current_charter(history: History, first: Charter) -> Charter:
+    """Return a wallet's charter with the members and threshold of the share epoch that counts."""
+    chain = chain_of(history, first)
+    return (
+        first if chain is None or chain.current.parent is None else charter_with(first, chain.current.holders)
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _Signers:
+    """Whose signatures count in one wallet. `sharings` has its holders and threshold in each epoch, newest first.
+
+    t holders of any epoch suffice, since they have the key.
+    """
+
+    sharings: tuple[tuple[frozenset[bytes], int], ...]
+    admitted: frozenset[bytes]
+
+    @classmethod
+    def of(cls, history: History, first: Charter) -> _Signers:
+        chain = chain_of(history, first)
+        sharings = ((frozenset(member.identity for member in first.members), min(first.t, first.n)),)
+        later = () if chain is None else (epoch.target for epoch in chain.current.line() if epoch.parent)
+        holders = cls((*((frozenset(target.holders), target.t) for target in later), *sharings), frozenset())
+        admitted = {node.identity for node in history.first.nodes}.union(
+            *(keys for keys, _ in holders.sharings)
+        )
+        for epoch in history.current.line():
+            if epoch.edits.nodes and not holders.missing_to_add(history.signers(epoch.proposal_id)):
+                admitted.update(new.entry.identity for new in epoch.edits.nodes)
+        return cls(holders.sharings, frozenset(admitted))
+
+    def missing_to_add(self, signers: frozenset[bytes]) -> int:
+        return min(max(0, t - len(signers & holders)) for holders, t in self.sharings)
+
+    def missing_to_remove(self, signers: frozenset[bytes]) -> int:
+        return min(max(0, t - len(signers & self.admitted)) for _, t in self.sharings)
+
+
+def missing_signatures(history: History, proposal_id: bytes, edits: Edits, first: Charter) -> int:
+    """Return how many more nodes must sign a change before all of it applies to the wallet of this first charter."""
+    wallet, signers = _Signers.of(history, first), history.signers(proposal_id)
+    has_new_node = any(new.entry.identity not in wallet.admitted | history.removed for new in edits.nodes)
+    if has_new_node or any(member.kind != "coordinator" for member in edits.added):
+        return wallet.missing_to_add(signers)
+    return wallet.missing_to_remove(signers) if edits.removed else 0
 
 
 def effective_roster(
@@ -32,7 +81,7 @@ def effective_roster(
     me: bytes,
     removed_before: Mapping[bytes, Collection[bytes]] | None = None,
 ) -> Roster:
-    """Return the roster for the device with the identity key `me`, which holds these wallets.
+    """Return the roster for the device with the identity key `me`, which holds the wallets of these first charters.
 
     The device's own entry is kept even after its removal, so that it can still open its data. `removed_before`
     has, by wallet id, the keys that had been removed when the wallet was made.
@@ -43,18 +92,17 @@ def effective_roster(
     ever = {key: m for epoch in history.epochs.values() for key, m in epoch.members.items()}
     ever |= {**current.former, **current.members}  # a rival may give the same key another kind or other roles
     counted = {
-        charter.wallet_id: _members_of(history, charter).difference(
-            (removed_before or {}).get(charter.wallet_id, ())
-        )
-        for charter in charters
+        c.wallet_id: _parties_of(history, c, (removed_before or {}).get(c.wallet_id, ())) for c in charters
     }
-    keys = (current.members.keys() - history.removed).union(*counted.values())
-    if not any(ever[key].kind == "coordinator" for key in keys):  # rivals have each removed one
+    keys = ({*current.members, *current.nodes.present} - history.removed).union(*counted.values())
+    if not any(ever[key].kind == "coordinator" for key in keys & ever.keys()):  # rivals have each removed one
         keys |= {key for key, member in current.members.items() if member.kind == "coordinator"}
-    keys |= {me} & ever.keys()
+    keys |= {me} & {*ever, *history.nodes}
     # A successor comes before a predecessor that a wallet still keeps, since both may have one name.
     members = [member for key, member in (dict(current.members) | ever).items() if key in keys]
-    plain = with_members(history.first, members)
+    nodes = {**current.nodes.present, **history.nodes, **current.nodes.present}
+    plain = with_members(history.first, members, (node for key, node in nodes.items() if key in keys))
+    shares = (chain.epoch_for(me) for chain in history.shares.values())
     return LaterRoster(
         plain.version,
         plain.network,
@@ -66,11 +114,28 @@ def effective_roster(
         plain.people,
         first=history.first,
         viewers=tuple(Reachable(m.name, m.identity, m.transport) for m in members if m.kind == "viewer"),
-        former=tuple(_former(ever[key]) for key in sorted(history.removed)),
+        former=tuple(nodes.get(key) or _former(ever[key]) for key in sorted(history.removed)),
         excluded=frozenset(
             (wallet_id, key) for wallet_id, inside in counted.items() for key in keys - inside
         ),
+        leaving=tuple(node for node in _leaving(history) if node.identity not in keys),
+        shares=tuple(epoch.holders for epoch in shares if epoch.parent is not None),
     )
+
+
+def _leaving(history: History) -> Iterator[NodeEntry]:
+    """Yield the removed nodes that still work, and that an unfinished resharing may need."""
+    awaited: set[bytes] = set()
+    for key_id, target in history.current.targets.items():
+        chain = history.shares[key_id]
+        if chain.current is not chain.final or not chain.has_reached(target):
+            awaited.update(
+                chain.current.target.holders, chain.final.target.holders, chain.awaited(chain.current)
+            )
+    barred = {key for epoch in history.epochs.values() for key in (*epoch.edits.lost, *epoch.edits.stolen)}
+    for key, departure in history.current.nodes.departed.items():
+        if key in awaited and key not in barred:
+            yield departure.entry
 
 
 def _former(member: Member) -> Entry:
@@ -81,12 +146,30 @@ def _former(member: Member) -> Entry:
     return Entry(member.name, member.identity)
 
 
-def _members_of(history: History, charter: Charter) -> set[bytes]:
-    """Return the parties without a share that count in a wallet."""
+def _parties_of(history: History, first: Charter, removed_before: Collection[bytes]) -> set[bytes]:
+    """Return the nodes and other parties that count in a wallet."""
+    wallet = _Signers.of(history, first)
+    return (_members_of(history, wallet) | _nodes_of(history, wallet)).difference(removed_before)
+
+
+def _nodes_of(history: History, wallet: _Signers) -> set[bytes]:
+    holders, t = wallet.sharings[0]
+    dealt_out = frozenset().union(*(keys for keys, _ in wallet.sharings)) - holders
+    inside = set(wallet.admitted) - (dealt_out & history.removed)
+    for epoch in sorted(history.epochs.values(), key=lambda epoch: epoch.rank):
+        signers, edits = history.signers(epoch.proposal_id), epoch.edits
+        for _, key in sorted((-Exit.in_edits(edits, key), key) for key in edits.removed if key in inside):
+            # Its own signature does not show that the wallet can do without it.
+            if not wallet.missing_to_remove(signers - {key}) and len((inside & holders) - {key}) >= t:
+                inside.remove(key)
+    return inside
+
+
+def _members_of(history: History, wallet: _Signers) -> set[bytes]:
     known = {**history.current.former, **history.current.members}
     admitted = dict(known)
     for epoch in history.current.line():
-        if len(charter.participants(history.signers(epoch.proposal_id))) < _threshold(charter):
+        if wallet.missing_to_add(history.signers(epoch.proposal_id)):
             for member in epoch.edits.added:
                 if member.kind != "coordinator":
                     del admitted[member.identity]
@@ -97,7 +180,7 @@ def _members_of(history: History, charter: Charter) -> set[bytes]:
         if member.kind != "coordinator":  # a coordinator is admitted without the wallet's signatures
             inside.difference_update(_predecessors(member, known))
     for epoch in history.epochs.values():
-        if len(history.signers(epoch.proposal_id)) >= _threshold(charter):
+        if not wallet.missing_to_remove(history.signers(epoch.proposal_id)):
             inside.difference_update(epoch.edits.removed)
     return inside
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.members.statements import NO_EDITS, Edits, Member, link_id
+from cluster.members.nodes import Nodes
+from cluster.members.statements import NO_EDITS, Edits, Member, NodeEdits, link_id
+from cluster.members.targets import Target, targets_after
 from cluster.messages.codec import decode, encode
 from cluster.roster.roster import (
     ClientEntry,
@@ -25,19 +27,22 @@ MAX_VIEWERS = 64
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Epoch:
-    """The parties without a share after a line of changes, by identity key. The nodes are those of `first`.
+    """The parties after a line of changes. `members` has those without a share, by identity key.
 
-    `former` has every party that this line has removed. `proposal_id` and `edits` led here from `parent`.
+    `former` has every such party that this line has removed. `proposal_id` and `edits` led here from `parent`.
+    `targets` says, by key id, who is to hold each key that a change has named.
     """
 
     id: bytes
     number: int
     first: Roster
     members: Mapping[bytes, Member]
+    nodes: Nodes
     former: Mapping[bytes, Member] = field(default_factory=dict)
     parent: Epoch | None = None
     proposal_id: bytes = b""
     edits: Edits = NO_EDITS
+    targets: Mapping[bytes, Target] = field(default_factory=dict)
 
     @classmethod
     def of_first(cls, roster: Roster, roster_digest: bytes) -> Epoch:
@@ -47,7 +52,23 @@ class Epoch:
             *(Member("client", e.name, e.identity, e.transport, person=e.person) for e in roster.clients),
             *(Member("person", e.name, e.identity, e.transport, e.roles) for e in roster.people),
         )  # fmt: skip
-        return cls(roster_digest, roster.epoch, roster, {member.identity: member for member in members})
+        nodes = Nodes({node.identity: node for node in roster.nodes})
+        return cls(
+            roster_digest, roster.epoch, roster, {member.identity: member for member in members}, nodes
+        )
+
+    @property
+    def roster(self) -> Roster:
+        """The present parties, except the viewers."""
+        return with_members(self.first, self.members.values(), self.nodes.present.values())
+
+    def has(self, key: bytes) -> bool:
+        """Return True if this key is a present node or other member."""
+        return key in self.members or key in self.nodes.present
+
+    def has_removed(self, key: bytes) -> bool:
+        """Return True if this line has removed the node or other member with this key."""
+        return key in self.former or key in self.nodes.departed
 
     @property
     def rank(self) -> tuple[int, bytes]:
@@ -70,52 +91,54 @@ class Epoch:
         self._check_removed(edits)
         members = {key: member for key, member in self.members.items() if key not in edits.removed}
         former = {**self.former, **{key: self.members[key] for key in edits.removed if key in self.members}}
+        nodes = self.nodes.after(proposal_id, edits)
+        self._check_new_nodes(edits, (*members.values(), *former.values()))
         for newcomer in edits.added:
             self._check_newcomer(newcomer, edits, members, former)
             members[newcomer.identity] = newcomer
-        self._check_result(members.values())
+        self._check_result(members.values(), nodes, has_new_nodes=bool(edits.nodes))
+        targets = targets_after(self.targets, nodes, proposal_id, edits)
         number = self.number + 1
         next_id = link_id(self.id, number, proposal_id)
-        return Epoch(next_id, number, self.first, members, former, self, proposal_id, edits)
+        return Epoch(next_id, number, self.first, members, nodes, former, self, proposal_id, edits, targets)
 
     def _check_removed(self, edits: Edits) -> None:
         if edits.resumed:
             raise RosterError("the end of a suspension cannot be part of a change of the roster")
         for key in edits.removed:
-            if node := self.first.node(key):
-                raise RosterError(
-                    f"{node.name} holds a share, so it can be suspended but not removed or replaced"
-                )
-            if key not in self.members and key not in self.former:
+            if (node := self.nodes.entry(key)) and not isinstance(edits, NodeEdits):
+                raise RosterError(f"{node.name} holds a share, so only a change of nodes can remove it")
+            if not self.has(key) and not self.has_removed(key):
                 raise RosterError("the change removes a party that was never in the roster")
-        if not edits.added and not any(key in self.members for key in edits.removed):
+        if not (edits.added or edits.nodes or edits.wallets or any(map(self.has, edits.removed))):
             raise RosterError("the change would leave the roster as it is")
+
+    def _check_new_nodes(self, edits: Edits, others: Iterable[Member]) -> None:
+        parties: list[Member | NodeEntry] = [*others, *self.nodes.ever()]
+        for new in edits.nodes:
+            predecessor = None if new.replaces is None else self.nodes.entry(new.replaces)
+            _check_unused(new.entry, predecessor, parties)
+            parties.append(new.entry)
 
     def _check_newcomer(
         self, newcomer: Member, edits: Edits, members: Mapping[bytes, Member], former: Mapping[bytes, Member]
     ) -> None:
         _check_fields(newcomer)
         everyone = (*members.values(), *former.values())
-        parties: tuple[Member | NodeEntry, ...] = (*everyone, *self.first.nodes)
-        keys = {key for party in parties for key in (party.identity, party.transport)}
-        if {newcomer.identity, newcomer.transport} & keys:
-            raise RosterError(f"the keys of {newcomer.name} are or were in the roster; use a new seed phrase")
         predecessor = None
         if newcomer.replaces is not None:
-            if newcomer.replaces not in edits.removed:
+            if newcomer.replaces not in edits.removed or newcomer.replaces not in former:
                 raise RosterError(f"{newcomer.name} replaces a party that the change does not remove")
             predecessor = former[newcomer.replaces]
+        _check_unused(newcomer, predecessor, (*everyone, *self.nodes.ever(), *(n.entry for n in edits.nodes)))
+        if predecessor is not None:
             if any(other.replaces == predecessor.identity for other in everyone):
                 raise RosterError(f"{predecessor.name} has already been replaced")
             _check_successor(newcomer, predecessor)
-        is_inherited = predecessor is not None and predecessor.name == newcomer.name
-        if not is_inherited and any(p.name == newcomer.name for p in parties):
-            # Policies and budgets refer to names.
-            raise RosterError(f"the name {newcomer.name} is or was in the roster; choose another")
 
-    def _check_result(self, members: Iterable[Member]) -> None:
+    def _check_result(self, members: Iterable[Member], nodes: Nodes, *, has_new_nodes: bool) -> None:
         members = tuple(members)
-        roster = with_members(self.first, members)
+        roster = with_members(self.first, members, nodes.present.values())
         if not roster.coordinators:
             raise RosterError("the change would leave no coordinator; replace the last one instead")
         if not roster.clients and any(member.kind == "client" for member in self.members.values()):
@@ -126,10 +149,24 @@ class Epoch:
             decode(encode(roster), Roster)
         except ValueError:
             raise RosterError(
-                "a roster has at most 8 coordinators, each at tcp://HOST:PORT, 64 clients and 64 people"
+                "a roster has at most 128 nodes, 8 coordinators, each at tcp://HOST:PORT, 64 clients and 64 people"
             ) from None
         distinct("name", (member.name for member in members))
-        check_roster(roster, is_nodes_checked=True)
+        check_roster(roster, is_nodes_checked=not has_new_nodes)
+
+
+def _check_unused(
+    newcomer: Member | NodeEntry,
+    predecessor: Member | NodeEntry | None,
+    parties: Sequence[Member | NodeEntry],
+) -> None:
+    keys = {key for party in parties for key in (party.identity, party.transport)}
+    if {newcomer.identity, newcomer.transport} & keys:
+        raise RosterError(f"the keys of {newcomer.name} are or were in the roster; use a new seed phrase")
+    is_inherited = predecessor is not None and predecessor.name == newcomer.name
+    if not is_inherited and any(party.name == newcomer.name for party in parties):
+        # Policies and budgets refer to names.
+        raise RosterError(f"the name {newcomer.name} is or was in the roster; choose another")
 
 
 def _check_fields(member: Member) -> None:
@@ -152,11 +189,12 @@ def _check_successor(successor: Member, predecessor: Member) -> None:
         )
 
 
-def with_members(first: Roster, members: Iterable[Member]) -> Roster:
-    """Return the first roster with other coordinators, clients and people. Viewers are left out."""
+def with_members(first: Roster, members: Iterable[Member], nodes: Iterable[NodeEntry]) -> Roster:
+    """Return the first roster with other parties. Viewers are left out."""
     members = tuple(members)
     return replace(
         first,
+        nodes=tuple(nodes),
         coordinators=tuple(
             CoordinatorEntry(m.name, m.identity, m.transport, m.endpoint)
             for m in members

@@ -8,15 +8,24 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from cluster.members.board import Board, Signed
-from cluster.members.history import id_of, majority, quorum_of
+from cluster.members.attempt import Said
+from cluster.members.board import Board, Change, Signed
+from cluster.members.epoch import Epoch
+from cluster.members.history import id_of
+from cluster.members.quorum import counted_signatures, majority, suffices_with
 from cluster.members.statements import (
     LINK,
     MAX_SERIAL,
+    Edits,
+    NodeEdits,
+    NodeProposal,
     Proposal,
     Vote,
     read_statement,
     statement_id,
+)
+from cluster.members.statements import (
+    Body as StatementBody,
 )
 from cluster.messages.codec import Identity, decode, encode
 from cluster.messages.members import (
@@ -52,16 +61,37 @@ class Offer:
     statements: tuple[Statement, ...] = ()
 
 
-def catalogue(board: Board, *, with_statements: bool) -> dict[Held, Item]:
-    """Return what a board can offer, in the order in which it must be sent. Clients and viewers get only links."""
-    needed = board.history.needed_links()
-    links = ((key, link) for key, link in board.history.losers_first() if key in needed)
+def catalogue(board: Board, *, with_statements: bool, with_nodes: bool = True) -> dict[Held, Item]:
+    """Return what a board can offer, in the order in which it must be sent.
+
+    Clients and viewers get only links. A peer of release 6 gets nothing about nodes, which it could not store.
+    """
+    history = board.history
+    needed = history.needed_links()
+    links = [(key, link) for key, link in history.losers_first() if key in needed]
+    if with_nodes:
+        links += (pair for chain in history.shares.values() for pair in chain.needed_links())
+    else:
+        links = [pair for pair in links if not _follows_node_change(history.epochs[pair[0]])]
     items: dict[Held, Item] = {_held_link(key, link): link for key, link in links}
     if with_statements:
-        votes = (vote for proposal_id in board.open for vote in board.votes(proposal_id).values())
-        statements: tuple[Signed[Proposal | Vote], ...] = (*board.proposals.values(), *votes)
-        items |= {held_statement(s): s.statement for s in statements if board.may_vote(s.author)}
+        items |= {held_statement(s): s.statement for s in _proposals_and_votes(board, with_nodes=with_nodes)}
+    if with_statements and with_nodes:
+        items |= {Held(said.id[:16], 0, said.id[16:]): said.statement for said in board.dealings.live()}
     return dict(list(items.items())[:MAX_INVENTORY])
+
+
+def _follows_node_change(epoch: Epoch) -> bool:
+    return any(isinstance(earlier.edits, NodeEdits) for earlier in epoch.line())
+
+
+def _proposals_and_votes(board: Board, *, with_nodes: bool) -> Iterator[Signed[Proposal | Vote]]:
+    def readable(changes: Iterable[Change]) -> Iterator[Change]:
+        return (change for change in changes if with_nodes or not isinstance(change.body, NodeProposal))
+
+    votes = (vote for change in readable(board.open.values()) for vote in board.votes(change.id).values())
+    statements: tuple[Signed[Proposal | Vote], ...] = (*readable(board.proposals.values()), *votes)
+    return (signed for signed in statements if board.hears(signed.author))
 
 
 def _held_link(key: bytes, link: Link) -> Held:
@@ -111,8 +141,9 @@ def _fitting(items: Iterable[Item]) -> int:
 def everything(board: Board, *, with_statements: bool = True) -> Offer:
     """Return all that a board can offer, for a file or a newcomer."""
     items = catalogue(board, with_statements=with_statements).values()
+    share_links = (link for chain in board.history.shares.values() for link in chain.links.values())
     return Offer(
-        tuple(link for _, link in board.history.losers_first()),
+        (*(link for _, link in board.history.losers_first()), *share_links),
         tuple(item for item in items if isinstance(item, Statement)),
     )
 
@@ -138,11 +169,16 @@ def accept(board: Board, offer: Offer, wall_ms: int, store: Store) -> tuple[str,
 
 
 def _is_news(board: Board, statement: Statement, wall_ms: int) -> bool:
-    if not board.may_vote(statement.author):
+    if not board.hears(statement.author) and not board.history.is_coordinator(statement.author):
         return False
     try:
         body = read_statement(statement)
     except ValueError:
+        return False
+    if not isinstance(body, Proposal | Vote):
+        is_authentic = board.dealings.is_live(body.topic) and board.history.signatures.is_authentic(statement)
+        return is_authentic and board.dealings.admits(Said(statement_id(statement), statement, body))
+    if not board.hears(statement.author):
         return False
     if isinstance(body, Vote) and body.proposal_id not in board.open:
         return False
@@ -163,8 +199,8 @@ def next_serial(old: Signed[Proposal | Vote] | None, wall_ms: int) -> int:
     return old.body.serial + 1
 
 
-def publish(board: Board, body: Proposal | Vote, identity: Identity, wall_ms: int, store: Store) -> bytes:
-    """Sign and store this device's own proposal or vote, and return its id."""
+def publish(board: Board, body: StatementBody, identity: Identity, wall_ms: int, store: Store) -> bytes:
+    """Sign and store this device's own statement, and return its id."""
     statement = board.history.signatures.statement(body, identity)
     store(StatementRecord(wall_ms, statement))
     return statement_id(statement)
@@ -176,26 +212,41 @@ def assembled(board: Board, proofs: Callable[[], Iterable[WalletProof]]) -> Iter
     for change in list(board.open.values()):
         by_parent: dict[bytes, list[NodeSignature]] = {}
         for author, vote in board.votes(change.id).items():
-            if (endorsement := vote.body.endorsement) and history.first.node(author):
+            if (endorsement := vote.body.endorsement) and author in history.nodes:
                 by_parent.setdefault(endorsement.parent, []).append(
                     NodeSignature(author, endorsement.signature)
                 )
         for parent in sorted(by_parent.keys() & history.epochs.keys()):
             link = Link(parent, history.epochs[parent].number + 1, change.statement, ())
-            if complete := _completed(board, link, by_parent[parent], proofs):
+            if complete := _completed(board, link, change.body.edits, by_parent[parent], proofs):
                 yield complete
 
 
+def assembled_shares(board: Board) -> Iterator[Link]:
+    """Yield the share links that the certificates on a board complete."""
+    for attempt in list(board.dealings.attempts.values()):
+        try:
+            if (link := attempt.link()) and (verified := board.history.verified(link)):
+                yield verified
+        except RosterError:
+            continue
+
+
 def _completed(
-    board: Board, link: Link, offered: list[NodeSignature], proofs: Callable[[], Iterable[WalletProof]]
+    board: Board,
+    link: Link,
+    edits: Edits,
+    offered: list[NodeSignature],
+    proofs: Callable[[], Iterable[WalletProof]],
 ) -> Link | None:
     history, key = board.history, id_of(link)
     known = history.links.get(key)
     fresh = [signed for signed in offered if known is None or signed not in known.signatures]
     valid = tuple(signed for signed in fresh if history.signatures.verifies(LINK, key, signed))
-    proof = None
-    if known is None and len(valid) < majority(history.first):
-        fitting = (p for p in proofs() if quorum_of(decode(p.charter, Charter), history.first) <= len(valid))
+    proof, parent = None, history.epochs[link.parent]
+    signed = Link(link.parent, link.number, link.proposal, valid)
+    if known is None and counted_signatures(signed, parent) < majority(parent.roster):
+        fitting = (p for p in proofs() if suffices_with(decode(p.charter, Charter), signed, parent, edits))
         if (proof := next(fitting, None)) is None:
             return None
     try:

@@ -1,16 +1,19 @@
-"""The roster links that a device knows, and which of their epochs counts.
+"""The links that a device knows, and which of their epochs counts.
 
 Links can have rivals, since signatures can arrive late. The epoch with the highest rank counts, unless it forks
-behind a final one. An epoch is final once every node has acknowledged it.
+behind a final one. An epoch is final once each of its nodes has acknowledged it. Share links are passed on to the
+chain of their key, which has its own rules.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Iterator
 
 from msgspec.structs import replace
 
 from cluster.members.epoch import Epoch
+from cluster.members.quorum import is_quorum
+from cluster.members.share_chain import ShareChain, is_share_link
 from cluster.members.statements import (
     ACKNOWLEDGEMENT,
     LINK,
@@ -20,16 +23,13 @@ from cluster.members.statements import (
     read_statement,
     statement_id,
 )
-from cluster.messages.codec import decode
-from cluster.messages.members import MAX_LINKS, Link, NodeSignature, WalletProof
-from cluster.roster.roster import Roster, RosterError
-from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.scheme import KeygenError
-from cluster.wallets.wallet import read_wallet
+from cluster.members.targets import Target, first_target
+from cluster.messages.members import MAX_LINKS, Link, NodeSignature
+from cluster.roster.roster import NodeEntry, Roster, RosterError
 
 
 def id_of(link: Link) -> bytes:
-    """Return a link's id, which is the id of the epoch that it begins."""
+    """Return a roster link's id, which is the id of the epoch that it begins."""
     return link_id(link.parent, link.number, statement_id(link.proposal))
 
 
@@ -42,19 +42,8 @@ def acknowledgements_last(links: Iterable[Link]) -> tuple[Link, ...]:
     return (*(replace(link, acknowledgements=()) for link in links), *links)
 
 
-def majority(roster: Roster) -> int:
-    """Return the number of nodes whose signatures make a link count, whatever their wallets."""
-    return len(roster.nodes) // 2 + 1
-
-
-def quorum_of(charter: Charter, roster: Roster) -> int:
-    """Return the number of nodes whose signatures make a link count, if it comes with this wallet as proof."""
-    is_of_all = charter.n == len(roster.nodes) and not charter.named_wallets
-    return min(majority(roster), max(2, charter.t)) if is_of_all else majority(roster)
-
-
 class History:
-    """A cluster's first roster and its verified links. `links` is ordered so that parents come first."""
+    """A cluster's first roster and its verified links. `links` has the roster links, parents first."""
 
     def __init__(self, first: Roster, first_digest: bytes) -> None:
         self.first = first
@@ -64,18 +53,29 @@ class History:
         self.epochs = {first_digest: self.current}
         self.removed: set[bytes] = set()
         """The keys that any link has removed, even one that lost to a rival."""
+        self.nodes: dict[bytes, NodeEntry] = dict(self.current.nodes.present)
+        """Every node of any epoch, by identity key."""
+        self.targets: dict[bytes, Target] = {}
+        """The targets of all epochs, by id."""
+        self.shares: dict[bytes, ShareChain] = {}
+        """The chain of each key that a change has named, by key id."""
         self._signers: dict[bytes, set[bytes]] = {}
 
     def add(self, link: Link) -> None:
         """Take in a link that `verified` has returned, now or before a restart. Raise ValueError if it does not fit."""
+        if is_share_link(link):
+            chain = self._chain_of(link)
+            shares = chain.epoch_of(link, self.targets)
+            chain.add(shares, _joined(chain.links.get(shares.id, link), link))
+            return
         epoch = self.epochs.get(id_of(link)) or self._next_epoch(link)
-        self.epochs[epoch.id] = epoch
+        self._enter(epoch)
         link = self.links[epoch.id] = _joined(self.links.get(epoch.id, link), link)
         self.removed.update(epoch.edits.removed)
         self._signers.setdefault(epoch.proposal_id, set()).update(signed.node for signed in link.signatures)
         if not epoch.follows(self.final):
             return
-        if len(link.acknowledgements) == len(self.first.nodes):
+        if len(link.acknowledgements) == len(epoch.nodes.present):
             self.final = epoch
         if not self.current.follows(self.final):
             self.current = max(
@@ -90,24 +90,44 @@ class History:
         Raises:
             RosterError: the link is invalid, follows an unknown epoch, or forks behind the final one.
         """
+        if is_share_link(link):
+            return self._verified_share_link(link)
         key = id_of(link)
         known = self.links.get(key)
-        if known is None:
-            self._check_new(link)
-            known = replace(link, signatures=(), acknowledgements=())
-        self._check_signatures(LINK, key, link.signatures, known.signatures)
-        self._check_signatures(ACKNOWLEDGEMENT, key, link.acknowledgements, known.acknowledgements)
+        epoch = self._new_epoch(link) if known is None else self.epochs[key]
+        known = known or replace(link, signatures=(), acknowledgements=())
+        # A node that joined later may have signed for its wallet. That signature is taken once the node is known.
+        link = replace(link, signatures=tuple(s for s in link.signatures if not self._is_stranger(s.node)))
+        self._check_signatures(LINK, key, link.signatures, known.signatures, self.nodes)
+        self._check_signatures(
+            ACKNOWLEDGEMENT, key, link.acknowledgements, known.acknowledgements, epoch.nodes.present
+        )
         joined = _joined(known, link)
-        if key not in self.links and not self._is_quorum(len(joined.signatures), link.wallet):
+        if key not in self.links and not is_quorum(joined, self.epochs[link.parent], epoch.edits):
             raise RosterError("too few nodes have signed the roster link")
         return None if joined == self.links.get(key) else joined
+
+    def all_links(self) -> Iterator[Link]:
+        """Yield the roster links and then the share links, each after those that it depends on."""
+        yield from self.links.values()
+        for chain in self.shares.values():
+            yield from chain.links.values()
+
+    def has_held(self, key_id: bytes, node: bytes) -> bool:
+        """Return True if a node holds or held a share of this key."""
+        return any(node in epoch.target.holders for epoch in self.shares[key_id].epochs.values())
+
+    def is_coordinator(self, key: bytes) -> bool:
+        """Return True if this key is a coordinator in the current epoch."""
+        member = self.current.members.get(key)
+        return member is not None and member.kind == "coordinator"
 
     def signers(self, proposal_id: bytes) -> frozenset[bytes]:
         """Return the nodes that have signed any link of this proposal."""
         return frozenset(self._signers.get(proposal_id, ()))
 
     def losers_first(self) -> list[tuple[bytes, Link]]:
-        """Return the links with their ids, parents first, and each link that lost before the rival that won.
+        """Return the roster links with their ids, parents first, and each link that lost before the rival that won.
 
         A device that first learns that the winner is final would refuse the loser, and so miss its removals.
         """
@@ -118,7 +138,7 @@ class History:
         return sorted(self.links.items(), key=lambda item: (forks_at[item[0]], item[0] not in line))
 
     def needed_links(self) -> set[bytes]:
-        """Return the ids of all links but those that have lost for good and keep no further key out.
+        """Return the ids of all roster links but those that have lost for good and keep no further key out.
 
         A peer that has missed such a link refuses it, so offering it would never end.
         """
@@ -127,9 +147,15 @@ class History:
         for key, link in self.links.items():
             if link.parent in ahead:
                 ahead.add(key)
-            elif any(gone not in self.current.former for gone in self.epochs[key].edits.removed):
+            elif self._still_matters(self.epochs[key]):
                 needed.update(epoch.id for epoch in self.epochs[key].line())
         return needed | ahead
+
+    def _still_matters(self, loser: Epoch) -> bool:
+        """Return True if a rival that lost keeps a further key out, or if shares that count were dealt for it."""
+        targets = (loser.targets[wallet.origin.key_id] for wallet in loser.edits.wallets)
+        is_dealt = any(self.shares[target.key_id].has_reached(target) for target in targets)
+        return is_dealt or not all(map(self.current.has_removed, loser.edits.removed))
 
     def unacknowledged(self) -> tuple[bytes, ...]:
         """Return the nodes that are not known to have entered the current epoch."""
@@ -137,7 +163,39 @@ class History:
         if link is None:
             return ()
         entered = {signed.node for signed in link.acknowledgements}
-        return tuple(node.identity for node in self.first.nodes if node.identity not in entered)
+        return tuple(key for key in self.current.nodes.present if key not in entered)
+
+    def _enter(self, epoch: Epoch) -> None:
+        self.epochs[epoch.id] = epoch
+        for new in epoch.edits.nodes:
+            self.nodes.setdefault(new.entry.identity, new.entry)
+        for wallet in epoch.edits.wallets:
+            target = epoch.targets[wallet.origin.key_id]
+            self.targets.setdefault(target.id, target)
+            if target.key_id not in self.shares:
+                self.shares[target.key_id] = ShareChain(first_target(wallet.origin, epoch.nodes))
+
+    def _is_stranger(self, key: bytes) -> bool:
+        return key not in self.nodes and key not in self.current.members
+
+    def _chain_of(self, link: Link) -> ShareChain:
+        if link.proposal.author not in self.shares:
+            raise RosterError("the share link belongs to a key that no known change names")
+        return self.shares[link.proposal.author]
+
+    def _verified_share_link(self, link: Link) -> Link | None:
+        chain = self._chain_of(link)
+        epoch = chain.epoch_of(link, self.targets)
+        known = chain.links.get(epoch.id)
+        if known is None:
+            chain.check_new(epoch)
+        holders = {key for earlier in epoch.line() for key in earlier.target.holders}
+        base = known or replace(link, acknowledgements=())
+        self._check_signatures(
+            ACKNOWLEDGEMENT, epoch.id, link.acknowledgements, base.acknowledgements, holders
+        )
+        joined = _joined(base, replace(link, signatures=()))
+        return None if joined == known else joined
 
     def _next_epoch(self, link: Link) -> Epoch:
         parent, proposal = self.epochs.get(link.parent), read_statement(link.proposal)
@@ -147,7 +205,7 @@ class History:
             raise RosterError("the roster link has no proposal, or a wrong number")
         return parent.after(statement_id(link.proposal), proposal.edits)
 
-    def _check_new(self, link: Link) -> None:
+    def _new_epoch(self, link: Link) -> Epoch:
         if len(self.links) >= MAX_LINKS:
             raise RosterError(f"a cluster has at most {MAX_LINKS} roster links")
         try:
@@ -158,30 +216,19 @@ class History:
             raise RosterError(f"the roster link forks behind epoch {self.final.number}, which is final")
         if not self.signatures.is_authentic(link.proposal):
             raise RosterError("the proposal in the roster link has an invalid signature")
+        return epoch
 
     def _check_signatures(
-        self, purpose: bytes, key: bytes, offered: Iterable[NodeSignature], known: Iterable[NodeSignature]
+        self,
+        purpose: bytes,
+        key: bytes,
+        offered: Iterable[NodeSignature],
+        known: Iterable[NodeSignature],
+        nodes: Collection[bytes],
     ) -> None:
         for signed in set(offered).difference(known):
-            if self.first.node(signed.node) is None or not self.signatures.verifies(purpose, key, signed):
-                raise RosterError("the roster link has a signature that no node of the roster made")
-
-    def _is_quorum(self, signatures: int, proof: WalletProof | None) -> bool:
-        # Verifying a wallet is slow, so no single party may cause it.
-        return signatures >= min(2, majority(self.first)) and signatures >= self._quorum(proof)
-
-    def _quorum(self, proof: WalletProof | None) -> int:
-        if proof is None:
-            return majority(self.first)
-        try:
-            charter = decode(proof.charter, Charter)
-            check_charter(charter, self.first)
-            is_proven = read_wallet(charter, proof.recovery_data, {}).acknowledged(proof.acks)
-        except (ValueError, KeygenError):
-            is_proven = False
-        if not is_proven:
-            raise RosterError("the wallet in the roster link was not acknowledged by its members")
-        return quorum_of(charter, self.first)
+            if signed.node not in nodes or not self.signatures.verifies(purpose, key, signed):
+                raise RosterError("the link has a signature that no node of the roster made")
 
 
 def _joined(known: Link, offered: Link) -> Link:

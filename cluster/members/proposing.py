@@ -6,9 +6,9 @@ from collections.abc import Iterable
 
 from cluster.members.board import Board, Change
 from cluster.members.exchange import Store, next_serial, publish
-from cluster.members.statements import NO_EDITS, Answer, Edits, Proposal, Vote
+from cluster.members.statements import MAX_SERIAL, NO_EDITS, Answer, Edits, Proposal, Vote, proposal_of
 from cluster.messages.codec import Identity, decode, encode
-from cluster.messages.members import MAX_LINKS
+from cluster.messages.members import MAX_LINKS, MAX_STATEMENT_BYTES
 
 
 class ChangeOpen(ValueError):
@@ -29,9 +29,11 @@ def propose(
         raise ValueError(
             f"the roster has been changed {MAX_LINKS} times, which is the limit; start a new cluster"
         )
-    board.check(decode(encode(edits), Edits))
+    if len(encode(proposal_of(MAX_SERIAL, edits))) > MAX_STATEMENT_BYTES:
+        raise ValueError("the change is too large; make it in several steps")
+    board.check(decode(encode(edits), type(edits)))
     serial = next_serial(board.proposals.get(board.me), wall_ms)
-    return publish(board, Proposal(serial, edits), identity, wall_ms, store)
+    return publish(board, proposal_of(serial, edits), identity, wall_ms, store)
 
 
 def check_free(board: Board, waiting: Iterable[Change]) -> None:

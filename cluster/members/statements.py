@@ -13,14 +13,19 @@ from msgspec import Meta, Struct
 from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
+from cluster.members.dealing_statements import Dealing
 from cluster.messages.codec import Identity, encode
 from cluster.messages.members import NodeSignature, Statement
 from cluster.messages.types import MAX_NODES, Bytes32, Bytes64, Count, Millis
-from cluster.roster.roster import MAX_ROLES, Name, NameOrNone
+from cluster.roster.roster import MAX_ROLES, Name, NameOrNone, NodeEntry
+from cluster.wallets.origin import Origin
 from curve import tagged_hash
 
 MAX_EDITS = 16
 """The most parties that one proposal may add, remove or resume, each."""
+
+MAX_RESHARED = 64
+"""The most wallets that one proposal may deal again. Fewer fit into a statement if they have many members."""
 
 MAX_SERIAL = 2**31 - 1
 
@@ -50,6 +55,21 @@ class Member(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     replaces: Bytes32 | None = None
 
 
+class NewNode(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A node that joins, the digest of the policy that it starts with, and the node whose place it takes, if any."""
+
+    entry: NodeEntry
+    policy: Bytes32
+    replaces: Bytes32 | None = None
+
+
+class Resharing(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A wallet whose key is to be dealt again. `t` is its new threshold, or 0 to keep it."""
+
+    origin: Origin
+    t: Count = 0
+
+
 class Edits(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """What a proposal changes. A replaced party is also listed in `removed`.
 
@@ -61,6 +81,47 @@ class Edits(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     removed: Keys = ()
     resumed: Keys = ()
     spares: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)] = ()
+
+    @property
+    def nodes(self) -> tuple[NewNode, ...]:
+        """The nodes that join. Like the properties below, it is empty unless these are `NodeEdits`."""
+        return ()
+
+    @property
+    def lost(self) -> tuple[bytes, ...]:
+        """The removed nodes that are gone for good."""
+        return ()
+
+    @property
+    def stolen(self) -> tuple[bytes, ...]:
+        """The removed nodes that somebody else may have."""
+        return ()
+
+    @property
+    def renewed(self) -> tuple[bytes, ...]:
+        """The removed nodes that come back with a new seed phrase, and deal until then."""
+        return ()
+
+    @property
+    def wallets(self) -> tuple[Resharing, ...]:
+        """The wallets whose keys are dealt again."""
+        return ()
+
+    @property
+    def number(self) -> int:
+        """A number above that of every earlier change of nodes, finished or not."""
+        return 0
+
+
+class NodeEdits(Edits, frozen=True):
+    """Edits that also add or remove nodes, or deal new shares. A node that leaves is listed in `removed`."""
+
+    nodes: Annotated[tuple[NewNode, ...], Meta(max_length=MAX_EDITS)] = ()
+    lost: Keys = ()
+    stolen: Keys = ()
+    renewed: Keys = ()
+    wallets: Annotated[tuple[Resharing, ...], Meta(max_length=MAX_RESHARED)] = ()
+    number: Count = 0
 
 
 NO_EDITS = Edits()
@@ -74,6 +135,17 @@ class Proposal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True,
 
     serial: Count
     edits: Edits
+
+
+class NodeProposal(Proposal, frozen=True, tag=3):
+    """A proposal that concerns nodes. Release 6 cannot read it."""
+
+    edits: NodeEdits
+
+
+def proposal_of(serial: int, edits: Edits) -> Proposal:
+    """Return the kind of proposal that can hold these edits."""
+    return NodeProposal(serial, edits) if isinstance(edits, NodeEdits) else Proposal(serial, edits)
 
 
 class Answer(IntEnum):
@@ -104,10 +176,12 @@ class Vote(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag
     endorsement: Endorsement | None = None
 
 
-_decoder: msgspec.msgpack.Decoder[Proposal | Vote] = msgspec.msgpack.Decoder(Proposal | Vote)
+Body = Proposal | Vote | Dealing
+
+_decoder: msgspec.msgpack.Decoder[Body] = msgspec.msgpack.Decoder(Body | NodeProposal)
 
 
-def read_statement(statement: Statement) -> Proposal | Vote:
+def read_statement(statement: Statement) -> Body:
     """Decode a statement without checking its signature. Raise ValueError unless it is canonically encoded."""
     try:
         body = _decoder.decode(statement.body)
@@ -134,8 +208,8 @@ class Signatures:
     def __init__(self, origin: bytes) -> None:
         self._origin = origin
 
-    def statement(self, body: Proposal | Vote, identity: Identity) -> Statement:
-        """Encode and sign a proposal or vote."""
+    def statement(self, body: Body, identity: Identity) -> Statement:
+        """Encode and sign a statement."""
         exact = encode(body)
         return Statement(identity.public, exact, self.sign(STATEMENT, exact, identity).signature)
 

@@ -25,7 +25,7 @@ MAX_SENT_STATEMENTS = 256
 
 
 class Statement(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An encoded proposal or vote, signed by the node or approver whose identity key is `author`."""
+    """An encoded proposal, vote or step of dealing, signed by the party whose identity key is `author`."""
 
     author: Bytes32
     body: Annotated[bytes, Meta(max_length=MAX_STATEMENT_BYTES)]
@@ -43,7 +43,10 @@ NodeSignatures = Annotated[tuple[NodeSignature, ...], Meta(max_length=MAX_NODES)
 
 
 class WalletProof(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A wallet that every node has acknowledged. It shows that fewer than half of the nodes can spend."""
+    """A wallet that every node has acknowledged. It shows that fewer than half of the nodes can spend.
+
+    For a wallet that was reshared, it has the later charter, the resharing link as `recovery_data`, and no `acks`.
+    """
 
     charter: Annotated[bytes, Meta(max_length=32 * 1024)]
     recovery_data: Annotated[bytes, Meta(max_length=64 * 1024)]
@@ -55,6 +58,9 @@ class Link(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     `number` is the new epoch's. `acknowledgements` come from the nodes that have entered it. `wallet` is needed
     only if the signers are not a majority.
+
+    A share link has the same form. Its `proposal` has the key's id as author, a signature of zeros, and as body the
+    resharing link, which holds the signatures of the old and new holders.
     """
 
     parent: Bytes32

@@ -12,11 +12,13 @@ from cluster.machine.restoring import replaying
 from cluster.machine.scheduler import HandlerScheduler
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
+from cluster.members.quorum import proof_of
 from cluster.messages.codec import Identity, Message, MessageSigner, MessageVerifier
 from cluster.messages.kinds import Kind
 from cluster.messages.members import WalletProof
 from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.node.chain import ChainHandler
+from cluster.node.dealing import DealingHandler
 from cluster.node.drills import DrillHandler
 from cluster.node.dry_runs import DryRunHandler
 from cluster.node.freezes import FreezeHandler
@@ -107,6 +109,8 @@ class Handlers:
         self.drills = DrillHandler(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
         self._reserving = ReserveHandler(self.signing, self.beats, self.policies.heard)
         self.members = MemberHandler(roster, identity, judge, self.beats, wallets, self._wallet_proofs)
+        self.dealing = DealingHandler(roster, identity, vault, judge, self.members, self.keygen, self.heads)
+        self.members.check = self.dealing.check
         self.courier = Courier()
         self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""
@@ -134,14 +138,13 @@ class Handlers:
         """
         self.heads.take_over(previous.heads)
         for key, peer in self.beats.peers.items():
-            peer.fresh_ms = previous.beats.peers[key].fresh_ms
+            if key in previous.beats.peers:
+                peer.fresh_ms = previous.beats.peers[key].fresh_ms
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for plan in self.keygen.plans.values():
             if plan.acks:
-                yield WalletProof(
-                    plan.exact, self.keygen.wallets[plan.charter.wallet_id].recovery_data, plan.acks
-                )
+                yield proof_of(self.keygen.wallets[plan.charter.wallet_id], plan.acks)
 
     def _is_rescue_only(self, coordinator: bytes) -> bool:
         """Return True for a rescuer, and for a suspended coordinator unless all others are suspended too."""
@@ -211,3 +214,4 @@ class Handlers:
         self.drills.apply(entry, wallet_id)
         self.chain.apply(entry)
         self.members.apply(entry)
+        self.dealing.book.apply(entry)

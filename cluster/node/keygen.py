@@ -350,11 +350,15 @@ class KeygenHandler:
             plans.sort(key=lambda plan: plan.stage is not Stage.COMPLETE)
         return tuple(plans[-MAX_GREETED:])
 
+    def plan_of(self, wallet_id: bytes) -> WalletProposal:
+        """Return the proposal from which an existing wallet was created."""
+        return self._plans.of_wallet(wallet_id)
+
     def roles_of(self, wallet_id: bytes) -> tuple[str, ...]:
         """Return the roles of a wallet's nodes, or nothing if the wallet is unknown."""
         wallet = self.wallets.get(wallet_id)
         members = () if wallet is None else wallet.charter.members
-        nodes = [self._roster.node(member.identity) for member in members]
+        nodes = [self._roster.node_ever(member.identity) for member in members]
         return tuple(node.role for node in nodes if node is not None)
 
     def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:

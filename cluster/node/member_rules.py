@@ -6,11 +6,11 @@ No party can veto a change. A rejection, a missing approval or a missing receipt
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import reduce
 
 from cluster.members.board import Board, Change
-from cluster.members.statements import Answer, Edits, Member
+from cluster.members.statements import Answer, Edits, Member, NodeEdits
 from cluster.requests.policy_changes import missing_consents, rule_of
 from policy.profile.profile import ChangeRule, Profile
 
@@ -48,12 +48,17 @@ def delay_of(change: Change, board: Board, profiles: Collection[Profile], trust:
     if is_minor(change.body.edits, board, profiles):
         return Delay()
     rule = strictest_rule(profiles)
+    if isinstance(change.body.edits, NodeEdits):  # whoever gets the shares can spend everything
+        waits = (tier.then.wait.delay_ms for profile in profiles for tier in profile.tiers if tier.then.wait)
+        rule = replace(rule, cooldown_ms=max((rule.cooldown_ms, *waits)))
     reasons = (*_objections(change, board, rule, trust), *_silences(change, board, rule, trust, age_ms))
     return Delay(rule.cooldown_ms, rule.contested_delay_ms, reasons)
 
 
 def is_minor(edits: Edits, board: Board, profiles: Collection[Profile]) -> bool:
     """Return True if a change concerns only viewers, coordinators and clients that no policy tells apart."""
+    if isinstance(edits, NodeEdits):
+        return False
     current = board.history.current
     known = {**current.former, **current.members}
     parties = (*edits.added, *(known[key] for key in edits.removed))
@@ -82,11 +87,11 @@ def _objections(change: Change, board: Board, rule: ChangeRule, trust: Trust) ->
 
 
 def _silences(change: Change, board: Board, rule: ChangeRule, trust: Trust, age_ms: int) -> Iterator[str]:
-    """Name each node whose owner may not have had the time to refuse, because a coordinator hid the proposal."""
-    votes = board.votes(change.id)
+    """Name each staying node whose owner may have had no time to refuse, because a coordinator hid the proposal."""
+    votes, edits = board.votes(change.id), change.body.edits
     for node in board.roster.nodes:
-        is_spare = node.identity in change.body.edits.spares and node.identity not in trust.online
-        if node.identity == board.me or is_spare:
+        is_spare = node.identity in edits.spares and node.identity not in trust.online
+        if node.identity == board.me or is_spare or node.identity in edits.removed:
             continue
         vote = votes.get(node.identity)
         if vote is None:

@@ -17,6 +17,7 @@ from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn
 from cluster.members.board import Board, Change
 from cluster.members.exchange import next_serial, publish
+from cluster.members.nodes import Exit
 from cluster.members.proposing import propose, withdraw
 from cluster.members.statements import ACKNOWLEDGEMENT, LINK, Answer, Edits, Endorsement, Vote, link_id
 from cluster.messages.codec import Identity
@@ -81,6 +82,8 @@ class MemberHandler:
         """False on a phone or an air-gapped signer."""
         self.is_offline = False
         """True on an air-gapped signer, whose votes leave in a file."""
+        self.check: Callable[[Edits], None] = lambda edits: None
+        """Raises ValueError for edits that this node's owner must not approve."""
         self._identity = identity
         self._judge = judge
         self._beats = beats
@@ -135,6 +138,10 @@ class MemberHandler:
     def has_seen(self, proposal_id: bytes) -> bool:
         """Return True if this node has begun to count a proposal's delay."""
         return proposal_id in self._seen
+
+    def has_signed(self, proposal_id: bytes) -> bool:
+        """Return True if this node has signed a proposal, after its owner's approval and its own delay."""
+        return proposal_id in self._signed_ids
 
     def standing(self, change: Change, now: Now) -> Standing:
         """Return a proposal's age, delay and answer at this node."""
@@ -197,6 +204,7 @@ class MemberHandler:
 
     def propose(self, edits: Edits, turn: Turn) -> None:
         """Propose a change, which also approves it."""
+        self.check(edits)
         proposal_id = propose(self.board, edits, self.waiting(), self._identity, turn.now.wall_ms, turn.store)
         self.answer(proposal_id, True, turn)
 
@@ -210,13 +218,17 @@ class MemberHandler:
             return
         if yes and (void := self._void(change)):
             raise ValueError(f"the change cannot be approved, because {void}")
+        if yes:
+            self.check(change.body.edits)
         if not yes and change.id in self._signed_ids:
             raise ValueError("this node has signed the change, and a signature cannot be taken back")
         if change.id not in self._seen:
             self._begin(change, turn)
         turn.store(ProposalAnswered(turn.now.wall_ms, change.id, yes, False))
         for key in change.body.edits.removed if yes else ():
-            if self.board.roster.role_of(key):
+            # A node that still works may be needed until the new shares count.
+            works = self.board.roster.node(key) and Exit.in_edits(change.body.edits, key) < Exit.LOST
+            if self.board.roster.role_of(key) and key != self.board.me and not works:
                 self.suspend(key, turn)
         if yes and not self.standing(change, turn.now).wait_ms:
             turn.store(ProposalAnswered(turn.now.wall_ms, change.id, yes, True))
@@ -243,11 +255,15 @@ class MemberHandler:
         if self.board.is_empty:
             return None
         waits_ms = [self._advance(change, turn) for change in list(self.board.open.values())]
+        self.assemble(turn)
+        self._acknowledge(turn)
+        return turn.now.monotonic_ms + min(waits_ms) if waits_ms else None
+
+    def assemble(self, turn: Turn) -> None:
+        """Store the links that the statements on the board complete."""
         # A link may drop the only coordinator, which must first get the signature for the other nodes.
         if self.is_offline or all(map(self.sync.has_left, self._signed_ids & self.board.open.keys())):
             self.sync.assemble(self._proofs, turn)
-        self._acknowledge(turn)
-        return turn.now.monotonic_ms + min(waits_ms) if waits_ms else None
 
     def _begin(self, change: Change, turn: Turn) -> None:
         moment = self._judge.moment(turn.now)

@@ -92,7 +92,12 @@ class Orders:
         offline = {a.identity for a in approvals if a.signed != NO_ID and holder != message.header.sender}
         doubted = self._beats.approved((a.verdict_message for a in approvals), turn, offline)
         doubted = doubted or next(
-            (a.identity for a in approvals if self._judge.suspensions.fault(a.identity)), b""
+            (
+                a.identity
+                for a in approvals
+                if self._judge.suspensions.fault(a.identity, ticket.wallet.wallet_id)
+            ),
+            b"",
         )
         if doubted:
             # These nonces have appeared in an order, so its coordinator gets fresh ones.

@@ -18,9 +18,11 @@ from nacl.bindings import (
 from nacl.exceptions import CryptoError
 
 from cluster.keys.seed import Secrets
+from cluster.roster.roster import Holders
 from cluster.wallets.charter import Charter, LeafPlan
 from cluster.wallets.frost import FrostShare
 from cluster.wallets.musig2 import Musig2Share
+from cluster.wallets.origin import with_holders
 from cluster.wallets.outputs import participant_keys
 from cluster.wallets.routes import other_ids
 from cluster.wallets.scheme import (
@@ -37,6 +39,17 @@ from cluster.wallets.scheme_table import secret_scheme_of
 from cluster.wallets.single import SingleShare
 from cluster.wallets.wallet import Wallet, read_wallet
 from curve import schnorr_sign, tagged_hash
+from frost.reshare import (
+    Contribution,
+    KeyEpoch,
+    ReshareLink,
+    ReshareProposal,
+    Transcript,
+    accuse,
+    certify,
+    deal,
+    recover_share,
+)
 from taproot import SigningTask
 
 _SEAL_DOMAIN = b"assent/sealed-record/v1"
@@ -65,6 +78,7 @@ class Vault:
     secrets: Callable[[int], Secrets] = field(repr=False)
     sealing_key: bytes = field(repr=False)
     _shares: dict[bytes, dict[str, Share]] = field(default_factory=dict, repr=False)
+    _first_shares: dict[bytes, Share] = field(default_factory=dict, repr=False)
     _nonces: dict[tuple[bytes, bytes], Nonces] = field(default_factory=dict, repr=False)
     _keygens: dict[bytes, _Keygen] = field(default_factory=dict, repr=False)
     _batches: int = field(default=0, repr=False)
@@ -216,27 +230,31 @@ class Vault:
 
     # Existing keys.
 
-    def recover(self, charter: Charter, recovery_data: bytes, known: Known) -> Wallet:
-        """Verify recovery data against the charter, derive this node's shares and return the wallet.
+    def recover(
+        self, charter: Charter, recovery_data: bytes, known: Known, holders: Holders | None = None
+    ) -> Wallet:
+        """Verify recovery data against a first charter, derive this node's shares and return the wallet.
 
+        If the key has been reshared, the wallet and the share are those of the verified `holders`.
         Raises KeygenError if the data is invalid or this node is not a member.
         """
-        wallet = read_wallet(charter, recovery_data, known)
+        wallet = with_holders(read_wallet(charter, recovery_data, known), holders)
         secrets = self.secrets(charter.index)
-        me = next(
-            (
-                i
-                for i, m in enumerate(charter.members)
-                if m.host_pubkey == secrets.host_key.point().to_bytes()
-            ),
-            None,
-        )
-        if me is None:
+        host_pubkey, shares = secrets.host_key.point().to_bytes(), dict[str, Share]()
+        me = next((i for i, m in enumerate(charter.members) if m.host_pubkey == host_pubkey), None)
+        if me is not None:
+            main = self._first_shares[charter.wallet_id] = secret_scheme_of(charter).recover(
+                charter, secrets, recovery_data
+            )
+            leaves = {
+                plan.name: self._leaf_share(charter, plan, me, secrets, known) for plan in charter.leaves
+            }
+            shares = {"": main} | {name: share for name, share in leaves.items() if share is not None}
+        if holders is not None:
+            shares = {"": _later_share(holders, secrets)}
+        if not shares:
             raise KeygenError("recovery-data")
-        main = secret_scheme_of(charter).recover(charter, secrets, recovery_data)
-        shares = {plan.name: self._leaf_share(charter, plan, me, secrets, known) for plan in charter.leaves}
-        held = {name: share for name, share in shares.items() if share is not None}
-        self._shares[charter.wallet_id] = {"": main} | held
+        self._shares[charter.wallet_id] = shares
         self.keygen_drop(charter)
         return wallet
 
@@ -245,7 +263,7 @@ class Vault:
     ) -> Share | None:
         """Return this node's key share for a recovery path (Taproot script leaf), or None if it is not a signer."""
         if plan.kind == "frost":
-            other = self._shares[plan.wallet][""]
+            other = self._first_shares[plan.wallet]
             assert isinstance(other, FrostShare)  # read_wallet checked that the leaf names a FROST wallet
             return other.under(other_ids(charter, known[plan.wallet]))
         if me not in plan.keys:
@@ -258,9 +276,27 @@ class Vault:
     def acknowledge(self, wallet: Wallet, entropy: bytes) -> bytes:
         """Return this member's signed acknowledgement that the recovery data is backed up (64 or 128 bytes)."""
         scheme, secrets = secret_scheme_of(wallet.charter), self.secrets(wallet.charter.index)
-        own = scheme.acknowledge(wallet.charter, secrets, wallet.recovery_data, entropy)
+        own = scheme.acknowledge(wallet.first_charter, secrets, wallet.recovery_data, entropy)
         aux = tagged_hash("assent/aux", entropy)
         return own + schnorr_sign(secrets.host_key, wallet.acknowledgement, aux)
+
+    # Resharing. Every result is public, and the same whenever it is computed.
+
+    def deal(self, wallet: Wallet, parent: KeyEpoch, proposal: ReshareProposal) -> bytes:
+        """Return the contribution that deals this node's share of the epoch `parent` to the proposal's holders."""
+        share = self._shares[wallet.wallet_id][""]
+        assert isinstance(share, FrostShare)  # only a FROST wallet has an origin
+        return deal(parent, share.key_share, self.secrets(wallet.charter.index).host_key, proposal)
+
+    def certify(
+        self, index: int, parent: KeyEpoch, proposal: ReshareProposal, chosen: Sequence[Contribution]
+    ) -> tuple[Transcript, bytes]:
+        """Check the new share for the host key at `index`, and sign its transcript. Raises BadShare or ValueError."""
+        return certify(parent, proposal, chosen, self.secrets(index).host_key)
+
+    def accuse(self, index: int, proposal: ReshareProposal, wrong: Contribution) -> bytes:
+        """Return the proof that a contribution has a wrong share for the host key at `index`."""
+        return accuse(proposal, wrong, self.secrets(index).host_key)
 
     # Encryption of stored data.
 
@@ -282,6 +318,15 @@ class Vault:
             raise ValueError(
                 "cannot decrypt a sealed record: it was sealed with another seed, or has been altered"
             ) from None
+
+
+def _later_share(holders: Holders, secrets: Secrets) -> FrostShare:
+    try:
+        return FrostShare(
+            recover_share(holders.key.thresh_pk, ReshareLink.read(holders.link), secrets.host_key)
+        )
+    except ValueError:
+        raise KeygenError("recovery-data") from None
 
 
 @dataclass(slots=True)

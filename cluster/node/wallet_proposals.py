@@ -31,8 +31,9 @@ from cluster.records.log import Body
 from cluster.records.offline import KeygenDealt
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter
+from cluster.wallets.origin import holders_in
 from cluster.wallets.scheme_table import check_new
-from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys
+from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys, read_wallet
 
 MAX_PROPOSED = 16
 """The most proposals that may wait for the owner at once."""
@@ -132,7 +133,10 @@ class WalletProposals:
         wallet, self.just_made = self.just_made, None
         if wallet is None or wallet.wallet_id != wallet_id:
             recovery_data = self._vault.unseal(wallet_id, sealed)
-            wallet = self._vault.recover(charter, recovery_data, known_keys(self.wallets))
+            known, holders = known_keys(self.wallets), None
+            if any(later.wallet_id == wallet_id for later in self._roster.shares):
+                holders = holders_in(self._roster, read_wallet(charter, recovery_data, known))
+            wallet = self._vault.recover(charter, recovery_data, known, holders)
         self._wallets[wallet_id] = wallet
         plan = self.all.setdefault(
             digest(charter_bytes), WalletProposal(charter, charter_bytes, Stage.MADE, 0)

@@ -14,7 +14,9 @@ from cluster.machine.step import Now
 from cluster.messages.kinds import Decision
 from cluster.node.vault import Vault
 from cluster.requests.subject import Subject
+from cluster.roster.roster import Holders
 from cluster.wallets.charter import Charter
+from cluster.wallets.origin import with_holders
 from cluster.wallets.scheme import KeygenError, Known
 from cluster.wallets.wallet import Wallet, read_wallet
 from policy.judging import tags
@@ -32,32 +34,37 @@ def locked(index: int) -> Secrets:
 class LentVault(Vault):
     """A phone's store of key shares. While it is locked, it holds only the wallets' public data."""
 
-    _recovery_inputs: dict[bytes, tuple[Charter, bytes, Known]] = field(default_factory=dict, repr=False)
+    _recovery_inputs: dict[bytes, tuple[Charter, bytes, Known, Holders | None]] = field(
+        default_factory=dict, repr=False
+    )
 
     @property
     def is_open(self) -> bool:
         """True if the shares are in memory."""
         return self.secrets is not locked
 
-    def recover(self, charter: Charter, recovery_data: bytes, known: Known) -> Wallet:
+    def recover(
+        self, charter: Charter, recovery_data: bytes, known: Known, holders: Holders | None = None
+    ) -> Wallet:
         """Rebuild a wallet and verify it against its charter. If the vault is unlocked, also recover the share."""
         if self.is_open:
-            wallet = Vault.recover(self, charter, recovery_data, known)
+            wallet = Vault.recover(self, charter, recovery_data, known, holders)
         else:
-            wallet = read_wallet(charter, recovery_data, known)
-        self._recovery_inputs[charter.wallet_id] = (charter, recovery_data, known)
+            wallet = with_holders(read_wallet(charter, recovery_data, known), holders)
+        self._recovery_inputs[charter.wallet_id] = (charter, recovery_data, known, holders)
         return wallet
 
     def lend(self, secrets: Callable[[int], Secrets]) -> None:
         """Unlock the vault, deriving all shares from the seed's secrets."""
         self.secrets = secrets
-        for charter, recovery_data, known in self._recovery_inputs.values():
-            Vault.recover(self, charter, recovery_data, known)
+        for inputs in self._recovery_inputs.values():
+            Vault.recover(self, *inputs)
 
     def take_back(self) -> None:
         """Lock the vault, dropping the shares and wiping the nonces."""
         self.secrets = locked
         self._shares.clear()
+        self._first_shares.clear()
         for batch in self._nonces.values():
             batch.wipe()
         self._nonces.clear()

@@ -35,7 +35,7 @@ def load_pending(datadir: DataDir) -> Pending | None:
 def enter_roster(party: Party, pending: Pending, board: Board) -> bool:
     """Store the roster and return True if the links on `board` make this party a member. Else change nothing."""
     if party.roster is None:
-        links = tuple(board.history.links.values())
+        links = tuple(board.history.all_links())
         records = pending.records(party.part.identity, links, time.time_ns() // 1_000_000)
         if not records:
             return False

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
+from msgspec import Meta
+
 from cluster.messages.members import Link, Statement
 from cluster.messages.types import Bytes32, Count, Millis
 from cluster.records.log import Body
 
 
 class LinkRecord(Body, frozen=True):
-    """A verified roster link. A later record of the same link has more signatures or acknowledgements."""
+    """A verified roster link or share link. A later record of the same link has more signatures or acknowledgements."""
 
     link: Link
 
 
 class StatementRecord(Body, frozen=True):
-    """A verified proposal to change the roster, or a vote on one."""
+    """A verified proposal to change the roster, a vote on one, or a step of dealing."""
 
     statement: Statement
 
@@ -41,6 +45,26 @@ class LinkSigned(Body, frozen=True):
     proposal_id: Bytes32
     parent: Bytes32
     number: Count
+
+
+class ShareDealt(Body, frozen=True):
+    """This node dealt its share of a key for the resharing proposal with this id and big-endian number."""
+
+    key_id: Bytes32
+    proposal_id: Bytes32
+    number: Annotated[bytes, Meta(min_length=8, max_length=8)]
+
+
+class ShareCertified(Body, frozen=True):
+    """This node signed a transcript of the resharing proposal with this id and big-endian number."""
+
+    key_id: Bytes32
+    proposal_id: Bytes32
+    number: Annotated[bytes, Meta(min_length=8, max_length=8)]
+
+
+class NodeJoined(Body, frozen=True):
+    """This node joined a running cluster. Earlier spending is unknown here, so budgets start out used up."""
 
 
 class LaneRecord(Body, frozen=True):

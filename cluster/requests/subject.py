@@ -138,6 +138,10 @@ class Subject:
         verify.
         """
         signers = frozenset(signed.signers)
+        if self.wallet.holders is not None and self.route.quorums is None:
+            signers = (
+                self.route.nodes
+            )  # the list may be of an earlier share epoch, and FROST's tasks ignore it
         if not self.route.admits(signers):
             raise BadRequest("final-signers", "the listed signers do not form a quorum")
         return self.tasks(signers)

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated, TypeVar
 
 from mnemonic import Mnemonic
 from msgspec import Meta, Struct
@@ -18,6 +19,9 @@ from nacl.pwhash import argon2id
 from cluster.messages.kinds import MAX_NODES, NO_ID, Bytes32, Bytes33, Count
 from cluster.messages.types import LISTED_KEYS
 from curve import Point, lone_child, tagged_hash
+
+if TYPE_CHECKING:
+    from frost import ThresholdKey
 
 ROSTER_VERSION = 1
 """The format version of the roster and of members' public key files."""
@@ -77,6 +81,24 @@ def wallet_keys(node: NodeEntry, index: int) -> tuple[bytes, bytes]:
     if len(node.host_pubkeys) < LISTED_KEYS or not 0 <= index <= MAX_WALLET_INDEX:
         raise ValueError(f"{node.name} has no host key for wallet index {index}")
     return _derived_key(node.host_pubkeys[-1], index), _derived_key(node.signing_pubkeys[-1], index)
+
+
+@dataclass(frozen=True, slots=True)
+class Holders:
+    """The nodes that hold a wallet's key after resharing, in the order of their shares, and their threshold.
+
+    `id` identifies the share epoch, and `number` counts the sharings from 1. `link` is the encoded resharing link,
+    from which a holder derives its share.
+    """
+
+    id: bytes
+    wallet_id: bytes
+    key_id: bytes
+    number: int
+    t: int
+    nodes: tuple[NodeEntry, ...]
+    key: ThresholdKey = field(compare=False, repr=False)
+    link: bytes = field(compare=False, repr=False)
 
 
 class CoordinatorEntry(Reachable, frozen=True):
@@ -140,7 +162,17 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def former(self) -> tuple[Entry, ...]:
-        """The parties that have been removed. An approver has a `PersonEntry`, and a client a `ClientEntry`."""
+        """The parties that have been removed. Nodes, approvers and clients keep their kind of entry."""
+        return ()
+
+    @property
+    def leaving(self) -> tuple[NodeEntry, ...]:
+        """The removed nodes that may still connect, only to deal their shares and to acknowledge the new ones."""
+        return ()
+
+    @property
+    def shares(self) -> tuple[Holders, ...]:
+        """The holders of each wallet that has been reshared."""
         return ()
 
     @property
@@ -160,16 +192,21 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     @property
     def everyone(self) -> tuple[Entry, ...]:
         """All entries: nodes, coordinators, clients, approvers, then viewers."""
-        return self.reachable
+        return (*self.nodes, *self.coordinators, *self.clients, *self.people, *self.viewers)
 
     @property
     def reachable(self) -> tuple[Reachable, ...]:
-        """All entries that have a transport key."""
-        return (*self.nodes, *self.coordinators, *self.clients, *self.people, *self.viewers)
+        """All parties that may connect: the entries, and then the nodes that are leaving."""
+        return (*self.nodes, *self.coordinators, *self.clients, *self.people, *self.viewers, *self.leaving)
 
     def node(self, identity: bytes) -> NodeEntry | None:
         """Return the node with this identity key, or None."""
         return _find_entry(self.nodes, identity)
+
+    def node_ever(self, identity: bytes) -> NodeEntry | None:
+        """Return the present or removed node with this identity key, or None. Its word may no longer count."""
+        entry = _find_entry((*self.nodes, *self.former), identity)
+        return entry if isinstance(entry, NodeEntry) else None
 
     def client(self, identity: bytes) -> ClientEntry | None:
         """Return the client with this identity key, or None."""
@@ -212,6 +249,8 @@ class LaterRoster(Roster, frozen=True):
     viewers: tuple[Reachable, ...]
     former: tuple[Entry, ...]
     excluded: frozenset[tuple[bytes, bytes]]
+    leaving: tuple[NodeEntry, ...] = ()
+    shares: tuple[Holders, ...] = ()
 
     def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
         """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""

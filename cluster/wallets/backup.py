@@ -227,7 +227,7 @@ def backup_of(
 def others_of(charter: Charter, known: Mapping[bytes, Wallet]) -> tuple[OtherWallet, ...]:
     """Return backup entries for the other wallets whose keys appear in the recovery leaves of `charter`."""
     named = _named_by(charter, known)
-    return tuple(OtherWallet(encode(other.charter), other.recovery_data) for other in named)
+    return tuple(OtherWallet(encode(other.first_charter), other.recovery_data) for other in named)
 
 
 def _named_by(charter: Charter, known: Mapping[bytes, Wallet]) -> list[Wallet]:

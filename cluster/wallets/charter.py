@@ -132,8 +132,11 @@ class Charter(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return frozenset(i for i, member in enumerate(self.members) if member.identity in wanted)
 
 
-def check_charter(charter: Charter, roster: Roster) -> None:
-    """Raise RosterError if the charter is invalid, or if its members or their keys differ from the roster's."""
+def check_charter(charter: Charter, roster: Roster, *, is_made: bool = False) -> None:
+    """Raise RosterError if the charter is invalid, or if its members or their keys differ from the roster's.
+
+    If the wallet `is_made` already, its members may have left the roster since.
+    """
     if charter.version != ROSTER_VERSION:
         raise RosterError(
             f"unsupported charter version {charter.version}; this program reads version {ROSTER_VERSION}"
@@ -142,8 +145,8 @@ def check_charter(charter: Charter, roster: Roster) -> None:
         raise RosterError("the charter is for another cluster or network")
     distinct("member", (member.identity for member in charter.members))
     for member in charter.members:
-        node = roster.node(member.identity)
-        if node is None:
+        node = roster.node_ever(member.identity)
+        if node is None or (node in roster.former and not is_made):
             raise RosterError("a member of the charter is not a node of the roster")
         try:
             keys = wallet_keys(node, charter.index)
@@ -192,7 +195,7 @@ def _check_outsiders(charter: Charter, roster: Roster) -> None:
         keys = outsider_keys(charter)
     except ValueError as error:
         raise RosterError(str(error)) from None
-    names = [roster.name_of(member.identity) for member in charter.members]
+    names = dict.fromkeys(roster.name_of(member.identity) for member in charter.members)
     distinct("participant", (*names, *(outsider.name for outsider in charter.outsiders)))
     own = (member.signing_pubkey for member in charter.members)
     distinct("key of a participant", (*own, *(key.public_key for key in keys)))

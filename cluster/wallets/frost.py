@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from copy import copy
 from functools import lru_cache
 
 from cluster.keys.seed import Secrets
@@ -121,6 +122,11 @@ class FrostShare:
     ) -> Part:
         """Sign as the last signer, given all the other signers' public nonces, so that no secret nonce is stored."""
         return sign_last(self._share, self._ids, others, tasks, entropy)
+
+    @property
+    def key_share(self) -> KeyShare:
+        """The share itself, for dealing it to new holders."""
+        return self._share
 
     def under(self, ids: Mapping[int, int]) -> FrostShare:
         """Return this share for signing another wallet's leaf. `ids` maps that wallet's signer indexes to FROST ids."""
@@ -320,6 +326,13 @@ class FrostKey:
     def threshold_key(self) -> ThresholdKey:
         """The validated threshold key, needed to construct a `KeyShare`."""
         return self._key
+
+    def reshared(self, charter: Charter, key: ThresholdKey) -> FrostKey:
+        """Return the same key with the members of a later charter, whose verified public shares are in `key`."""
+        later = copy(self)
+        later._key, later.threshold = key, charter.t
+        later.members = tuple(member.identity for member in charter.members)
+        return later
 
     def group(self, ids: Mapping[int, int]) -> FrostGroup:
         """Return an object that verifies and combines partial signatures. `ids` maps signer indexes to FROST ids."""

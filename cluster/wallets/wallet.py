@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from cluster.messages.codec import encode
-from cluster.roster.roster import RosterError, digest
+from cluster.roster.roster import Holders, RosterError, digest
 from cluster.wallets.charter import Charter
 from cluster.wallets.frost import FROST
 from cluster.wallets.outputs import public_wallet
@@ -36,6 +36,9 @@ class Wallet:
 
     `next_receive` and `next_change` are one past the highest indexes known to be used. Scripts up to the gap
     limit beyond them count as the wallet's own.
+
+    After resharing, `charter`, `key` and `routes` are those of the later `holders`, and `first` is the wallet as it
+    was made. `recovery_data` and `acked` always belong to that.
     """
 
     charter: Charter
@@ -46,6 +49,22 @@ class Wallet:
     acked: frozenset[int] = frozenset()
     next_receive: int = 0
     next_change: int = 0
+    first: Wallet | None = field(default=None, repr=False, compare=False)
+    holders: Holders | None = field(default=None, repr=False)
+
+    @property
+    def origin(self) -> Wallet:
+        """This wallet with the members and threshold that it was made with."""
+        if self.first is None:
+            return self
+        return replace(
+            self.first, acked=self.acked, next_receive=self.next_receive, next_change=self.next_change
+        )
+
+    @property
+    def first_charter(self) -> Charter:
+        """The charter of key generation. Only that one is ever encoded, in records, messages and backups."""
+        return self.charter if self.first is None else self.first.charter
 
     @property
     def wallet_id(self) -> bytes:
@@ -64,11 +83,11 @@ class Wallet:
     @property
     def may_receive(self) -> bool:
         """True if addresses may be shown, because every member has acknowledged that it has a backup."""
-        return len(self.acked) == self.charter.n
+        return len(self.acked) == self.first_charter.n
 
     def with_acks(self, *participants: int) -> Wallet:
         """Return a copy in which `participants` (by default all members) have confirmed that they hold a backup."""
-        return replace(self, acked=self.acked.union(participants or range(self.charter.n)))
+        return replace(self, acked=self.acked.union(participants or range(self.first_charter.n)))
 
     @property
     def next_indexes(self) -> tuple[int, int]:
@@ -99,7 +118,7 @@ class Wallet:
         """Return the id of a signing session: a hash of everything that its partial signatures depend on."""
         parts = [
             _sized(f"{self.charter.scheme} {self.charter.spec}".encode()),
-            self.wallet_id,
+            self.wallet_id if self.holders is None else self.holders.id,
             request_id,
             len(signers).to_bytes(4, "big"),
         ]
@@ -121,7 +140,7 @@ class Wallet:
         paths = [WalletPath(branch, i) for branch in (0, 1) for i in range(FIRST_ADDRESSES)]
         return tagged_hash(
             "assent/wallet-ack",
-            digest(encode(self.charter)),
+            digest(encode(self.first_charter)),
             _sized(self.recovery_data),
             _sized(self.public.descriptor().encode()),
             *(_sized(self.public.address(path).encode()) for path in paths),
@@ -135,7 +154,7 @@ class Wallet:
         `acknowledgement`.
         """
         own, signature = ack[:-_ACK_BYTES], ack[-_ACK_BYTES:]
-        host_pubkey = self.charter.members[participant].host_pubkey
+        host_pubkey = self.first_charter.members[participant].host_pubkey
         return (
             len(signature) == _ACK_BYTES
             and self.key.acknowledged_by(participant, own)
@@ -144,19 +163,22 @@ class Wallet:
 
     def acknowledging(self, acks: Sequence[bytes]) -> frozenset[int]:
         """Return the indexes of the members that signed the backup receipts `acks` (none if bad or misordered)."""
-        remaining, signers = iter(range(self.charter.n)), []
+        remaining, signers = iter(range(self.first_charter.n)), []
         for ack in acks:
             signers += [next((i for i in remaining if self.acknowledged_by(i, ack)), -1)]
         return frozenset() if -1 in signers else frozenset(signers)
 
     def acknowledged(self, acks: Sequence[bytes]) -> bool:
         """Return True if `acks` holds a valid signed backup confirmation from every member, in charter order."""
-        return len(acks) == self.charter.n == len(self.acknowledging(acks))
+        return len(acks) == self.first_charter.n == len(self.acknowledging(acks))
 
 
 def known_keys(wallets: Mapping[bytes, Wallet]) -> Known:
-    """Return the public keys of the FROST wallets, by wallet id. Another wallet's recovery leaf may use these keys."""
-    return {key: wallet.key for key, wallet in wallets.items() if wallet.charter.scheme == FROST.name}
+    """Return the public keys of the FROST wallets, by wallet id. Another wallet's recovery leaf may use these keys.
+
+    A leaf is always signed with the first shares, since its wallet has the first members.
+    """
+    return {key: wallet.origin.key for key, wallet in wallets.items() if wallet.charter.scheme == FROST.name}
 
 
 def finished(wallets: Mapping[bytes, Wallet]) -> dict[bytes, Wallet]:

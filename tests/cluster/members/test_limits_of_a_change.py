@@ -8,6 +8,7 @@ from worlds.spends import STRANGER, payment
 
 from cluster.admin.member_files import board_copy, board_of
 from cluster.members import history as histories
+from cluster.members import quorum
 from cluster.members.board import Board
 from cluster.members.copies import copied_links, verified_history
 from cluster.members.exchange import Offer, accept, catalogue, everything
@@ -161,7 +162,7 @@ def test_only_a_wallets_own_members_admit_a_newcomer_to_it(links):
 
 
 def test_an_unsigned_link_does_not_make_a_device_verify_a_wallet(links, monkeypatch):
-    monkeypatch.setattr(histories, "read_wallet", lambda *_: pytest.fail("the wallet was read"))
+    monkeypatch.setattr(quorum, "read_wallet", lambda *_: pytest.fail("the wallet was read"))
     forger = Forger(links.world, ["node0"])
     proposal = forger.proposal("node0", links.world.edits(removed=["clerk"]))
     with pytest.raises(RosterError, match="too few"):

@@ -1,0 +1,46 @@
+"""Chooses the dealers of a resharing when more than t may deal, so that all new holders sign one transcript."""
+
+from __future__ import annotations
+
+from cluster.machine.turn import Turn
+from cluster.members.board import Board
+from cluster.members.dealing_statements import DealersChosen
+from cluster.members.exchange import publish
+from cluster.messages.codec import Identity
+
+TURN_MS = 60_000
+"""How long a coordinator leaves the choice to each one before it in the roster. Two choices can stall a change."""
+
+
+class DealerChooser:
+    """Publishes one choice for each attempt, as soon as t valid contributions have arrived."""
+
+    def __init__(self, board: Board, identity: Identity) -> None:
+        self._board = board
+        self._identity = identity
+        self._ready_ms: dict[bytes, int] = {}
+
+    def tick(self, turn: Turn) -> int | None:
+        """Choose where that is due, and return the next deadline on the monotonic clock."""
+        board, now_ms = self._board, turn.now.monotonic_ms
+        order = [key for key in board.history.current.members if board.history.is_coordinator(key)]
+        if not board.history.shares or board.me not in order:
+            return None
+        deadlines = []
+        for topic, attempt in board.dealings.attempts.items():
+            is_settled = attempt.is_forced or attempt.certificates() or any(attempt.of_kind(DealersChosen))
+            dealt, t = list(attempt.dealt().values()), attempt.parent.target.t
+            if is_settled or not attempt.is_linked or len(dealt) < t:
+                continue
+            due_ms = self._ready_ms.setdefault(topic, now_ms) + order.index(board.me) * TURN_MS
+            if due_ms > now_ms:
+                deadlines.append(due_ms)
+            else:
+                publish(
+                    board,
+                    DealersChosen(topic, tuple(dealt[:t])),
+                    self._identity,
+                    turn.now.wall_ms,
+                    turn.store,
+                )
+        return min(deadlines, default=None)

@@ -1,0 +1,72 @@
+"""How a node that joins later gets a wallet's public data: from copies that the dealers publish."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from cluster.members.board import Board
+from cluster.members.dealing_statements import WalletCopy
+from cluster.messages.codec import decode
+from cluster.node.wallet_proposals import SIGNED, WalletProposal
+from cluster.wallets.charter import Charter
+from cluster.wallets.origin import Origin, origin_of
+from cluster.wallets.scheme import KeygenError
+from cluster.wallets.wallet import Wallet, read_wallet
+from taproot import FURTHER
+
+
+@dataclass(frozen=True, slots=True)
+class Received:
+    """A verified copy of a wallet, with the address use and the creation time that the dealers report."""
+
+    copy: WalletCopy
+    next_indexes: tuple[int, int]
+    made_ms: int
+
+
+def copy_of(wallet: Wallet, plan: WalletProposal, target_id: bytes) -> WalletCopy:
+    """Return the statement in which a dealer passes a wallet on."""
+    return WalletCopy(
+        target_id, plan.exact, wallet.recovery_data, plan.acks, *wallet.next_indexes, plan.made_ms
+    )
+
+
+def received(board: Board, origin: Origin) -> Received | None:
+    """Return the wallet that a change names as `origin`, or None if the board has no valid copy of it."""
+    copies = [copy for _, copy in board.dealings.copies(origin.key_id) if _is_valid(copy, origin)]
+    if not copies:
+        return None
+    used = (
+        _highest_plausible(indexes)
+        for indexes in zip(*((c.next_receive, c.next_change) for c in copies), strict=True)
+    )
+    next_receive, next_change = used
+    return Received(copies[0], (next_receive, next_change), min(copy.made_ms for copy in copies))
+
+
+def has_conflict(origin: Origin, plans: Iterable[WalletProposal]) -> bool:
+    """Return True if this node has a different wallet with that id or name, or one that uses that host key."""
+    return any(
+        plan.charter.wallet_id == origin.wallet_id
+        or origin.index == plan.charter.index
+        or origin.name == plan.charter.name
+        for plan in plans
+        if plan.stage in SIGNED
+    )
+
+
+def _is_valid(copy: WalletCopy, origin: Origin) -> bool:
+    try:
+        charter = decode(copy.charter, Charter)
+        if not origin.describes(charter):
+            return False
+        wallet = read_wallet(charter, copy.recovery_data, {})
+    except (ValueError, KeygenError):
+        return False
+    return origin_of(wallet) == origin and wallet.acknowledged(copy.acks)
+
+
+def _highest_plausible(indexes: tuple[int, ...]) -> int:
+    # One dealer must not make the newcomer accept change at an index that no scan would reach.
+    return min(max(indexes), min(indexes) + FURTHER)
