@@ -133,6 +133,7 @@ def test_newcomers_that_never_come_can_be_removed_by_the_earlier_quorum(world):
     world.vote(only_one, "node0")
     world.wait(15 * DAY_MS)
     assert world.epochs() == {2}
+    world.vote(only_one, "node1", yes=False)
     world.vote(
         world.propose_members("node0", world.node_edits("node0", t=2, office=Exit.LOST, shop=Exit.LOST)),
         "node1",
