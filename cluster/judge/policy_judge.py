@@ -74,7 +74,7 @@ class PolicyJudge:
         self._roster = roster
         self._me = me
         self._roles = {node.identity: node.role for node in roster.nodes}
-        self.profiles = Profiles(read, roster.network)
+        self.profiles = Profiles(read, roster.network, roster.later_roles)
         self._books = Books(chain)
         self.swaps = NodeSwaps(chain)
         self.grants = Grants(me)

@@ -6,7 +6,7 @@ superseded profile no longer parses. Versions count from 1 for each wallet id.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
@@ -16,6 +16,7 @@ from cluster.messages.kinds import NO_ID
 from cluster.records.journal import PolicyListsRecord, PolicyRecord
 from cluster.records.log import NO_WALLET
 from policy.comparing.diff import Diff, Direction, compare
+from policy.profile.later_nodes import with_later_roles
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
 
@@ -65,8 +66,12 @@ class ProfileComparison:
 class Profiles:
     """The active profiles by wallet id. The default profile is stored under `NO_WALLET`."""
 
-    def __init__(self, read: ReadPolicy, network: str) -> None:
-        """Start with no profiles. Only profiles for `network` may be activated."""
+    def __init__(self, read: ReadPolicy, network: str, later_roles: Collection[str] = ()) -> None:
+        """Start with no profiles. Only profiles for `network` may be activated.
+
+        `later_roles` are those of nodes that were added to the cluster.
+        """
+        self._later_roles = later_roles
         self._read = read
         self._network = network
         self._records: dict[bytes, PolicyRecord] = {}
@@ -155,7 +160,7 @@ class Profiles:
 
     def read(self, texts: Texts) -> Profile:
         """Parse a profile for inspection, allowing missing payee files. Raises ValueError if it is invalid."""
-        return self._read(texts.text, texts.base, self._lists_for(texts))
+        return with_later_roles(self._read(texts.text, texts.base, self._lists_for(texts)), self._later_roles)
 
     def read_whole(self, texts: Texts) -> Profile:
         """Parse a profile for judging. Raises ValueError if it is invalid or one of its payee files is missing."""

@@ -63,7 +63,10 @@ class Decision(IntEnum):
 
 
 Role = Annotated[str, Meta(min_length=1, max_length=31, pattern=r"^[a-z0-9-]+\Z")]
-Roles = Annotated[tuple[Role, ...], Meta(max_length=8)]
+MAX_TOLD_SET = 8
+"""The most roles of one `never_only` set in a verdict."""
+
+Roles = Annotated[tuple[Role, ...], Meta(max_length=MAX_TOLD_SET)]
 Digests = Annotated[tuple[Bytes32, ...], Meta(max_length=4)]
 
 

@@ -49,10 +49,15 @@ def delay_of(change: Change, board: Board, profiles: Collection[Profile], trust:
         return Delay()
     rule = strictest_rule(profiles)
     if isinstance(change.body.edits, NodeEdits):  # whoever gets the shares can spend everything
-        waits = (tier.then.wait.delay_ms for profile in profiles for tier in profile.tiers if tier.then.wait)
+        waits = (delay_ms for profile in profiles for delay_ms in _waits_ms(profile))
         rule = replace(rule, cooldown_ms=max((rule.cooldown_ms, *waits)))
     reasons = (*_objections(change, board, rule, trust), *_silences(change, board, rule, trust, age_ms))
     return Delay(rule.cooldown_ms, rule.contested_delay_ms, reasons)
+
+
+def _waits_ms(profile: Profile) -> Iterator[int]:
+    yield from (tier.then.wait.delay_ms for tier in profile.tiers if tier.then.wait)
+    yield from () if profile.base is None else _waits_ms(profile.base)
 
 
 def is_minor(edits: Edits, board: Board, profiles: Collection[Profile]) -> bool:

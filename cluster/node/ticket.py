@@ -28,6 +28,7 @@ from cluster.messages.kinds import (
     SignerPart,
     Verdict,
 )
+from cluster.messages.signing import MAX_TOLD_SET
 from cluster.node.vault import Batch
 from cluster.records.journal import JudgedRecord, SignedRecord, WaitRecord
 from cluster.requests.age_reports import age_code
@@ -146,7 +147,8 @@ class Ticket:
             chain_head=turn.head.hash,
             need_nodes=demands.need_nodes,
             roles=demands.roles,
-            never_only=tuple(tuple(sorted(roles)) for roles in demands.never_only),
+            # Later nodes can make a set too long to send. This node still checks an order against all of it.
+            never_only=tuple(tuple(sorted(roles))[:MAX_TOLD_SET] for roles in demands.never_only),
             policies=tuple((role, tuple(sorted(digests))) for role, digests in demands.policies),
             expires_at_ms=self.verdict_ends_at(turn.now.wall_ms),
         )

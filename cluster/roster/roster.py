@@ -176,6 +176,11 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return ()
 
     @property
+    def later_roles(self) -> frozenset[str]:
+        """The roles of the nodes that were added after set-up, and of their successors."""
+        return frozenset(node.role for node in self.nodes).difference(node.role for node in self.first.nodes)
+
+    @property
     def has_had_several_clients(self) -> bool:
         """True if a client can meet another's payments. Those of a removed client can still be mined."""
         former = (entry for entry in self.former if isinstance(entry, ClientEntry))

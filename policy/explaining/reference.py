@@ -131,7 +131,8 @@ _QUORUM = (
     ),
     (
         "`never_only`",
-        "the signers must not all have these roles; one set such as `[phone, offline]`, or a list of sets",
+        "the signers must not all have these roles; one set such as `[phone, offline]`, or a list of sets; "
+        "a node that joined later counts in every set until a `quorum` or `change` of the policy names it",
     ),
     ("`policies`", "a signing node of this role must use one of these policies: `{home: DIGEST}`"),
 )

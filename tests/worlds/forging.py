@@ -11,10 +11,10 @@ from cluster.members.statements import (
     LINK,
     Answer,
     Edits,
-    Proposal,
     Signatures,
     Vote,
     link_id,
+    proposal_of,
     statement_id,
 )
 from cluster.messages.codec import MessageSigner
@@ -32,7 +32,7 @@ class Forger:
         self._serial = 1_000
 
     def proposal(self, author: str, edits: Edits, serial: int = 1) -> Statement:
-        return self.signatures.statement(Proposal(serial, edits), self.world.seats[author].identity)
+        return self.signatures.statement(proposal_of(serial, edits), self.world.seats[author].identity)
 
     def vote(self, author: str, proposal: Statement, answer: int, age_ms: int = 0) -> Statement:
         self._serial += 1
