@@ -28,7 +28,14 @@ from cluster.roster.roster import (
 from cluster.wallets.charter import Charter, CharterMember, check_charter
 from cluster.wallets.wallet import Wallet, check_named_wallets
 
-__all__ = ["KeygenProgressed", "Proposal", "check_wallet_name", "make_wallet", "prepare_proposal"]
+__all__ = [
+    "KeygenProgressed",
+    "Proposal",
+    "check_wallet_name",
+    "make_wallet",
+    "new_charter",
+    "prepare_proposal",
+]
 
 _STATES = {
     "asked": "waiting for approval",
@@ -121,7 +128,7 @@ def prepare_proposal(
     shape = Shape(template.scheme, threshold, parts)
     earlier = _earlier_proposal(book, name, shape, nodes, index)
     return Proposal(
-        earlier.charter if earlier else _new_charter(roster, book, name, shape, nodes, index), earlier
+        earlier.charter if earlier else new_charter(roster, book, name, shape, nodes, index), earlier
     )
 
 
@@ -217,7 +224,7 @@ def _earlier_proposal(
     return proposals[-1]
 
 
-def _new_charter(
+def new_charter(
     roster: Roster,
     book: ClientWallets,
     name: str,
@@ -225,6 +232,7 @@ def _new_charter(
     nodes: tuple[NodeEntry, ...],
     index: int | None,
 ) -> Charter:
+    """Return the charter of a new wallet of these nodes. Raise UsageError if the nodes would reject it."""
     index = _key_index(book, index)
     charter = Charter(
         version=ROSTER_VERSION,

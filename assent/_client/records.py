@@ -28,10 +28,10 @@ def reading_records(party: Party) -> Iterator[None]:
 
 
 def wallet_of(book: ClientWallets, name: str) -> Proposed:
-    """Return the finished wallet with this name, or the only wallet if `name` is empty. Raise ConfigError otherwise."""
+    """Return the finished wallet with this name, or the default one if `name` is empty. Raise ConfigError otherwise."""
     wallets = book.wallets
-    if name in wallets or (not name and len(wallets) == 1):
-        return wallets[name] if name else next(iter(wallets.values()))
+    if (entry := wallets.get(name) if name else book.default) is not None:
+        return entry
     names = ", ".join(sorted(wallets))
     if name:
         raise ConfigError(

@@ -18,7 +18,7 @@ from cluster.wallets.charter import FROST_SCHEME
 from cluster.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["keygen", "propose_wallet"]
+__all__ = ["keygen", "print_fingerprint", "print_proposal", "propose_wallet"]
 
 
 @click.command()
@@ -87,14 +87,15 @@ def propose_wallet(
         if wallet is not None:
             call.output.talk(f"wallet {name} already exists")
         else:
-            _print_proposal(call.output, proposal, client.party.need_roster(), thresholds)
+            print_proposal(call.output, proposal, client.party.need_roster(), thresholds)
             wallet = make_wallet(client, proposal.charter, proposal.earlier, timeout_s, life_s, manual=True)
     _print_wallet(call.output, wallet, digest(proposal.encoded), thresholds)
 
 
-def _print_proposal(
+def print_proposal(
     output: Output, proposal: Proposal, roster: Roster, thresholds: Mapping[bytes, int]
 ) -> None:
+    """Print a proposed wallet, and the fingerprint that its owners compare before they approve."""
     charter = proposal.charter
     names = participant_names(charter, roster)
     signers = [names[index] for index in charter.cosigners]
@@ -108,12 +109,18 @@ def _print_proposal(
     output.talk(words_table(match_words("charter", proposal.encoded)))
 
 
-def _print_wallet(output: Output, wallet: Wallet, charter_id: bytes, thresholds: Mapping[bytes, int]) -> None:
-    charter, fingerprint = wallet.charter, match_words("wallet", wallet.recovery_data)
+def print_fingerprint(output: Output, wallet: Wallet) -> tuple[str, ...]:
+    """Print and return the fingerprint of a wallet that has just been finished."""
+    fingerprint = match_words("wallet", wallet.recovery_data)
     output.talk(
         "Every owner has confirmed a backup. Compare the wallet's fingerprint with theirs:", Level.APPROVAL
     )
     output.talk(words_table(fingerprint))
+    return fingerprint
+
+
+def _print_wallet(output: Output, wallet: Wallet, charter_id: bytes, thresholds: Mapping[bytes, int]) -> None:
+    charter, fingerprint = wallet.charter, print_fingerprint(output, wallet)
     output.give(
         {
             "wallet": charter.name,

@@ -10,6 +10,7 @@ import click
 from assent._client.wallets import known_thresholds, shown_wallet, verify_descriptor
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.wallet_list import wallets
+from assent.cli.wallet_move import move
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
 from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
@@ -36,7 +37,7 @@ def descriptor(call: Call, *, wallet: str) -> None:
 
 @click.group()
 def wallet() -> None:
-    """Create, list and show wallets, and verify their descriptors."""
+    """Create, list, show and move wallets, and verify their descriptors."""
 
 
 @wallet.command()
@@ -152,6 +153,7 @@ def create(
 
 
 wallet.add_command(wallets, "list")
+wallet.add_command(move)
 
 
 @wallet.command()

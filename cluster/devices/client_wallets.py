@@ -25,6 +25,7 @@ from cluster.records.journal import (
 )
 from cluster.records.log import Body, Record
 from cluster.records.members import LaneRecord
+from cluster.records.moves import MoveRecord
 from cluster.roster.roster import Roster, digest
 from cluster.wallets.charter import Charter
 from cluster.wallets.lanes import Lane
@@ -54,7 +55,8 @@ class Proposed:
 
     `charter` is the first charter, and `wallet.charter` has the present members. `failed` is the failure code, if
     any. `made_ms` is the creation time, or 0 if unknown. `lane` has the address indexes that a later client or viewer
-    was given.
+    was given. `successors` has the ids of the wallets that were chosen to take over its coins, oldest first, and
+    `is_moved` is True once one of them has.
     """
 
     charter: Charter
@@ -68,11 +70,26 @@ class Proposed:
     drilled_ms: int | None = None
     made_ms: int = 0
     lane: Lane | None = None
+    successors: tuple[bytes, ...] = ()
+    is_moved: bool = False
 
     @property
     def stage(self) -> str:
         """The wallet's setup stage: `complete` if every member has confirmed its backup, otherwise `copied`."""
         return "complete" if self.wallet is not None and self.wallet.may_receive else "copied"
+
+    def apply(self, entry: AddressRecord | LaneRecord | MoveRecord | DrillPassed) -> None:
+        """Update what this client has done with the wallet."""
+        match entry:
+            case AddressRecord(index=index):
+                self.next_address = max(self.next_address, index + 1)
+            case LaneRecord(slot=slot, count=count, start=start):
+                self.lane = Lane(slot, count, start)
+            case MoveRecord(successor=successor, is_finished=is_finished):
+                self.successors += (successor,)
+                self.is_moved |= is_finished
+            case DrillPassed(at_ms=at_ms):
+                self.drilled_ms = at_ms
 
 
 @dataclass(slots=True)
@@ -111,6 +128,12 @@ class ClientWallets:
                     full_name(proposed.charter) if proposed.charter.name in by_name else proposed.charter.name
                 ] = proposed
         return by_name
+
+    @property
+    def default(self) -> Proposed | None:
+        """The wallet of a command that names none: the only finished one whose coins have not been moved away."""
+        in_use = [entry for entry in self.wallets.values() if not entry.is_moved]
+        return in_use[0] if len(in_use) == 1 else None
 
     @property
     def by_id(self) -> dict[bytes, Wallet]:
@@ -174,13 +197,8 @@ class ClientWallets:
                 proposed = self.of_wallet(wallet_id)
                 assert proposed.wallet is not None  # an earlier record stored the wallet
                 proposed.wallet, proposed.acks = proposed.wallet.with_acks(), acks
-            case AddressRecord(index=index):
-                proposed = self.of_wallet(wallet_id)
-                proposed.next_address = max(proposed.next_address, index + 1)
-            case LaneRecord(slot=slot, count=count, start=start):
-                self.of_wallet(wallet_id).lane = Lane(slot, count, start)
-            case DrillPassed(at_ms=at_ms):
-                self.of_wallet(wallet_id).drilled_ms = at_ms
+            case AddressRecord() | LaneRecord() | MoveRecord() | DrillPassed():
+                self.of_wallet(wallet_id).apply(entry)
             case FinalRecord() | UsedRecord():
                 self._used(wallet_id, entry.next_receive, entry.next_change)
 

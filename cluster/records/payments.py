@@ -9,6 +9,7 @@ from msgspec import Meta, Struct
 
 from cluster.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
 from cluster.records.log import Body
+from cluster.records.moves import MoveRecord
 from cluster.records.tokens import TOKEN_KINDS
 
 MAX_KEY_CHARS = 128
@@ -169,6 +170,7 @@ RECORD_KINDS: dict[str, type[Body]] = {
     "payment-stop": StopRecord,
     "payment-settled": SettledRecord,
     "address-key": AddressKeyRecord,
+    "wallet-move": MoveRecord,
     **TOKEN_KINDS,
 }
 """The stored name of each kind of record that only a client has."""

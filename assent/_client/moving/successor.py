@@ -1,0 +1,144 @@
+"""Chooses the wallet that takes over the coins: the one chosen earlier, an existing one, or a new one."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+from assent._client.keygen import Proposal, check_wallet_name
+from assent._client.moving.shape import Wishes, successor_charter, successor_nodes
+from assent._client.records import wallet_of
+from assent._client.wallets import require_complete
+from cluster.devices.client_wallets import ClientWallets, Proposed
+from cluster.errors import ConfigError, UsageError
+from cluster.members.board import Board
+from cluster.roster.roster import Roster
+from cluster.wallets.charter import Charter
+from cluster.wallets.charter_summary import participant_names
+
+__all__ = ["Move", "plan_move"]
+
+_NUMBERED = re.compile(r"(?P<stem>.+)-(?P<number>[0-9]{1,3})")
+_MAX_NAME_CHARS = 31
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """The wallet `old`, and its successor. `is_recorded` is True if an earlier run chose that successor."""
+
+    old: Proposed
+    successor: Proposal
+    is_recorded: bool
+
+
+def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> Move:
+    """Return the move of the wallet `name`, without storing anything. An earlier run's successor is kept.
+
+    Raises:
+        ConfigError: the wishes contradict the earlier successor, or the name for a new one is taken.
+        UsageError: no successor can meet the wishes.
+    """
+    old = _old_wallet(book, name, wishes)
+    earlier = _earlier_successor(book, old)
+    _check_names(board.roster, old.charter, wishes)
+    if earlier is not None and not earlier.failed:
+        obstacle = _obstacle(board.roster, book, earlier, wishes)
+        if not obstacle:
+            return Move(old, Proposal(earlier.charter, earlier), is_recorded=True)
+        if not wishes.start_over:
+            raise ConfigError(
+                f"the successor of wallet {old.charter.name} is {earlier.charter.name}, which {obstacle}",
+                code="move-differs",
+            )
+    if wishes.to:
+        chosen = _existing(board.roster, book, old, wishes)
+        return Move(old, Proposal(chosen.charter, chosen), is_recorded=False)
+    # A failed or abandoned successor is the model, so that a node which was excluded once stays out.
+    model = old if earlier is None else earlier
+    nodes = successor_nodes(board, model.charter, wishes)
+    charter = successor_charter(board, book, model.charter, _new_name(book, model, wishes), nodes, wishes)
+    return Move(old, Proposal(charter, None), is_recorded=False)
+
+
+def _old_wallet(book: ClientWallets, name: str, wishes: Wishes) -> Proposed:
+    """Return the wallet to move. Without a name that is the one moved before, so that a repeat never moves on."""
+    if name:
+        return wallet_of(book, name)
+    wallets = book.wallets
+    candidates = [entry for entry in wallets.values() if entry.successors] or [
+        entry for key, entry in wallets.items() if key != wishes.to
+    ]
+    if len(candidates) > 1:
+        raise ConfigError(f"this client has several wallets ({', '.join(wallets)})", code="ambiguous-wallet")
+    return candidates[0] if candidates else wallet_of(book, "")
+
+
+def _earlier_successor(book: ClientWallets, old: Proposed) -> Proposed | None:
+    """Return the latest successor. One whose command ended before it was proposed does not count."""
+    known = {entry.charter.wallet_id: entry for entry in book.proposed.values()}
+    return next((known[key] for key in reversed(old.successors) if key in known), None)
+
+
+def _check_names(roster: Roster, old: Charter, wishes: Wishes) -> None:
+    nodes = [node.name for node in roster.nodes]
+    holders = {*nodes, *participant_names(old, roster)}
+    if unknown := [name for name in wishes.include if name not in nodes] + sorted(wishes.exclude - holders):
+        raise UsageError(
+            f"{unknown[0]} is not a node of the roster ({', '.join(nodes)})", code="unknown-node"
+        )
+    if both := wishes.exclude.intersection(wishes.include):
+        raise UsageError(f"{min(both)} cannot be both included and excluded", code="conflicting-options")
+    if unknown := sorted(wishes.drop_leaves - {leaf.name for leaf in old.leaves}):
+        raise UsageError(f"wallet {old.name} has no recovery leaf {unknown[0]}", code="unknown-leaf")
+
+
+def _obstacle(roster: Roster, book: ClientWallets, successor: Proposed, wishes: Wishes) -> str:
+    """Return why a wallet cannot be the successor, as the end of a sentence about it, or ""."""
+    charter = successor.charter
+    names = participant_names(charter, roster)
+    removed = [
+        roster.name_of(member.identity) for member in charter.members if not roster.node(member.identity)
+    ]
+    if removed:
+        return f"is held by the removed node {removed[0]}"
+    if held := wishes.exclude.intersection(names):
+        return f"is held by {min(held)}"
+    if missing := [name for name in wishes.include if name not in names]:
+        return f"is not held by {missing[0]}"
+    if successor.is_moved:
+        return "has itself been moved"
+    if wishes.name not in ("", charter.name) or (wishes.to and book.wallets.get(wishes.to) is not successor):
+        return f"is not {wishes.name or wishes.to}"
+    if wishes.scheme not in ("", charter.scheme) or wishes.threshold not in (0, charter.t):
+        return f"is a {charter.scheme} wallet with threshold {charter.t}"
+    kept = wishes.drop_leaves.intersection(leaf.name for leaf in charter.leaves)
+    return f"has the recovery leaf {min(kept)}" if kept else ""
+
+
+def _existing(roster: Roster, book: ClientWallets, old: Proposed, wishes: Wishes) -> Proposed:
+    chosen = wallet_of(book, wishes.to)
+    require_complete(chosen.wallet)
+    obstacle = "is the wallet to move" if chosen is old else _obstacle(roster, book, chosen, wishes)
+    if not obstacle and chosen.successors:
+        obstacle = "is itself being moved"
+    if not obstacle and old.charter.wallet_id in chosen.charter.named_wallets:
+        obstacle = f"lets the key of wallet {old.charter.name} spend by a recovery leaf"
+    if obstacle:
+        raise UsageError(f"wallet {wishes.to} {obstacle}; choose another successor", code="invalid-successor")
+    return chosen
+
+
+def _new_name(book: ClientWallets, model: Proposed, wishes: Wishes) -> str:
+    name = wishes.name or (model.charter.name if model.failed else _next_name(model.charter.name))
+    check_wallet_name(name)
+    # No other name is tried: this wallet may be the successor that another client, or a lost one, has made.
+    if any(entry.charter.name == name and not entry.failed for entry in book.proposed.values()):
+        raise ConfigError(f"there is already a wallet {name}", code="successor-name-taken")
+    return name
+
+
+def _next_name(name: str) -> str:
+    """Return `savings-2` for `savings`, and `savings-3` for `savings-2`."""
+    numbered = _NUMBERED.fullmatch(name)
+    stem, suffix = (numbered["stem"], f"-{int(numbered['number']) + 1}") if numbered else (name, "-2")
+    return stem[: _MAX_NAME_CHARS - len(suffix)] + suffix
