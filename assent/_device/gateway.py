@@ -61,7 +61,8 @@ def open_phones(
     is called with the error text whenever a notification fails. `relay` answers invited phones.
     """
     roster = party.need_roster()
-    names = {peer.identity: peer.name for peer in (*roster.nodes, *roster.clients, *roster.people)}
+    peers = (*roster.nodes, *roster.clients, *roster.people, *roster.leaving)
+    names = {peer.identity: peer.name for peer in peers}
     with ExitStack() as stack:
         push, phones = None, None
         if gateway is not None:

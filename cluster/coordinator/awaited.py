@@ -41,6 +41,7 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
             author for author, vote in votes if vote.body.answer is not Answer.NONE
         }
         pending[change.id + b"again"] = _asked_again(coordinator.board, change.id)
+    pending.update(_resharing(coordinator.board))
     for job in islice(coordinator.signing.jobs.open(), MOST):
         request_id = job.subject.request_id
         people = (
@@ -64,6 +65,20 @@ def _asked_again(board: Board, proposal_id: bytes) -> frozenset[bytes]:
     refused = {key for key, vote in votes.items() if vote.answer is Answer.NO}
     # A phone's own delay is not known here. Another node's signature shows that a delay has passed.
     return frozenset(nodes - signed - refused if signed else ())
+
+
+def _resharing(board: Board) -> Iterator[tuple[bytes, frozenset[bytes]]]:
+    """Yield an id for each step that a change of nodes is waiting for, with the nodes that could take it."""
+    for topic, attempt in board.dealings.attempts.items():
+        if not attempt.is_linked or attempt.has_failed:
+            continue
+        dealt = attempt.dealt()
+        if len(dealt) < attempt.parent.target.t:
+            yield topic + b"deal", frozenset(attempt.dealers).difference(dealt)
+        else:
+            yield topic + b"certify", frozenset(attempt.target.holders).difference(attempt.certificates())
+    for chain in board.history.shares.values():
+        yield chain.current.id + b"acknowledge", chain.awaited(chain.current)
 
 
 def _silent(job: Job) -> Iterator[bytes]:

@@ -10,7 +10,7 @@ import os
 from pathlib import Path
 from threading import Lock
 
-from cluster.errors import StateError
+from cluster.errors import Refused, StateError
 from cluster.joining.gateway import TICKET_BYTES
 from cluster.roster.roster import Roster
 from cluster.storage.files import MAX_FILE_BYTES, read_private, write_private
@@ -28,6 +28,14 @@ class PhoneBackups:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         self._lock = Lock()
+        self._barred: set[bytes] = set()
+
+    def keep_for(self, identity: bytes, phone: str, parcel: bytes) -> bytes:
+        """Store a connected phone's backup like `keep`. Raise Refused if that phone has been removed."""
+        # A node that is leaving may still connect, and its successor has the same name.
+        if identity in self._barred:
+            raise Refused("this phone has been removed, so no copy of it is kept", code="member-removed")
+        return self.keep(phone, parcel)
 
     def keep(self, phone: str, parcel: bytes) -> bytes:
         """Store the encrypted backup of the phone with this roster name. A changed backup gets a new access token."""
@@ -43,7 +51,9 @@ class PhoneBackups:
 
     def drop_removed(self, roster: Roster) -> None:
         """Delete the backups of removed members. A successor with the same name keeps one that it stored itself."""
-        holders = {entry.name: entry.identity for entry in reversed((*roster.clients, *roster.people))}
+        entries = (*roster.nodes, *roster.clients, *roster.people)
+        holders = {entry.name: entry.identity for entry in reversed(entries)}
+        self._barred = {gone.identity for gone in roster.former if holders.get(gone.name) != gone.identity}
         for gone in roster.former:
             holder, marker = holders.get(gone.name), self._folder / f"phone-{gone.name}.holder"
             if holder is None:

@@ -50,7 +50,7 @@ class Phones:
                     "/push": CallEndpoint(self._members, push.answer),
                     "/wallet": CallEndpoint(self._members, lambda _, request: phone_request(request)),
                     "/keep": CallEndpoint(
-                        self._members, lambda phone, parcel: parcels.keep(names[phone], parcel)
+                        self._members, lambda phone, parcel: parcels.keep_for(phone, names[phone], parcel)
                     ),
                     "/table": PairingEndpoint(relay),
                     LINKS_PATH: CallEndpoint(None, lambda _, proof: links(proof)),

@@ -26,6 +26,7 @@ from cluster.phone.backup import Papers
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.others import Others, kind_of
 from cluster.phone.running import SIGNATURE_BYTES, Running
+from cluster.phone.shares import expects_dealing
 from cluster.phone.vault import AskingJudge, LentVault, locked
 from cluster.records.listed import MemoryLog
 from cluster.records.log import GENESIS, NO_ANCHOR, Anchored, Head
@@ -41,7 +42,7 @@ __all__ = ["ANCHOR", "LENT_MS", "PhoneNode", "new_anchor"]
 R = TypeVar("R", bound=Struct)
 
 LENT_MS = 5 * 60_000
-"""How long the share stays unlocked for an approved payment that the other nodes have not signed yet."""
+"""How long the share stays unlocked for an approved payment or a change of nodes that waits for other nodes."""
 
 HELD_MS = 2 * 60_000
 """How long the share stays unlocked for a drill (test signature)."""
@@ -92,7 +93,8 @@ class PhoneNode:
         self._held_until_ms = 0
         self.expects_request = False
         """True while the owner has approved a draft whose signing request has not arrived."""
-        self._others = Others(roster)
+        self._others = Others(lambda: self.roster)
+        self._previous: Node | None = None
         self._roster_exact = roster_exact
         self.sealing_key = keys.sealing_key()
         self._vault = LentVault(locked, self.sealing_key)
@@ -117,6 +119,9 @@ class PhoneNode:
             records=records,
             anchored=_anchored(journal),
         )
+        if self._previous is not None:
+            self.node.take_over(self._previous)
+        self._previous = self.node
         self.node.policies.run_on_phone()
         self.node.members.counts_delays = False
         self._handler = NodeHandler(self.node, self._roster_exact, judge, lambda: journal.records)
@@ -157,6 +162,9 @@ class PhoneNode:
                 self._held_until_ms = self._world.now().monotonic_ms + HELD_MS
                 await self.running.do(self.node.on_vault_locked)
                 return {"lent_ms": HELD_MS}
+            if request.get("do") == "deal":
+                await self.running.do(self.node.tick)
+                return {}
             if request.get("do") == "copy":
                 wallet = called(text_of(request, "wallet"), self.wallets)
                 request = ConfirmCopy(wallet.wallet_id, wallet.acknowledgement).to_json()
@@ -241,6 +249,10 @@ class PhoneNode:
         answers = (tickets.words(ticket, now_ms).owner for ticket in tickets.live() if not ticket.signed)
         return any(answer is not None and answer.yes for answer in answers)
 
+    def awaits_share(self) -> bool:
+        """Return True if something that the owner need not approve again still needs the share."""
+        return self.expects_request or self.has_approved_request() or expects_dealing(self.node)
+
     async def take_back(self) -> None:
         """Wipe the seed, shares and nonces. A request that is approved but not yet signed needs approval again."""
         if self._lent is None:
@@ -269,7 +281,8 @@ class PhoneNode:
         if self._world.now().monotonic_ms < self._held_until_ms:
             return True
         is_approved = any(ticket.judgement.approves for ticket in self.node.signing.tickets.live())
-        return (is_approved or self.expects_request) and self._world.now().monotonic_ms < self._lent_until_ms
+        is_needed = is_approved or self.expects_request or expects_dealing(self.node)
+        return is_needed and self._world.now().monotonic_ms < self._lent_until_ms
 
     def _is_generating_key(self) -> bool:
         # An attempt that timed out stays in its stage, but is obsolete once a retry has made the wallet.

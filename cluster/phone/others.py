@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from cluster.messages.codec import BadMessage, header_of, open_inner
 from cluster.messages.kinds import Decision, Kind, SignedMessage, Verdict
 from cluster.roster.roster import Roster
@@ -22,7 +24,7 @@ def kind_of(message: bytes) -> Kind | None:
 class Others:
     """Each node's latest verdict on each request, held in memory."""
 
-    def __init__(self, roster: Roster) -> None:
+    def __init__(self, roster: Callable[[], Roster]) -> None:
         self._roster = roster
         self._verdicts: dict[tuple[str, str], Verdict] = {}
 
@@ -32,11 +34,11 @@ class Others:
             message = open_inner(signed, Kind.VERDICT)
         except BadMessage:
             return False
-        header, verdict = message.header, message.body
+        header, verdict, roster = message.header, message.body, self._roster()
         assert isinstance(verdict, Verdict)
-        if header.cluster_id != self._roster.cluster_id or self._roster.node(header.sender) is None:
+        if header.cluster_id != roster.cluster_id or roster.node(header.sender) is None:
             return False
-        key = header.request_id.hex(), self._roster.name_of(header.sender)
+        key = header.request_id.hex(), roster.name_of(header.sender)
         old = self._verdicts.get(key)
         if old is not None and (old.lineage, old.chain_height) > (verdict.lineage, verdict.chain_height):
             return False

@@ -179,10 +179,10 @@ class Paying:
             return await self._approve(node, approvals, shown, shown.subject)
 
     async def resume(self, seed: Seed) -> None:
-        """Unlock the key share with `seed` if the owner's earlier approvals still need it. `seed` is wiped."""
+        """Unlock the key share with `seed` if earlier approvals or a change of nodes need it. `seed` is wiped."""
         node = self.running
         await self.apply_approvals()
-        if not isinstance(node, PhoneNode) or not (node.expects_request or node.has_approved_request()):
+        if not isinstance(node, PhoneNode) or not node.awaits_share():
             seed.wipe()
             return
         with node.lent(seed):

@@ -333,6 +333,8 @@ class Phone:
     async def keep(self) -> Facts:
         """Upload this phone's encrypted backup to the gateway, unless the same backup was uploaded since start-up."""
         running = self._need_running()
+        if running.identity.public in running.board.history.removed:
+            return {}
         parcel = packed(self._device(), await running.papers(), running.sealing_key)
         if parcel != self._uploaded:
             await self._call("/keep", parcel)

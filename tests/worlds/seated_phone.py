@@ -7,7 +7,9 @@ from types import SimpleNamespace
 
 from worlds.members import MemberWorld
 from worlds.phone_owner import READY
+from worlds.spends import STRANGER, payment
 
+from cluster.coordinator.awaited import awaited
 from cluster.errors import ClusterError, PeerError, WrongPassphrase
 from cluster.joining.gateway import DONE, NOT_DONE
 from cluster.joining.gateway_links import LINKS_PATH, links_answerer
@@ -15,10 +17,18 @@ from cluster.machine.step import Outgoing, Step
 from cluster.messages.codec import encode, header_of
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord, keep_device
 from cluster.phone.phone import Phone
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord, note, read
+from cluster.requests.subject import request_number
 from curve import tagged_hash
 
 SECRET = b"f" * 32
+
+
+def rings(world, seat):
+    """Return the subjects about which the coordinator would notify a seat."""
+    return {
+        subject for subject, keys in awaited(world.coordinator, world.now).items() if world.key(seat) in keys
+    }
 
 
 class MemoryHost:
@@ -108,6 +118,23 @@ class SeatedPhone:
 
     def asks(self, verb: str, *, proven: bool = False, **fields):
         return self.does(self.phone.ask({"do": verb, **fields}, SECRET if proven else None))
+
+    @property
+    def is_unlocked(self) -> bool:
+        return self.phone._running._vault.is_open
+
+    def signs_with(self, wallet, *stopped: str) -> set[str]:
+        """Approve a payment while some nodes are off, and return the seats whose partial signatures completed it."""
+        world, wallet = self.world, self.world.current(wallet)
+        for seat in stopped:
+            world.stop(seat)
+        view = world.request(wallet, payment(wallet, script=STRANGER, label=world.entropy().hex()))
+        world.settle()
+        request_id = view.subject.request_id
+        self.asks("answer", id=request_id.hex(), yes=True, number=request_number(request_id), proven=True)
+        assert world.run(lambda: view.final is not None, ms=40_000)
+        signed = ((name, read(r)) for name, at in world.seats.items() for r in at.disk if r.kind == "signed")
+        return {name for name, record in signed if record.request_id == request_id}
 
     def receive(self, sender, letter, signature, now, entropy) -> Step:
         if sender == self._gateway():

@@ -2,11 +2,14 @@
 
 import pytest
 from worlds.members import MemberWorld
+from worlds.nodes import OPEN, NodeWorld
+from worlds.pairings import raises_code
 from worlds.policed import FRIENDS
 
-from cluster.errors import StateError
+from cluster.errors import Refused, StateError
 from cluster.gateway.phone_backups import PhoneBackups
 from cluster.gateway.push import Push
+from cluster.members.nodes import Exit
 
 ROLES = ("treasurer",)
 
@@ -49,3 +52,21 @@ def test_a_removed_phones_parcel_and_subscription_go_and_its_successors_stay(tmp
     parcels.keep("ann", b"new")
     parcels.drop_removed(roster)
     assert parcels.give(parcels.tickets()["ann"]) == b"new"
+
+
+def test_a_retiring_node_cannot_overwrite_the_parcel_of_its_successor(tmp_path):
+    world = NodeWorld(OPEN)
+    world.make_wallet()
+    edits = world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=Exit.RETIRED)
+    world.vote(world.propose_members("node0", edits), "node1", "node2")
+    world.wait(3 * 86_400_000)
+    roster, parcels = world.coordinator.roster, PhoneBackups(tmp_path)
+    assert [node.identity for node in roster.leaving] == [world.key("node1")]
+    parcels.keep("node1", b"old")
+    parcels.drop_removed(roster)
+    assert not parcels.tickets()
+    parcels.keep_for(world.key("new1"), "node1", b"new")
+    with raises_code(Refused, "member-removed"):
+        parcels.keep_for(world.key("node1"), "node1", b"old")
+    parcels.drop_removed(roster)
+    assert parcels.give(parcels.tickets()["node1"]) == b"new"

@@ -7,10 +7,9 @@ from worlds.members import DAY_MS, MemberWorld
 from worlds.pairings import raises_code
 from worlds.phone_owner import READY
 from worlds.policed import FRIENDS
-from worlds.seated_phone import SECRET, MemoryHost, SeatedPhone
+from worlds.seated_phone import SECRET, MemoryHost, SeatedPhone, rings
 from worlds.spends import STRANGER, payment
 
-from cluster.coordinator.awaited import awaited
 from cluster.errors import AuthenticationError, ClusterError, PeerError, Refused, UsageError
 from cluster.joining.admission.inviter import Inviter, Propose, Vacancy
 from cluster.joining.admission.messages import Seat
@@ -38,12 +37,6 @@ def seated(monkeypatch):
     yield seat
     for phone in phones:
         phone.close()
-
-
-def rings(world, seat):
-    return {
-        subject for subject, keys in awaited(world.coordinator, world.now).items() if world.key(seat) in keys
-    }
 
 
 def test_a_phone_signs_at_its_second_approval_and_goes_on_without_an_unlock(seated):
