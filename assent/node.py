@@ -246,15 +246,30 @@ class Node(Process):
 
     # Members.
 
-    def propose_members(self, edits: Edits, signer: Signer) -> MembersProposal:
-        """Propose and approve a change of members. This does not check that the wallets can still pay after it."""
+    def propose_members(
+        self, edits: Edits, signer: Signer, *, accept_unreviewed: bool = False
+    ) -> MembersProposal:
+        """Propose and approve a change of members. This does not check that the wallets can still pay after it.
+
+        On mainnet a change of nodes needs `accept_unreviewed`, because no outsider has reviewed its protocol.
+        """
+        from cluster.members.statements import NodeEdits
         from cluster.messages.codec import encode
 
+        if isinstance(edits, NodeEdits):
+            return self._call_as_owner(member_requests.ProposeNodes(encode(edits), accept_unreviewed), signer)
         return self._call_as_owner(member_requests.ProposeMembers(encode(edits)), signer)
 
-    def approve_members(self, change_id: str, signer: Signer) -> MembersShown:
-        """Approve a change of members. The parties that it removes are suspended at this node at once."""
-        return self._call_as_owner(member_requests.AnswerMembers(_id(change_id), True), signer)
+    def approve_members(
+        self, change_id: str, signer: Signer, *, accept_unreviewed: bool = False
+    ) -> MembersShown:
+        """Approve a change of members. The parties that it removes are suspended at this node at once.
+
+        That spares a node which still works. `accept_unreviewed` is as for `propose_members`.
+        """
+        return self._call_as_owner(
+            member_requests.AnswerMembers(_id(change_id), True, accept_unreviewed), signer
+        )
 
     def refuse_members(self, change_id: str) -> MembersShown:
         """Refuse a change of members, or withdraw this node's own."""

@@ -19,7 +19,7 @@ def check_proposal(board: Board, edits: Edits, waiting: Iterable[Change]) -> Non
     """Raise StateError if this device's own change is among the `waiting` ones, and UsageError for invalid edits."""
     try:
         check_free(board, waiting)
-        board.check(decode(encode(edits), Edits))
+        board.check(decode(encode(edits), type(edits)))
     except ChangeOpen as error:
         raise StateError(str(error), code="member-change-open") from None
     except RosterError as error:

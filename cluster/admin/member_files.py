@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 import msgspec
@@ -16,8 +17,16 @@ from cluster.messages.members import MAX_INVENTORY, MAX_LINKS, Link, Statement
 from cluster.records.members import LinkRecord
 from cluster.roster.roster import Roster, digest
 from cluster.wallets.charter import Charter
+from cluster.wallets.origin import Origin
 
-__all__ = ["MAX_FILE_BYTES", "board_copy", "board_of", "read_members_file", "write_members_file"]
+__all__ = [
+    "MAX_FILE_BYTES",
+    "board_copy",
+    "board_of",
+    "origins_in",
+    "read_members_file",
+    "write_members_file",
+]
 
 MAX_FILE_BYTES = 7 * 1024 * 1024
 """The size limit of a members file, which must fit in one control request."""
@@ -59,7 +68,7 @@ def read_members_file(text: str | bytes, board: Board) -> Offer:
     return offer
 
 
-def board_copy(board: Board) -> BoardCopy:
+def board_copy(board: Board, origins: Iterable[Origin] = ()) -> BoardCopy:
     """Return what another process needs to rebuild a board."""
     charters = tuple(encode(charter).hex() for charter in board.charters.values())
     removed = {
@@ -67,8 +76,18 @@ def board_copy(board: Board) -> BoardCopy:
         for wallet, keys in board.removed_before.items()
     }
     return BoardCopy(
-        board.me.hex(), encode(board.history.first).hex(), charters, write_members_file(board), removed
+        board.me.hex(),
+        encode(board.history.first).hex(),
+        charters,
+        write_members_file(board),
+        removed,
+        tuple(encode(origin).hex() for origin in origins),
     )
+
+
+def origins_in(copy: BoardCopy) -> tuple[Origin, ...]:
+    """Return the wallets that the copy's node could deal again."""
+    return tuple(decode(bytes.fromhex(origin), Origin) for origin in copy.origins)
 
 
 def board_of(copy: BoardCopy) -> Board:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from cluster.admin.resharing_replies import NodeChange, ResharingShown
+
 
 class MemberShown(Struct, frozen=True):
     """A party that is or was in the roster. `kind` is node, coordinator, client, person or viewer.
@@ -49,6 +51,7 @@ class MemberChange(Struct, frozen=True):
         needs_answer: True if this device's owner is asked to answer, or to approve again after the delay.
         void: why this node will not sign the change, or "".
         delay: None unless this device is a running node, because each node counts its own delay.
+        nodes: None unless this is a change of nodes.
     """
 
     id: str
@@ -69,6 +72,7 @@ class MemberChange(Struct, frozen=True):
     needs_answer: bool
     void: str
     delay: MemberDelay | None
+    nodes: NodeChange | None = None
 
 
 class MembersShown(Struct, frozen=True):
@@ -84,6 +88,8 @@ class MembersShown(Struct, frozen=True):
         older_coordinators: the coordinators whose release cannot pass a change on.
         can_change: False if only such coordinators have greeted this device.
         delivered: True if a coordinator is known to hold the same changes and votes as this device.
+        resharings: the proposed, running and last finished dealing of each wallet's key.
+        limit: what a screen that shows `resharings` must say, or "" if there are none.
     """
 
     me: str
@@ -101,6 +107,8 @@ class MembersShown(Struct, frozen=True):
     older_coordinators: tuple[str, ...]
     can_change: bool
     delivered: bool
+    resharings: tuple[ResharingShown, ...] = ()
+    limit: str = ""
 
 
 class MembersProposal(Struct, frozen=True):
@@ -116,10 +124,14 @@ class InvitationSent(Struct, frozen=True):
 
 
 class BoardCopy(Struct, frozen=True):
-    """What a board is rebuilt from: its device's identity key, the first roster, the charters, and a members file."""
+    """What a board is rebuilt from: its device's identity key, the first roster, the charters, and a members file.
+
+    `origins` has the encoded `Origin` of each finished wallet that a node could deal again.
+    """
 
     me: str
     roster: str
     charters: tuple[str, ...]
     file: str
     removed_before: dict[str, tuple[str, ...]] = {}
+    origins: tuple[str, ...] = ()

@@ -28,11 +28,26 @@ class ProposeMembers(Request[MembersProposal], frozen=True, tag="propose-members
     edits: Hex
 
 
+class ProposeNodes(Request[MembersProposal], frozen=True, tag="propose-nodes"):
+    """Propose and approve a change of nodes. `edits` is an encoded `NodeEdits`.
+
+    On mainnet, `accept_unreviewed` must say that the owner knows that no outsider has reviewed the protocol.
+    """
+
+    needs_proof = True
+    edits: Hex
+    accept_unreviewed: Flag = False
+
+
 class AnswerMembers(Request[MembersShown], frozen=True, tag="answer-members"):
-    """Approve or refuse a change, or withdraw the node's own. Approving needs the owner's proof; no token will do."""
+    """Approve or refuse a change, or withdraw the node's own. Approving needs the owner's proof; no token will do.
+
+    Approving a change of nodes needs `accept_unreviewed` like `ProposeNodes`.
+    """
 
     id: Id
     yes: Flag
+    accept_unreviewed: Flag = False
 
 
 class SuspendMember(Request[MembersShown], frozen=True, tag="suspend-member"):
@@ -50,4 +65,12 @@ class OpenInvitation(Request[InvitationSent], frozen=True, tag="open-invitation"
     inviter_key: Id
 
 
-MEMBER_REQUESTS = (ListMembers, ExportMembers, ImportMembers, ProposeMembers, AnswerMembers, SuspendMember)
+MEMBER_REQUESTS = (
+    ListMembers,
+    ExportMembers,
+    ImportMembers,
+    ProposeMembers,
+    ProposeNodes,
+    AnswerMembers,
+    SuspendMember,
+)

@@ -7,6 +7,8 @@ from functools import lru_cache
 from msgspec import Struct
 
 from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effects, effects
+from cluster.admin.node_changes import node_change
+from cluster.admin.resharing_replies import NodeChange
 from cluster.errors import Refused
 from cluster.judge.judgement import Judge
 from cluster.members.board import Board, Change
@@ -30,12 +32,14 @@ class ChangeReview(Struct, frozen=True):
     """The details of one change. `harm` says why it must not be approved, or is "".
 
     `words` is the fingerprint to compare with a newcomer's screen, and is empty if the change adds nobody.
+    `nodes` is None unless it is a change of nodes.
     """
 
     words: tuple[str, ...]
     ages: tuple[ReportedAge, ...]
     wallets: tuple[WalletEffect, ...]
     harm: str
+    nodes: NodeChange | None = None
 
 
 def own_policies(board: Board, judge: Judge) -> KnownPolicies:
@@ -56,8 +60,9 @@ def review_of(
         harm = str(error)
     ages = (ReportedAge(board.roster.name_of(node), age_ms) for node, age_ms in ages_ms.items())
     return ChangeReview(
-        _fingerprint(change.id, digest(encode(board.history.first))) if edits.added else (),
+        _fingerprint(change.id, digest(encode(board.history.first))) if edits.added or edits.nodes else (),
         tuple(sorted(ages, key=lambda age: (-age.age_ms, age.node))),
         effects(board, edits, known, now_ms=now_ms),
         harm,
+        node_change(board, edits, known),
     )

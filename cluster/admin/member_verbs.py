@@ -12,12 +12,14 @@ from cluster.admin.member_checks import check_proposal
 from cluster.admin.member_files import board_copy, read_members_file
 from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.member_views import AtNode, members_shown
+from cluster.admin.node_changes import check_acknowledged
 from cluster.admin.requests import Request
 from cluster.errors import UsageError
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Now, Step
-from cluster.members.statements import Edits
+from cluster.members.statements import Edits, NodeEdits
 from cluster.messages.codec import decode
+from cluster.messages.states import Stage
 from cluster.node.node import Node
 from cluster.node.owner_commands import (
     MembersAnswered,
@@ -26,16 +28,26 @@ from cluster.node.owner_commands import (
     OwnerCommand,
     Suspend,
 )
+from cluster.wallets.origin import Origin, origin_of
 
-__all__ = ["answer_request", "members_at"]
+__all__ = ["answer_request", "members_at", "origins_at"]
 
 
 def members_at(node: Node, judge: Judge, now: Now) -> MembersShown:
     """Return the members and open changes, with this node's suspensions and delays."""
     handler = node.members
     standings = {change.id: handler.standing(change, now) for change in handler.waiting()}
-    here = AtNode(judge.suspensions.keys, standings, now.wall_ms, handler.counts_delays)
+    duties = tuple(node.dealing.duties())
+    here = AtNode(
+        judge.suspensions.keys, standings, now.wall_ms, handler.counts_delays, duties, node.dealing.book
+    )
     return members_shown(handler.board, handler.sync, here)
+
+
+def origins_at(node: Node) -> list[Origin]:
+    """Return the node's finished wallets whose keys can be dealt again."""
+    finished = (plan.charter.wallet_id for plan in node.keygen.begun if plan.stage is Stage.COMPLETE)
+    return [origin for wallet_id in finished if (origin := origin_of(node.keygen.wallets[wallet_id]))]
 
 
 def answer_request(
@@ -45,13 +57,16 @@ def answer_request(
     board, step = node.members.board, None
     match request:
         case requests.ExportMembers():
-            return board_copy(board), None
+            return board_copy(board, origins_at(node)), None
         case requests.ProposeMembers(encoded):
-            edits = _edits(encoded)
-            check_proposal(board, edits, node.members.waiting())
-            step = run(MembersProposed(edits))
-            return MembersProposal(board.proposals[node.me].id.hex()), step
-        case requests.AnswerMembers(proposal_id, yes):
+            return _propose(node, _edits(encoded, Edits), run)
+        case requests.ProposeNodes(encoded, is_accepted):
+            edits = _edits(encoded, NodeEdits)
+            check_acknowledged(board, edits, is_accepted=is_accepted)
+            return _propose(node, edits, run)
+        case requests.AnswerMembers(proposal_id, yes, is_accepted):
+            if yes and (change := board.open.get(proposal_id)):
+                check_acknowledged(board, change.body.edits, is_accepted=is_accepted)
             step = run(MembersAnswered(proposal_id, yes))
         case requests.SuspendMember(member):
             step = run(Suspend(member))
@@ -60,8 +75,14 @@ def answer_request(
     return members_at(node, judge, now), step
 
 
-def _edits(encoded: bytes) -> Edits:
+def _propose(node: Node, edits: Edits, run: Callable[[OwnerCommand], Step]) -> tuple[MembersProposal, Step]:
+    check_proposal(node.members.board, edits, node.members.waiting())
+    step = run(MembersProposed(edits))
+    return MembersProposal(node.members.board.proposals[node.me].id.hex()), step
+
+
+def _edits(encoded: bytes, kind: type[Edits]) -> Edits:
     try:
-        return decode(encoded, Edits)
+        return decode(encoded, kind)
     except ValueError:
         raise UsageError("edits must be an encoded change of members", code="invalid-field") from None

@@ -7,15 +7,20 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
+from cluster.admin.node_changes import node_change
+from cluster.admin.resharing_views import OwnPart, resharings_shown
 from cluster.machine.member_sync import MemberSync
 from cluster.members.board import Board, Change
 from cluster.members.describing import lines
+from cluster.members.holders import LIMIT
 from cluster.members.quorum import majority, quorum_of
 from cluster.members.statements import Answer, Member
 from policy.profile.wording import duration, remaining
 
 if TYPE_CHECKING:
+    from cluster.node.dealing import Duty
     from cluster.node.members import Standing
+    from cluster.node.share_book import ShareBook
 
 __all__ = ["AtNode", "members_shown"]
 
@@ -30,6 +35,8 @@ class AtNode:
     standings: Mapping[bytes, Standing] | None = None
     wall_ms: int = 0
     counts_delays: bool = True
+    duties: tuple[Duty, ...] = ()
+    book: ShareBook | None = None
 
 
 def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | None = None) -> MembersShown:
@@ -47,6 +54,9 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
     listed = () if sync is None else (key for peer in coordinators for key in sync.older.get(peer, ()))
     older = {*listed, *unable} - _participants(board)
     is_reached = sync is not None and any(map(sync.has_greeted, coordinators))
+    own = OwnPart() if node is None else OwnPart(node.duties, node.book, node.suspended)
+    behind = {*older, *(() if sync is None else sync.without_nodes)} - _participants(board)
+    resharings = resharings_shown(board, own, behind)
     return MembersShown(
         me=roster.name_of(board.me),
         epoch=history.current.number,
@@ -63,6 +73,8 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
         older_coordinators=_names(board, (key for key in coordinators if key in unable)),
         can_change=is_reached or not any(key in unable for key in coordinators),
         delivered=sync is not None and (sync.is_carried or any(map(sync.is_level, coordinators))),
+        resharings=resharings,
+        limit=LIMIT if resharings else "",
     )
 
 
@@ -122,7 +134,7 @@ def _change(change: Change, board: Board, node: AtNode | None) -> MemberChange:
         proposer=board.roster.name_of(change.author),
         own=change.author == board.me,
         lines=tuple(lines(edits, board)),
-        adds=tuple(member.name for member in edits.added),
+        adds=(*(new.entry.name for new in edits.nodes), *(member.name for member in edits.added)),
         removes=_names(board, edits.removed),
         resumes=_names(board, edits.resumed),
         spares=_names(board, edits.spares),
@@ -136,6 +148,7 @@ def _change(change: Change, board: Board, node: AtNode | None) -> MemberChange:
         needs_answer=board.may_vote(board.me) and not void and (answer is Answer.NONE or asks_again),
         void=void,
         delay=None if standing is None or node is None else _delay(standing, node.wall_ms),
+        nodes=node_change(board, edits),
     )
 
 
@@ -164,6 +177,8 @@ def _waits(
     elif board.linked(change.id):
         for wallet, count in board.short_wallets(change).items():
             yield f"the signatures of {count} more of the nodes, before it applies to wallet {wallet}"
+        if any(change.id in attempt.changes for attempt in board.dealings.attempts.values()):
+            yield "the new shares to be dealt and received"
     else:
         if lacking > 0:
             yield f"the approval of {lacking} more of these nodes' owners: {', '.join(_names(board, silent))}"

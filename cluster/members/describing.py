@@ -6,9 +6,18 @@ from collections.abc import Iterator
 
 from cluster.members.board import Board, Change
 from cluster.members.history import History
+from cluster.members.holders import key_holders
+from cluster.members.nodes import Exit
 from cluster.members.statements import Edits, Member
 from cluster.messages.codec import encode
 from cluster.roster.roster import match_words
+
+_EXITS = {
+    Exit.RETIRED: "it still works",
+    Exit.RENEWED: "it takes a new seed phrase",
+    Exit.LOST: "LOST",
+    Exit.STOLEN: "STOLEN",
+}
 
 
 def fingerprint(proposal_id: bytes, origin: bytes) -> tuple[str, ...]:
@@ -32,18 +41,41 @@ def summary(change: Change, board: Board) -> str:
 
 
 def lines(edits: Edits, board: Board) -> Iterator[str]:
-    """Yield one line for each edit."""
+    """Yield one line for each edit, and one for each key that is dealt. The edits must be possible on this board."""
     name_of = board.roster.name_of
+    yield from _node_lines(edits, board)
     for member in edits.added:
         if member.replaces is None:
             yield f"add {_described(member)}"
         else:
             yield f"replace {name_of(member.replaces)} with a new {_described(member)}"
     replaced = {member.replaces for member in edits.added}
-    yield from (f"remove {name_of(key)}" for key in edits.removed if key not in replaced)
+    yield from (
+        f"remove {name_of(key)}" for key in edits.removed if key not in replaced | board.history.nodes.keys()
+    )
+    yield from map(str, key_holders(board, edits) if edits.wallets else ())
     yield from (f"end the suspension of {name_of(key)}" for key in edits.resumed)
     if edits.spares:
         yield f"do not wait for {' or '.join(map(name_of, edits.spares))} to hear of it (spare)"
+
+
+def _node_lines(edits: Edits, board: Board) -> Iterator[str]:
+    nodes = board.history.nodes
+    leaving = {
+        key: f"node {nodes[key].name} ({_EXITS[Exit.in_edits(edits, key)]})"
+        for key in edits.removed
+        if key in nodes
+    }
+    if edits.wallets and not leaving and not edits.nodes:
+        yield "deal new shares to the present nodes"
+    for new in edits.nodes:
+        name, role = new.entry.name, new.entry.role
+        newcomer = f"node {name}" if role == name else f"node {name} (role {role})"
+        if new.replaces in leaving:
+            yield f"replace {leaving.pop(new.replaces)} with a new {newcomer}"
+        else:
+            yield f"add {newcomer}"
+    yield from (f"remove {node}" for node in leaving.values())
 
 
 def _described(member: Member) -> str:

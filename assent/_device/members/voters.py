@@ -12,9 +12,10 @@ from assent._client.approver import LOOK_S, approver_connection
 from assent.events import Progress
 from assent.node import Node, Signer
 from cluster.admin.member_checks import check_proposal
-from cluster.admin.member_files import board_of
+from cluster.admin.member_files import board_of, origins_in
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
+from cluster.admin.node_changes import check_acknowledged
 from cluster.errors import AuthenticationError, ConfigError, PeerError, StateError, Waiting
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
@@ -23,6 +24,7 @@ from cluster.members.statements import Edits
 from cluster.process.config import read_config
 from cluster.process.device_connection import PersonConnection, now
 from cluster.storage.datadir import DataDir
+from cluster.wallets.origin import Origin, origin_of
 
 __all__ = ["ApproverVoter", "NodeVoter", "Voter", "check_changeable", "open_voter", "signer_of"]
 
@@ -35,6 +37,12 @@ _PROMPT_S = 2.0
 
 class Voter(Protocol):
     """A device that may propose changes of members and vote on them. A call that raises UsageError stored nothing."""
+
+    accepts_unreviewed: bool
+    """Whether the owner has acknowledged that the protocol for changing nodes is unreviewed, as mainnet demands."""
+
+    def origins(self) -> tuple[Origin, ...]:
+        """Return this device's finished wallets whose keys can be dealt again, for `node_edits`."""
 
     def shown(self) -> MembersShown:
         """Return the members and the open changes."""
@@ -98,7 +106,12 @@ class NodeVoter:
 
     def __init__(self, node: Node, get_signer: Callable[[], Signer]) -> None:
         self.node = node
+        self.accepts_unreviewed = False
         self._get_signer = get_signer
+
+    def origins(self) -> tuple[Origin, ...]:
+        """Return the node's finished wallets whose keys can be dealt again."""
+        return origins_in(self.node.export_members())
 
     def shown(self) -> MembersShown:
         """Return the members and the open changes, with this node's suspensions and delays."""
@@ -118,14 +131,18 @@ class NodeVoter:
     def propose(self, edits: Edits, *, wait: bool = True) -> bytes:
         """Propose and approve a change, and return its id."""
         self.check(edits)
-        proposal = self.node.propose_members(edits, self._get_signer())
+        proposal = self.node.propose_members(
+            edits, self._get_signer(), accept_unreviewed=self.accepts_unreviewed
+        )
         self.wait(lambda shown: shown.delivered, DELIVERY_S if wait else 0)
         return bytes.fromhex(proposal.id)
 
     def answer(self, proposal_id: bytes, *, yes: bool) -> None:
         """Approve or refuse a change. Only approving needs the passphrase."""
         if yes:
-            self.node.approve_members(proposal_id.hex(), self._get_signer())
+            self.node.approve_members(
+                proposal_id.hex(), self._get_signer(), accept_unreviewed=self.accepts_unreviewed
+            )
         else:
             self.node.refuse_members(proposal_id.hex())
         self.wait(lambda shown: shown.delivered, DELIVERY_S)
@@ -144,6 +161,11 @@ class ApproverVoter:
     def __init__(self, connection: PersonConnection) -> None:
         self._connection = connection
         self._person = connection.person
+        self.accepts_unreviewed = False
+
+    def origins(self) -> tuple[Origin, ...]:
+        """Return the wallets that this device has verified, and whose keys can be dealt again."""
+        return tuple(filter(None, map(origin_of, self._person.wallets.values())))
 
     def catch_up(self) -> None:
         """Exchange changes and votes with every coordinator. Raise PeerError if none replies."""
@@ -181,11 +203,14 @@ class ApproverVoter:
     def propose(self, edits: Edits, *, wait: bool = True) -> bytes:
         """Propose and approve a change, and return its id. Raise Waiting if no coordinator stores it."""
         self.check(edits)
+        check_acknowledged(self.board(), edits, is_accepted=self.accepts_unreviewed)
         self._send(lambda at, entropy: self._person.propose_members(edits, at, entropy), wait=wait)
         return self.board().proposals[self.board().me].id
 
     def answer(self, proposal_id: bytes, *, yes: bool) -> None:
         """Approve or refuse a change. Raise Waiting if no coordinator stores the vote."""
+        if yes and (change := self.board().open.get(proposal_id)):
+            check_acknowledged(self.board(), change.body.edits, is_accepted=self.accepts_unreviewed)
         self._send(lambda at, entropy: self._person.answer_members(proposal_id, yes, at, entropy))
 
     def wait(self, until: Callable[[MembersShown], bool], timeout_s: float) -> MembersShown:

@@ -1,0 +1,112 @@
+"""What to do next, for each way in which the dealing of a key can wait or be stuck."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from cluster.members.holders import KeyHolders
+from cluster.members.nodes import Exit
+from cluster.members.targets import Target
+
+NO_CHOICE = "a coordinator must choose among the dealers; start one, with this release of Assent"
+
+_REACH = "start a computer, open and unlock a phone, or take a bundle to an air-gapped signer"
+
+_HOLDS = {
+    "unapproved": "{node} deals only after its owner's `assent member approve`, and its own delay",
+    "outnumbered": "{node} took part in a rival change; start anew: `assent wallet refresh --wallet {wallet}`",
+    "frozen": "{node} does not deal while wallet {wallet} is frozen; end the freeze there with `assent thaw`",
+    "unconfirmed": "{node} waits for its peers to confirm that it lost no records; start them, and see `assent doctor`",
+    "forgot": (
+        "{node} was recovered or rolled back, so it can receive a share only with a new seed phrase; run "
+        "`assent member replace {node} --new-words`"
+    ),
+    "conflict": (
+        "{node} has another wallet with the name or index of {wallet}; run `assent member remove {node}`, or "
+        "`assent wallet move --wallet {wallet}`"
+    ),
+    "no-wallet": "{node} does not have wallet {wallet} yet; keep it and a dealer connected to a coordinator",
+    "locked": "unlock {node}, so that it can do its part",
+}
+"""The advice for a `Hold`, and for the reason in a `Declined`. The other holds are about other nodes."""
+
+
+def for_hold(hold: str, wallet: str, node: str) -> Iterator[str]:
+    """Yield what lets a node do its part, if that is up to its owner."""
+    if hold in _HOLDS:
+        yield _HOLDS[hold].format(wallet=wallet, node=node)
+
+
+def too_few_dealers(wallet: str, count: int, t: int) -> str:
+    """Return the way out of a change that calls too many holders lost or stolen."""
+    return (
+        f"only {count} of the {t} nodes that must deal wallet {wallet} may still do so; recover a lost one from its "
+        f"seed phrase (`assent recover`), and then run `assent wallet move --wallet {wallet}`"
+    )
+
+
+def for_liar(node: str, what: str) -> str:
+    """Return what to do about a node that cheated."""
+    name = node.removesuffix(" (old)")
+    return (
+        f"{node} {what}, as its own signature proves (`assent evidence`); treat it as stolen: "
+        f"`assent member {'replace' if name == node else 'remove'} {name} --stolen`"
+    )
+
+
+def for_older(names: Iterable[str]) -> Iterator[str]:
+    """Yield the request to upgrade these peers, if there are any."""
+    if listed := ", ".join(sorted(names)):
+        yield f"the release on {listed} knows no change of nodes; upgrade Assent there and restart it"
+
+
+def for_distrusted(node: str) -> str:
+    """Return what to do about a new holder to which this node will not deal."""
+    return (
+        f"{node} is suspended here or removed, and is dealt no share; run `assent member resume {node}`, or "
+        f"`assent member replace {node}` with --lost or --stolen"
+    )
+
+
+def for_dealers(names: Sequence[str], wallet: str) -> str:
+    """Return how to get these nodes to deal."""
+    return (
+        f"on {' or '.join(names)}: approve the change (`assent member approve`), wait for the delay, and keep wallet "
+        f"{wallet} unfrozen; {_REACH}. If too few are left, recover one from its seed phrase (`assent recover`)"
+    )
+
+
+def for_receivers(names: Sequence[str], wallet: str) -> str:
+    """Return how to get these new holders to certify."""
+    return (
+        f"every new holder must receive its share, so reach {', '.join(names)}: {_REACH}. If that does not help, see "
+        f"`assent member list` there, or start again with `assent wallet refresh --wallet {wallet}`"
+    )
+
+
+def for_absent(newcomers: Sequence[str], holders: KeyHolders) -> str:
+    """Return how to go on without newcomers that never come."""
+    left = len(holders.after) - len(newcomers)
+    lower = f" --threshold {min(holders.t_before, left)}" if holders.t_after >= left >= 2 else ""
+    names = " ".join(newcomers)
+    return f"to go on without {' and '.join(newcomers)}, run `assent member remove {names} --lost{lower}`"
+
+
+def for_acknowledgements(names: Sequence[str]) -> Iterator[str]:
+    """Yield what makes an epoch final."""
+    yield "destroy no old seed phrase or backup yet"
+    yield (
+        f"reach {', '.join(names)}: {_REACH}. One that is gone for good needs `assent member remove NAME --lost`, "
+        "and one that was recovered `assent member replace NAME --new-words`"
+    )
+
+
+def when_done(wallet: str, target: Target) -> Iterator[str]:
+    """Yield what the owners do once an epoch is final."""
+    yield (
+        f"copy the new backup (`assent backup show --wallet {wallet}`) to every place that has the old one, BEFORE you "
+        "destroy any old seed phrase"
+    )
+    yield "upgrade any client or approver that still runs Assent 0.6, which cannot follow new shares"
+    if target.gone(Exit.STOLEN):
+        yield f"a stolen share stays valid; move the coins with `assent wallet move --wallet {wallet}`"

@@ -1,0 +1,159 @@
+"""Builds the view of each wallet's resharing from a board, so that every kind of device shows the same."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from cluster.admin import resharing_advice as advice
+from cluster.admin.resharing_replies import DeclineShown, LieShown, ResharingShown, ResharingStage
+from cluster.members.attempt import Attempt
+from cluster.members.board import Board
+from cluster.members.dealing_statements import Declined
+from cluster.members.holders import holder_names, holders_between
+from cluster.members.share_chain import ShareChain
+
+if TYPE_CHECKING:
+    from cluster.node.dealing import Duty
+    from cluster.node.share_book import ShareBook
+
+__all__ = ["OwnPart", "resharings_shown"]
+
+
+@dataclass(frozen=True, slots=True)
+class OwnPart:
+    """What only a running node knows of its part in resharing."""
+
+    duties: tuple[Duty, ...] = ()
+    book: ShareBook | None = None
+    suspended: Collection[bytes] = ()
+
+
+def resharings_shown(board: Board, own: OwnPart, older: Collection[bytes]) -> tuple[ResharingShown, ...]:
+    """Return each key's last dealing that counts, and then the unfinished ones.
+
+    `older` has the identity keys of the peers whose release knows no change of nodes.
+    """
+    chains = (chain for chain in board.history.shares.values() if chain.current.parent is not None)
+    attempts = board.dealings.attempts.values()
+    return (
+        *(_counting(chain, board, own, older) for chain in chains),
+        *(_unfinished(attempt, board, own, older) for attempt in attempts),
+    )
+
+
+def _named(names: Mapping[bytes, str], keys: Iterable[bytes]) -> tuple[str, ...]:
+    wanted = set(keys)
+    return tuple(name for key, name in names.items() if key in wanted)
+
+
+def _counting(chain: ShareChain, board: Board, own: OwnPart, older: Collection[bytes]) -> ResharingShown:
+    epoch, parent = chain.current, chain.current.parent
+    assert parent is not None  # the caller has checked
+    awaited = chain.awaited(epoch)
+    waiting = _named(holder_names(*reversed([earlier.target for earlier in epoch.line()])), awaited)
+    is_done, hold = epoch is chain.final, ""
+    if board.me in awaited and own.book is not None and not own.book.may_acknowledge(chain):
+        hold = "forgot" if own.book.has_forgotten else "outnumbered"
+    steps = (
+        *advice.for_hold(hold, chain.origin.name, board.roster.name_of(board.me)),
+        *advice.for_older(map(board.roster.name_of, older)),
+        *advice.for_acknowledgements(waiting),
+    )
+    return ResharingShown(
+        holders_between(parent.target, epoch.target),
+        "done" if is_done else "counts",
+        "done: every node has acknowledged the new shares"
+        if is_done
+        else f"the new shares count, but are not final: no acknowledgement from {', '.join(waiting)}",
+        tuple(sorted(key.hex() for key in epoch.target.changes - parent.target.changes)),
+        epoch.holders.number,
+        unacknowledged=waiting,
+        hold=hold,
+        next_steps=tuple(advice.when_done(chain.origin.name, epoch.target)) if is_done else steps,
+    )
+
+
+def _unfinished(attempt: Attempt, board: Board, own: OwnPart, older: Collection[bytes]) -> ResharingShown:
+    old, new = attempt.parent.target, attempt.target
+    names, dealt = holder_names(old, new), attempt.dealt()
+    is_informed = board.hears(board.me) or board.history.is_coordinator(board.me)
+    stage: ResharingStage = "receiving" if len(dealt) >= old.t else "dealing"
+    stage = stage if attempt.is_linked else "approving"
+    not_dealt = set(attempt.dealers) - dealt.keys() if is_informed and len(dealt) < old.t else set()
+    not_certified = set(new.holders) - attempt.certificates().keys() if is_informed else set()
+    holds = (duty.hold for duty in own.duties if duty.attempt is attempt and duty.hold)
+    lies = attempt.lies()
+    honest = set(attempt.dealers).difference(lie.liar for lie in lies)
+    shown = ResharingShown(
+        holders_between(old, new),
+        stage,
+        "",
+        tuple(sorted(key.hex() for key in attempt.changes)),
+        sum(1 for _ in attempt.parent.line()) + 1,
+        failed=attempt.has_failed or len(honest) < old.t or any(lie.liar in new.holders for lie in lies),
+        dealt=_named(names, dealt),
+        not_dealt=_named(names, not_dealt),
+        not_certified=_named(names, not_certified),
+        hold=str(next(holds, "")),
+        declined=tuple(DeclineShown(names[key], body.reason) for key, _, body in attempt.of_kind(Declined)),
+        liars=tuple(LieShown(names[lie.liar], lie.what) for lie in lies),
+    )
+    steps = _next_steps(shown, attempt, board, own, older)
+    return replace(shown, summary=_summary(shown), next_steps=tuple(dict.fromkeys(steps)))
+
+
+def _summary(shown: ResharingShown) -> str:
+    if shown.failed:
+        state = "STUCK: this change cannot lead to new shares"
+    elif shown.stage == "approving":
+        state = "waits for the owners' approvals and the delay"
+    elif shown.stage == "receiving":
+        state = (
+            f"dealt; waits for {', '.join(shown.not_certified) or 'the holders'} to receive the new shares"
+        )
+    elif shown.not_dealt:
+        state = f"waits for {shown.holders.t_before - len(shown.dealt)} more of {', '.join(shown.not_dealt)} to deal"
+    else:
+        state = "the nodes are dealing new shares (`assent member list` on a node shows how far)"
+    return f"{state}; the old shares sign meanwhile"
+
+
+def _next_steps(
+    shown: ResharingShown, attempt: Attempt, board: Board, own: OwnPart, older: Collection[bytes]
+) -> Iterator[str]:
+    wallet, names = shown.holders.wallet, holder_names(attempt.parent.target, attempt.target)
+    if len(attempt.dealers) < shown.holders.t_before:
+        yield advice.too_few_dealers(wallet, len(attempt.dealers), shown.holders.t_before)
+        return
+    yield from (advice.for_liar(lie.node, lie.what) for lie in shown.liars)
+    for declined in shown.declined:
+        yield from advice.for_hold(declined.reason, wallet, declined.node)
+    yield from advice.for_older(map(board.roster.name_of, older))
+    barred = {*own.suspended, *board.history.removed}
+    yield from map(advice.for_distrusted, _named(names, barred.intersection(attempt.target.holders)))
+    if shown.failed or not attempt.is_linked:
+        return
+    yield from advice.for_hold(shown.hold, wallet, board.roster.name_of(board.me))
+    if shown.not_dealt:
+        yield advice.for_dealers(shown.not_dealt, wallet)
+    elif shown.stage == "receiving":
+        yield from _for_receivers(shown, attempt, board)
+
+
+def _for_receivers(shown: ResharingShown, attempt: Attempt, board: Board) -> Iterator[str]:
+    history, names = board.history, holder_names(attempt.parent.target, attempt.target)
+    if not attempt.chosen([key for key in history.current.members if history.is_coordinator(key)]):
+        yield advice.NO_CHOICE
+        return
+    silent = [name for name in shown.not_certified if all(name != d.node for d in shown.declined)]
+    newcomers = [name for name in silent if name in _named(names, attempt.newcomers)]
+    if silent:
+        yield advice.for_receivers(silent, shown.holders.wallet)
+    elif not shown.not_certified:  # all have signed, but not one transcript
+        yield from advice.for_hold("outnumbered", shown.holders.wallet, "the nodes")
+    if newcomers:
+        yield advice.for_absent(newcomers, shown.holders)

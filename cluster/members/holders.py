@@ -1,0 +1,70 @@
+"""Who holds each wallet's key before and after a change of nodes, by name, and the limit of such a change."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from cluster.members.board import Board
+from cluster.members.epoch import Epoch
+from cluster.members.statements import Edits
+from cluster.members.targets import Target, first_target
+
+LIMIT = (
+    "Old seed phrases and an old backup give the old shares for ever, so as many of them as the old threshold still "
+    "spend everything. Replacing a device repairs a loss. After a theft it only shuts the thief out of the cluster's "
+    "work; the coins must still move (`assent wallet move`)."
+)
+"""What every screen about a change of nodes must say."""
+
+
+class KeyHolders(Struct, frozen=True):
+    """The nodes that hold a wallet's key now and after a change, and how many of them can spend together."""
+
+    wallet: str
+    before: tuple[str, ...]
+    t_before: int
+    after: tuple[str, ...]
+    t_after: int
+
+    def __str__(self) -> str:
+        return (
+            f"wallet {self.wallet} will be held by {', '.join(self.after)}; any {self.t_after} of these "
+            f"{len(self.after)} together can spend everything (now {self.t_before} of {', '.join(self.before)})"
+        )
+
+
+def epoch_after(board: Board, edits: Edits) -> Epoch:
+    """Return the newest epoch once these edits are part of it. Raise RosterError if they cannot be made."""
+    current = board.history.current
+    is_made = any(epoch.edits == edits for epoch in current.line())
+    return current if is_made else current.after(b"", edits)
+
+
+def targets_of(board: Board, edits: Edits) -> Iterator[tuple[Target, Target]]:
+    """Yield the present and the future holders of each key that a change deals. Raises like `epoch_after`."""
+    after = epoch_after(board, edits)
+    for origin in (wallet.origin for wallet in edits.wallets):
+        chain = board.history.shares.get(origin.key_id)
+        before = first_target(origin, after.nodes) if chain is None else chain.current.target
+        yield before, after.targets[origin.key_id]
+
+
+def key_holders(board: Board, edits: Edits) -> tuple[KeyHolders, ...]:
+    """Return who will hold each key that a change deals. Raises like `epoch_after`."""
+    return tuple(holders_between(before, after) for before, after in targets_of(board, edits))
+
+
+def holders_between(before: Target, after: Target) -> KeyHolders:
+    """Return the names and thresholds of two sharings of one key."""
+    names = holder_names(before, after)
+    old, new = (tuple(names[key] for key in target.holders) for target in (before, after))
+    return KeyHolders(after.origin.name, old, before.t, new, after.t)
+
+
+def holder_names(*targets: Target) -> dict[bytes, str]:
+    """Return the holders' names by identity key. A node whose name passes to a later one is marked as old."""
+    names = {node.identity: node.name for target in targets for node in target.nodes}
+    newest = {name: key for key, name in names.items()}
+    return {key: name if newest[name] == key else f"{name} (old)" for key, name in names.items()}
