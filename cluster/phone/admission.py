@@ -23,7 +23,6 @@ from cluster.phone.device import ADMISSION, COORDINATOR
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.members import fetch_links
 from cluster.phone.pairing import JOINING, NOTIFY_ATTEMPTS, POLL_MS, ask_table
-from cluster.records.journal import note
 
 __all__ = ["PhoneAdmission", "check_admitted", "offer_in", "offer_shown"]
 
@@ -112,7 +111,7 @@ class PhoneAdmission:
                 case Abort(error):
                     await self._notify(self._machine.message)
                     raise error
-                case action:
+                case Compare() | Done() as action:
                     return action
 
     async def _store(self, pending: Pending) -> None:
@@ -147,7 +146,7 @@ async def check_admitted(world: PhoneHost, journal: Journal, where: str) -> Fact
         if entries and journal.things.get(ADMISSION):  # another call may have finished meanwhile
             journal.things[ADMISSION] = b""
             done = {ADMISSION: b"", JOINING: b"", COORDINATOR: shown.coordinator}
-            await journal.commit([note(entry) for entry in entries], done)
+            await journal.commit(list(entries), done)
         if entries:
             return {"admitted": True}
     return {

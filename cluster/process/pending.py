@@ -8,9 +8,10 @@ from __future__ import annotations
 import time
 
 from cluster.errors import StateError, Waiting
-from cluster.joining.admission.plan import Pending
+from cluster.joining.admission.plan import Pending, read_pending
+from cluster.judge.first_policies import adopt_first
 from cluster.members.board import Board
-from cluster.messages.codec import decode, encode
+from cluster.messages.codec import encode
 from cluster.process.party import Party
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
@@ -27,7 +28,7 @@ def load_pending(datadir: DataDir) -> Pending | None:
     """Return what a newcomer has agreed, or None. Raise StateError if the file is malformed."""
     data = read_private(datadir.pending_file) if datadir.pending_file.exists() else b""
     try:
-        return decode(data, Pending) if data else None
+        return read_pending(data) if data else None
     except ValueError as error:
         raise StateError(f"{datadir.pending_file} is malformed: {error}", code="malformed-progress") from None
 
@@ -36,10 +37,10 @@ def enter_roster(party: Party, pending: Pending, board: Board) -> bool:
     """Store the roster and return True if the links on `board` make this party a member. Else change nothing."""
     if party.roster is None:
         links = tuple(board.history.all_links())
-        records = pending.records(party.part.identity, links, time.time_ns() // 1_000_000)
+        records = pending.records(party.part.identity, links, time.time_ns() // 1_000_000, adopt_first)
         if not records:
             return False
-        party.append_records(*records)
+        party.append(records)
         party.load_roster()
     party.datadir.pending_file.unlink(missing_ok=True)
     return True

@@ -8,21 +8,27 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from cluster.errors import ClusterError, Misbehaviour
 from cluster.joining.admission.messages import (
     InviterMessage,
     NewcomerMessage,
+    NodeKeys,
+    NodeNewcomerMessage,
+    NodeWelcome,
     SeatKeys,
     Welcome,
     already_used,
+    ended,
     read_inviter_message,
     showable,
     signed,
 )
-from cluster.joining.admission.plan import Codes, Pending, Plan
-from cluster.joining.admission.steps import Compare, Comparing
+from cluster.joining.admission.plan import Codes, NodePlan, Pending, Plan, pending_of
+from cluster.joining.admission.policies import Adopt, policy_records
+from cluster.joining.admission.steps import Compare, Comparing, Review
+from cluster.joining.admission.vacancies import Place
 from cluster.joining.pairing import Abort, Send
 from cluster.joining.plan import commitment
 from cluster.members.statements import Signatures, statement_id
@@ -44,22 +50,35 @@ class Step:
     """The caller's next tasks: save `store` (if set), and then carry out `action`."""
 
     store: Pending | None
-    action: Send | Compare | Done | Abort
+    action: Send | Compare | Review | Done | Abort
 
 
 class Newcomer(Comparing):
     """Agrees with an inviter on the proposal that adds this device. After an `Abort`, send `message` once more."""
 
     def __init__(
-        self, welcome: Welcome, keys: tuple[SeatKeys, ...], identity: Identity, meeting: bytes, opening: bytes
+        self,
+        welcome: Welcome,
+        keys: tuple[SeatKeys, ...],
+        identity: Identity,
+        meeting: bytes,
+        opening: bytes,
+        adopt: Adopt | None = None,
     ) -> None:
         """Answer the invitation with the id `meeting`, with `keys` for each of the welcome's seats.
 
-        `identity` is the first seat's key, and `opening` is 32 fresh random bytes.
+        `identity` is the first seat's key, and `opening` is 32 fresh random bytes. A node needs `adopt`, to check
+        its policies.
         """
         super().__init__()
         self._welcome, self._identity, self._opening = welcome, identity, opening
-        self._said = NewcomerMessage(meeting, keys, commitment(identity.public, opening))
+        self._adopt, self._is_accepted = adopt, welcome.seats[0].kind != "node"
+        own = commitment(identity.public, opening)
+        self._said = (
+            NodeNewcomerMessage(meeting, tuple(NodeKeys(*astuple(key)) for key in keys), own)
+            if isinstance(welcome, NodeWelcome)
+            else NewcomerMessage(meeting, keys, own)
+        )
         self._plan: Plan | None = None
         self._codes: Codes | None = None
         self._proposal: Statement | None = None
@@ -84,10 +103,24 @@ class Newcomer(Comparing):
         if not self.is_confirmed:
             other = showable(self._welcome.inviter, "the inviter")
             return Step(None, Compare(self._codes.common, self._codes.newcomer, other))
+        # A policy is free text and could show a false code, so it is shown only after the comparison.
+        if not self._is_accepted and isinstance(self._plan, NodePlan):
+            return Step(None, Review(self._plan))
         # The plan is stored before the inviter hears of the agreement, so no proposal names a device that forgot it.
-        pending = Pending(1, self._plan, self._proposal)
+        pending = pending_of(self._plan, self._proposal)
         store, self._stored = None if pending == self._stored else pending, pending
         return Step(store, Send(self.message) if self._proposal is None else Done(pending, self.message))
+
+    def accept(self) -> None:
+        """Note that the owner has accepted the terms of a `Review`."""
+        self._is_accepted = self._is_accepted or self.is_confirmed
+
+    def reject(self) -> None:
+        """End the admission on both devices, unless the owner has already confirmed the code and the terms."""
+        super().reject()
+        if self.is_confirmed and not self._is_accepted and isinstance(self._said, NodeNewcomerMessage):
+            self._said = replace(self._said, declines=True)
+            self.is_rejected, self._error = True, ended("declined")
 
     def receive(self, reply: bytes) -> None:
         """Process the inviter's message, if any. One that ends the admission makes the next step an `Abort`."""
@@ -101,7 +134,7 @@ class Newcomer(Comparing):
         if not heard.plan:
             return
         try:
-            plan = decode(heard.plan, Plan)
+            plan = decode(heard.plan, NodePlan if isinstance(self._welcome, NodeWelcome) else Plan)
             if self._plan is None:
                 self._check(plan)
         except ValueError:
@@ -122,13 +155,21 @@ class Newcomer(Comparing):
         if plan.newcomer_commitment != self._said.commitment:
             raise already_used()
         welcome, edits, board = self._welcome, plan.proposal.edits, plan.board(self._identity.public)
-        own = tuple(seat.taken(keys) for seat, keys in zip(welcome.seats, self._said.keys, strict=True))
+        policies = plan.policies if isinstance(plan, NodePlan) else ()
+        nodes, members = Place(welcome.seats, policies).taken(self._said.keys)
+        is_seated = (
+            set(nodes) <= set(edits.nodes) and set(members) <= set(edits.added)
+            if isinstance(plan, NodePlan)
+            else not nodes and edits.added == members
+        )
         inviter = board.roster.name_of(plan.inviter) if board.may_vote(plan.inviter) else ""
-        if edits.added != own or welcome != Welcome(
+        if not is_seated or welcome != type(welcome)(
             board.roster.network, inviter, welcome.seats, plan.inviter_commitment
         ):
             raise ValueError("the plan differs from the offer")
         board.check(edits)
+        if nodes:
+            policy_records(policies, self._adopt, welcome.network, 0)
 
     def _open(self, plan: Plan, opening: bytes) -> None:
         if len(opening) != 32 or commitment(plan.inviter, opening) != plan.inviter_commitment:

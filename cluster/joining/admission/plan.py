@@ -8,16 +8,18 @@ from typing import Annotated, Literal
 from mnemonic import Mnemonic
 from msgspec import Meta, Struct
 
+from cluster.joining.admission.policies import Adopt, Policies, policy_records
 from cluster.members.board import Board
 from cluster.members.describing import fingerprint
 from cluster.members.exchange import Offer, accept
 from cluster.members.history import acknowledgements_last
-from cluster.members.statements import Proposal, statement_id
+from cluster.members.statements import NodeProposal, Proposal, statement_id
 from cluster.messages.codec import decode, encode
 from cluster.messages.members import MAX_LINKS, Link, Statement
 from cluster.messages.types import Bytes32
-from cluster.records.journal import RosterRecord
-from cluster.records.log import Body
+from cluster.records.journal import RosterRecord, note
+from cluster.records.log import Body, Record
+from cluster.records.members import NodeJoined
 from cluster.roster.roster import Roster, RosterError, check_roster, digest
 from curve import tagged_hash
 
@@ -53,6 +55,13 @@ class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return board
 
 
+class NodePlan(Plan, frozen=True):
+    """One newcomer's plan in a change of nodes. `policies` are its own, and empty if it runs no node."""
+
+    proposal: NodeProposal
+    policies: Policies
+
+
 @dataclass(frozen=True, slots=True)
 class Codes:
     """The three words that both devices show, and each device's two-word confirmation code."""
@@ -76,7 +85,7 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     `proposal` is None until the signed proposal has arrived. `words` saves computing the fingerprint again.
     """
 
-    version: Literal[1]
+    version: Literal[1, 2]
     plan: Plan
     proposal: Statement | None = None
     words: tuple[str, ...] = ()
@@ -85,8 +94,13 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         """Return the twelve words that later approvers compare. Takes about a second unless they are in `words`."""
         return self.words or fingerprint(self.plan.proposal_id, digest(self.plan.roster))
 
-    def records(self, me: bytes, links: tuple[Link, ...], wall_ms: int) -> tuple[Body, ...]:
-        """Return the first records of the party `me` if these further links make it a member, and else ()."""
+    def records(
+        self, me: bytes, links: tuple[Link, ...], wall_ms: int, adopt: Adopt | None = None
+    ) -> tuple[Record, ...]:
+        """Return the first records of the party `me` if these further links make it a member, and else ().
+
+        A node needs `adopt`. Its records include its policies, and use up its budgets.
+        """
         board = Board(decode(self.plan.roster, Roster), me)
         entries: list[Body] = [RosterRecord(wall_ms, self.plan.roster)]
 
@@ -96,5 +110,30 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
         for offered in (self.plan.links, links):
             accept(board, Offer(acknowledgements_last(offered)), wall_ms, store)
-        own = next(member for member in self.plan.proposal.edits.added if member.identity == me)
-        return tuple(entries) if board.history.current.members.get(me) == own else ()
+        edits, current = self.plan.proposal.edits, board.history.current
+        if current.members.get(me) in edits.added:
+            return tuple(map(note, entries))
+        node = current.nodes.present.get(me)
+        if not isinstance(self.plan, NodePlan) or all(new.entry != node for new in edits.nodes):
+            return ()
+        policies = policy_records(self.plan.policies, adopt, board.roster.network, wall_ms)
+        return (*map(note, entries), note(NodeJoined(wall_ms)), *policies)
+
+
+class NodePending(Pending, frozen=True):
+    """What a newcomer stores in a change of nodes."""
+
+    plan: NodePlan
+
+
+def pending_of(plan: Plan, proposal: Statement | None) -> Pending:
+    """Return the kind of `Pending` that can hold this plan."""
+    return NodePending(2, plan, proposal) if isinstance(plan, NodePlan) else Pending(1, plan, proposal)
+
+
+def read_pending(data: bytes) -> Pending:
+    """Decode either kind of `Pending`. Raise ValueError if it is malformed."""
+    try:
+        return decode(data, NodePending)
+    except ValueError:
+        return decode(data, Pending)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from cluster.errors import ClusterError
 from cluster.joining.admission.messages import ended
+from cluster.joining.admission.plan import NodePlan
 from cluster.joining.pairing import is_code
 
 
@@ -19,6 +20,17 @@ class Compare:
     common_words: tuple[str, ...]
     own_code: tuple[str, ...]
     other: str
+
+
+@dataclass(frozen=True, slots=True)
+class Review:
+    """An instruction to show a new node's owner the plan's terms, and then call `Newcomer.accept` or `reject`.
+
+    The terms are the policies, who will hold each key and how many together, and the limit of resharing. On mainnet
+    the owner also acknowledges that the protocol is unreviewed.
+    """
+
+    plan: NodePlan
 
 
 class Comparing:

@@ -27,7 +27,6 @@ from cluster.joining.plan import commitment
 from cluster.members.board import Board
 from cluster.members.statements import Proposal
 from cluster.messages.codec import decode, encode
-from cluster.records.journal import note
 from curve import tagged_hash
 
 POLICY = """\
@@ -113,7 +112,7 @@ def test_the_proposal_is_signed_only_after_both_typed_and_the_newcomer_stored():
     assert last.store.records(me, (), 0) == ()
     world.vote(proposal_id, "node1")
     records = last.store.records(me, tuple(world.board("node1").history.links.values()), 0)
-    assert Board.of(map(note, records), me).history.final.members[me].name == "dora"
+    assert Board.of(records, me).history.final.members[me].name == "dora"
 
 
 def test_the_newcomers_agreement_alone_proposes_nothing(fresh):

@@ -287,7 +287,7 @@ def test_a_newcomer_learns_the_removals_of_a_rival_that_lost(story):
     )
     assert plan.board(b"").roster.has_left(world.key("till"))
     for pending, later in ((plan, ()), (replace(plan, links=()), backup.links)):
-        board = Board.of(map(note, Pending(1, pending).records(dora.identity, later, 0)), dora.identity)
+        board = Board.of(Pending(1, pending).records(dora.identity, later, 0), dora.identity)
         assert (board.roster.has_left(world.key("till")), board.history.final.number) == (True, 3)
 
 
