@@ -17,7 +17,7 @@ from assent.node import Node, process_of
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.taking import import_records
 from cluster.errors import ConfigError, UsageError
-from cluster.members.copies import copied_links, history_of, with_history
+from cluster.members.copies import copied_links, history_of, open_backup, with_history
 from cluster.members.exchange import Offer, accept
 from cluster.members.history import History, acknowledgements_last, id_of
 from cluster.process.config import read_config
@@ -33,7 +33,6 @@ from cluster.wallets.backup import (
     BackupError,
     backup_of,
     made_ms_in,
-    read_backup,
     write_backup,
 )
 from cluster.wallets.wallet import Wallet
@@ -146,7 +145,7 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         name = _import_wallet(datadir, path, copy, wallet, progress)
         give_client(swaps, wallet, datadir)
     else:
-        original, _ = read_backup(export_backup(datadir, name).content)
+        original, _ = open_backup(export_backup(datadir, name).content)
         check_copy(path, copy, original)
         report_outdated(path, copy, history_of(original), progress)
     if role == "node":
@@ -161,11 +160,9 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
 def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
     """Read a backup file, or a file with the texts of a backup's QR codes. Raise ConfigError if it is invalid."""
     try:
-        backup, wallet = read_backup(read_user_file(path, max_bytes=MAX_FILE_BYTES))
-        history_of(backup)
+        return open_backup(read_user_file(path, max_bytes=MAX_FILE_BYTES))
     except BackupError as error:
         raise ConfigError(f"{path}: {error}", code="invalid-backup") from None
-    return backup, wallet
 
 
 def birthdays(paths: Sequence[Path], wallets: Sequence[Wallet], at_ms: int) -> list[Record]:

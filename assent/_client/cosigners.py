@@ -20,7 +20,7 @@ from assent.events import Progress
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.errors import NoQuorum, PeerError, Refused, UsageError
-from cluster.members.copies import newest_roster
+from cluster.members.copies import newest_roster, open_backup
 from cluster.messages.kinds import Cosigned
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
@@ -31,7 +31,6 @@ from cluster.requests.cosign_psbt import answer_in, joined_in, prepared, script_
 from cluster.requests.subject import Signed, ended
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import read_backup
 from cluster.wallets.charter_summary import participant_names
 from cluster.wallets.routes import Route
 from cluster.wallets.scheme import Blame
@@ -124,7 +123,7 @@ def _load_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:
             wallet = wallet_of(wallets_of_client(party), name).wallet
             assert wallet is not None  # wallet_of returns only finished wallets
             return wallet, party.need_roster()
-    backup, wallet = read_backup(export_backup(datadir, name).content)
+    backup, wallet = open_backup(export_backup(datadir, name).content)
     return wallet, newest_roster(backup)
 
 

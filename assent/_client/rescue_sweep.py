@@ -28,13 +28,14 @@ from cluster.devices.sweep import (
     sweep,
 )
 from cluster.errors import StateError, UsageError
+from cluster.members.copies import open_backup
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.records.payments import PaymentKind
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import Backup, read_backup
+from cluster.wallets.backup import Backup
 from cluster.wallets.wallet import Wallet
 from policy.profile.wording import sats
 from taproot import Coin, address_to_script
@@ -82,7 +83,7 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
     """Load a wallet from a client or a running node. Raise StateError if it cannot hold funds yet."""
     exported = export_backup(datadir, name)
     name = exported.name
-    backup, wallet = read_backup(exported.content)
+    backup, wallet = open_backup(exported.content)
     if exported.stage not in {Stage.COPIED, Stage.COMPLETE}:
         raise StateError(
             f"wallet {name} is still being created, so it holds no funds", code="wallet-incomplete"

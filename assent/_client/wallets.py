@@ -8,14 +8,14 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent.node import process_of
 from cluster.admin.replies import WalletShown
 from cluster.errors import ConfigError, Refused, StateError, UsageError
-from cluster.members.copies import newest_roster
+from cluster.members.copies import newest_roster, open_backup
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.roster.roster import Roster
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import MAX_FILE_BYTES, Backup, read_backup
+from cluster.wallets.backup import MAX_FILE_BYTES, Backup
 from cluster.wallets.wallet import Wallet
 from taproot import same_wallet
 
@@ -44,7 +44,7 @@ def running_wallet(datadir: DataDir, name: str) -> tuple[WalletShown, Backup, Wa
     [summary] = matches
     if summary.stage != Stage.COMPLETE:
         raise _incomplete(f"wallet {summary.name}")
-    return summary, *read_backup(process.backup(summary.name).file.encode())
+    return summary, *open_backup(process.backup(summary.name).file.encode())
 
 
 def shown_wallet(datadir: DataDir, name: str) -> tuple[Wallet, Roster]:

@@ -30,7 +30,7 @@ from assent.node import Node
 from chain.source import ChainFault
 from cluster.admin.replies import NodeStatus
 from cluster.errors import ClusterError, ConfigError
-from cluster.members.copies import newest_roster
+from cluster.members.copies import newest_roster, open_backup
 from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
@@ -38,7 +38,6 @@ from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
 from cluster.transport.connector import LinkState
 from cluster.walletdb.backends import connect_backends
-from cluster.wallets.backup import read_backup
 from policy.linting.losses import Can, abilities, single_losses
 
 __all__ = ["Problem", "ProblemCode", "find_problems", "lacks_wallet"]
@@ -327,7 +326,7 @@ def _check_rescue(node: Node, view: losses.WalletView) -> Iterator[Problem]:
 
 def _check_separate_machines(node: Node, wallet: str) -> Iterator[Problem]:
     """Yield a problem if every coordinator's address is on loopback, which means that all devices share a machine."""
-    roster = newest_roster(read_backup(node.backup(wallet).file.encode())[0])
+    roster = newest_roster(open_backup(node.backup(wallet).file.encode())[0])
     endpoints = [coordinator.endpoint for coordinator in roster.coordinators]
     if all(endpoint.startswith(_LOOPBACK) for endpoint in endpoints):
         yield Problem(

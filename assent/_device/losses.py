@@ -20,10 +20,9 @@ from cluster.errors import ClusterError
 from cluster.joining.earlier_policies import EARLIER_POLICIES
 from cluster.joining.set_ups import ready_policy
 from cluster.judge.profiles import Texts
-from cluster.members.copies import newest_roster
+from cluster.members.copies import newest_roster, open_backup
 from cluster.messages.states import Stage
 from cluster.roster.roster import NodeEntry, Roster
-from cluster.wallets.backup import read_backup
 from cluster.wallets.parties import membership_of
 from policy.linting.membership import Membership
 from policy.profile.profile import Profile
@@ -59,7 +58,7 @@ def wallet_views(node: Node, status: NodeStatus) -> Iterator[WalletView]:
     for wallet in status.wallets:
         if wallet.stage != Stage.COMPLETE or policy_for(wallet.name, status.policies) is None:
             continue
-        backup = read_backup(node.backup(wallet.name).file.encode())[0]
+        backup, held = open_backup(node.backup(wallet.name).file.encode())
         roster, own = newest_roster(backup), profile_of(active_texts(node.datadir, wallet.name), "the policy")
         digests = {peer.name: (peer.policies or {}).get(wallet.name, "") for peer in status.heads.peers}
         known = {
@@ -68,7 +67,7 @@ def wallet_views(node: Node, status: NodeStatus) -> Iterator[WalletView]:
         profiles = {name: profile for name, profile in known.items() if profile is not None} | {
             status.name: own
         }
-        yield WalletView(wallet.name, own, roster, membership_of(roster, backup.read_charter(), profiles))
+        yield WalletView(wallet.name, own, roster, membership_of(roster, held.charter, profiles))
 
 
 def recognise(digest: str, peer: NodeEntry, roster: Roster, own: Profile) -> Profile | None:

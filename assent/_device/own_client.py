@@ -21,14 +21,14 @@ from cluster.devices.taking import import_records
 from cluster.errors import ClusterError, ConfigError, Refused, StateError
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
-from cluster.members.copies import history_of, roster_records, verified_history
+from cluster.members.copies import history_of, joint_history, open_backup, roster_records, verified_history
 from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
 from cluster.records.journal import WalletCreationTime, note
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import made_ms_in, read_backup
+from cluster.wallets.backup import made_ms_in
 
 __all__ = ["enable_client"]
 
@@ -91,8 +91,8 @@ def _client_config(node: Config, name: str) -> Config:
 
 def _records(node: Node, roster: Roster, wallets: list[str]) -> list[Record]:
     at_ms, files = time.time_ns() // 1_000_000, [node.backup(name).file.encode() for name in wallets]
-    backups = [read_backup(file) for file in files]
-    history = history_of(backups[0][0]) if backups else verified_history(roster.first)
+    backups = [open_backup(file) for file in files]
+    history = joint_history([verified_history(roster.first), *(history_of(backup) for backup, _ in backups)])
     records = roster_records(history, at_ms)
     records += import_records(backups, ClientWallets(), at_ms, lambda _: (0, 0))
     for file, (_, wallet) in zip(files, backups, strict=True):

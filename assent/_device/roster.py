@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from cluster.errors import ConfigError, StateError
-from cluster.members.copies import history_of, roster_records, verified_history
+from cluster.members.copies import history_of, open_backup, roster_records, verified_history
 from cluster.members.effective import effective_roster
 from cluster.members.history import History
 from cluster.messages.codec import encode
@@ -48,12 +48,11 @@ def roster_in(history: History) -> Roster:
 def device_history(datadir: DataDir) -> History:
     """Return the epochs that a device knows, whether or not its process is running."""
     from assent.node import Node, process_of
-    from cluster.wallets.backup import read_backup
 
     if read_config(datadir).role in {"node", "coordinator"} and Node(datadir).is_running():
         process = process_of(datadir)
         name = next((wallet.name for wallet in process.wallets()), "")
-        return history_of(read_backup(process.backup(name).file.encode())[0])
+        return history_of(open_backup(process.backup(name).file.encode())[0])
     with opened(datadir) as party:
         return party.need_board().history
 
@@ -70,10 +69,10 @@ def read_history(path: Path) -> History:
     except RosterError as error:
         if b"ASSENT1/" not in data and b"assent-backup" not in data:
             raise ConfigError(f"{path}: {error}", code="invalid-roster") from None
-    from cluster.wallets.backup import BackupError, read_backup
+    from cluster.wallets.backup import BackupError
 
     try:
-        return history_of(read_backup(data)[0])
+        return history_of(open_backup(data)[0])
     except BackupError as error:
         raise ConfigError(f"{path}: {error}", code="invalid-backup") from None
 

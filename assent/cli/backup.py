@@ -11,8 +11,9 @@ from assent._client.backups import export_backup, verify_copy
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level
+from cluster.members.copies import open_backup
 from cluster.storage.files import write_private
-from cluster.wallets.backup import qr_parts, qr_png, qr_text, read_backup
+from cluster.wallets.backup import qr_parts, qr_png, qr_text
 
 __all__ = ["backup"]
 
@@ -50,7 +51,7 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
       assent backup show --qr
     """
     exported = export_backup(call.locate(), wallet)
-    parts = qr_parts(read_backup(exported.content)[0]) if qr else ()
+    parts = qr_parts(open_backup(exported.content)[0]) if qr else ()
     files = [] if out is None else _write_files(out, exported.content, parts)
     call.output.talk(
         f"wallet {exported.name}: store a copy off this device, then verify it with `assent backup check FILE`"

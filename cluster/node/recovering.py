@@ -7,14 +7,16 @@ from collections.abc import Callable, Sequence
 from cluster.errors import ConfigError
 from cluster.keys.seed import Keys
 from cluster.members.copies import history_of, joint_history, roster_records
+from cluster.members.effective import effective_roster
 from cluster.messages.kinds import NO_ID
 from cluster.node.vault import Vault
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.journal import CopyConfirmed, WalletComplete, WalletRecord, note
-from cluster.records.log import Record
+from cluster.records.log import Body, Record
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.backup import Backup, BackupError, every_wallet
-from cluster.wallets.scheme import KeygenError
+from cluster.wallets.origin import as_in
+from cluster.wallets.scheme import KeygenError, Known
 from cluster.wallets.wallet import Wallet, known_keys
 
 __all__ = ["recovery_records"]
@@ -47,27 +49,38 @@ def recovery_records(
         *roster_records(history, at_ms),
         note(RecoveredRecord(at_ms, confirmed=False), NO_ID),
     ]
+    roster = effective_roster(history, [wallet.first_charter for _, wallet in wallets], entry.identity)
     recovered: dict[bytes, Wallet] = {}
-    for backup, wallet in wallets:
-        charter = wallet.charter
-        if charter.participant(entry.identity) is None:
+    for backup, given in wallets:
+        wallet = recovered[given.wallet_id] = as_in(roster, given)
+        _derive_share(vault, wallet, entry, known_keys(recovered))
+        sealed = vault.seal(wallet.wallet_id, backup.recovery_data, random(32))
+        entries: list[Body] = [WalletRecord(at_ms, backup.charter, sealed)]
+        if wallet.first_charter.participant(entry.identity) is not None:
+            entries.append(CopyConfirmed(at_ms, vault.acknowledge(wallet.origin, random(32))))
+        elif not backup.acks:
             raise ConfigError(
-                f"node {entry.name} is not a member of wallet {charter.name}", code="not-a-member"
+                f"node {entry.name} joined wallet {wallet.charter.name} later, so its backup must have the owners' "
+                "acknowledgements; add the ASSENT1/ACKS codes",
+                code="invalid-backup",
             )
-        try:
-            vault.recover(charter, backup.recovery_data, known_keys(recovered))
-        except (KeygenError, ValueError) as error:
-            raise ConfigError(
-                f"this seed phrase gives no share of wallet {charter.name} ({error}); check that it is this node's",
-                code="wrong-seed",
-            ) from None
-        recovered[charter.wallet_id] = wallet
-        sealed = vault.seal(charter.wallet_id, backup.recovery_data, random(32))
-        ack = vault.acknowledge(wallet, random(32))
-        records += [
-            note(WalletRecord(at_ms, backup.charter, sealed), charter.wallet_id),
-            note(CopyConfirmed(at_ms, ack), charter.wallet_id),
-        ]
         if backup.acks:
-            records.append(note(WalletComplete(at_ms, backup.acks), charter.wallet_id))
+            entries.append(WalletComplete(at_ms, backup.acks))
+        records += [note(body, wallet.wallet_id) for body in entries]
     return records
+
+
+def _derive_share(vault: Vault, wallet: Wallet, entry: NodeEntry, known: Known) -> None:
+    name = wallet.charter.name
+    if wallet.charter.participant(entry.identity) is None:
+        raise ConfigError(
+            f"node {entry.name} is not a member of wallet {name}; if it got its share later, use a newer backup",
+            code="not-a-member",
+        )
+    try:
+        vault.recover(wallet.first_charter, wallet.recovery_data, known, wallet.holders)
+    except (KeygenError, ValueError) as error:
+        raise ConfigError(
+            f"this seed phrase gives no share of wallet {name} ({error}); check that it is this node's",
+            code="wrong-seed",
+        ) from None

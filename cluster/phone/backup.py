@@ -15,8 +15,7 @@ from cluster.messages.codec import decode, encode
 from cluster.messages.members import Link
 from cluster.messages.types import Bytes32, Count
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord
-from cluster.wallets.backup import Links, made_ms_in, read_backup, write_backup
-from cluster.wallets.backup_swaps import swaps_in
+from cluster.wallets.backup import Links, without_links
 from curve import tagged_hash
 
 __all__ = ["Papers", "PhoneBackup", "packed", "read_parcel", "unpacked"]
@@ -48,18 +47,13 @@ class Papers(Struct, array_like=True, frozen=True):
         """Return these papers with the roster links. They are kept once, and not in each wallet's backup."""
         if not history.links:
             return self
-        backups = tuple(map(_without_links, self.backups))
+        backups = tuple(without_links(file.encode()).decode() for file in self.backups)
         links = copied_links(history, MAX_LINK_BYTES)
         return _LinkedPapers(self.roster, backups, self.policies, self.used, links)
 
 
 class _LinkedPapers(Papers, frozen=True):
     links: Links = ()
-
-
-def _without_links(file: str) -> str:
-    data = file.encode()
-    return write_backup(read_backup(data)[0].with_links(()), made_ms_in(data), swaps_in(data)[0]).decode()
 
 
 class PhoneBackup(Struct, array_like=True, frozen=True):

@@ -5,10 +5,10 @@ from __future__ import annotations
 from cluster.admin.requests import ConfirmCopy, GetBackup
 from cluster.joining.keygen import Approve, ConfirmBackup, Finish, Keygen, NodeView, Wait, first_address
 from cluster.joining.plan import CheckedPlan
+from cluster.members.copies import open_backup
 from cluster.messages.states import Stage
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.node import PhoneNode
-from cluster.wallets.backup import read_backup
 from cluster.wallets.wallet import Wallet
 
 __all__ = ["BACKUP", "generate_key"]
@@ -64,4 +64,4 @@ async def _store_backup(node: PhoneNode, keygen: Keygen, journal: Journal) -> Wa
     key = BACKUP + keygen.wallet_name
     backup = await node.call(GetBackup(keygen.wallet_name))
     await journal.commit(things={key: backup.file.encode()})
-    return keygen.check_backup(read_backup(journal.things[key])[1])
+    return keygen.check_backup(open_backup(journal.things[key])[1])

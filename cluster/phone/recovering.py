@@ -7,7 +7,13 @@ from contextlib import suppress
 from cluster.errors import ConfigError
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.seed import Seed
-from cluster.members.copies import history_of, removed_error, roster_records, verified_history, with_history
+from cluster.members.copies import (
+    history_of,
+    open_backup,
+    removed_error,
+    roster_records,
+    verified_history,
+)
 from cluster.members.effective import effective_roster
 from cluster.messages.codec import decode
 from cluster.messages.kinds import NO_ID
@@ -19,7 +25,7 @@ from cluster.records.journal import UsedRecord, note
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
-from cluster.wallets.backup import BackupError, read_backup
+from cluster.wallets.backup import BackupError
 
 __all__ = ["GATEWAY_PORT", "again", "papers_of"]
 
@@ -30,7 +36,7 @@ GATEWAY_PORT = 7712
 def papers_of(file: str) -> Papers:
     """Convert a wallet's backup file into the data that restores a phone. Raise ConfigError if the file is invalid."""
     try:
-        backup, _ = read_backup(file.encode())
+        backup, _ = open_backup(file.encode())
         return Papers(backup.roster, (file,)).in_epoch(history_of(backup))
     except BackupError as error:
         raise ConfigError(f"this backup cannot be used: {error}", code="invalid-backup") from None
@@ -41,8 +47,8 @@ def again(
 ) -> tuple[DeviceRecord, list[Record]]:
     """Rebuild a lost phone's identity and records from a backup. Raise ConfigError if `seed` is not in its roster."""
     history, at_ms = verified_history(decode(papers.roster, Roster), papers.links), world.now().wall_ms
-    backups = [read_backup(file.encode()) for file in papers.backups]
-    roster = effective_roster(history, [wallet.charter for _, wallet in backups], NO_ID)
+    backups = [open_backup(file.encode(), history) for file in papers.backups]
+    roster = effective_roster(history, [wallet.first_charter for _, wallet in backups], NO_ID)
     keys = seed.keys(roster.network)
     identity = keys.identity().public
     node = roster.node(identity)
@@ -55,8 +61,7 @@ def again(
         )
     records = roster_records(history, at_ms)
     if node is not None and papers.backups:
-        linked = [(with_history(backup, history), wallet) for backup, wallet in backups]
-        records = recovery_records(linked, keys, node, at_ms=at_ms, random=world.random)
+        records = recovery_records(backups, keys, node, at_ms=at_ms, random=world.random)
         records += [
             note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
         ]

@@ -1,7 +1,8 @@
 """Keeps the wallet backups in a node's data directory up to date.
 
 A backup is first written before any member has acknowledged it, so it must be written again when all have.
-It is also written again after each change of members, and when that change is final.
+It is also written again after each change of members or shares, and when that change is final. A node that joined
+later gets its first file here.
 """
 
 from __future__ import annotations
@@ -12,19 +13,14 @@ from pathlib import Path
 from cluster.admin.node_facts import backup_file_of
 from cluster.errors import StateError
 from cluster.judge.judgement import Judge
-from cluster.members.copies import history_of, with_history
+from cluster.members.copies import open_backup, with_history
+from cluster.members.history import History, id_of
+from cluster.members.share_chain import is_share_link
 from cluster.node.node import Node
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.process.party import Party
 from cluster.storage.files import move, read_file, write_private
-from cluster.wallets.backup import (
-    MAX_FILE_BYTES,
-    BackupError,
-    backup_of,
-    is_newer,
-    is_superseded,
-    read_backup,
-)
+from cluster.wallets.backup import MAX_FILE_BYTES, Backup, BackupError, backup_of, decode_backup, is_newer
 
 __all__ = ["refresh_backups"]
 
@@ -36,8 +32,10 @@ def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[st
     """
     for plan in node.keygen.plans.values():
         file = party.datadir.backup_file(plan.charter.name)
+        if not plan.acks or not (file.exists() or node.keygen.wallets[plan.charter.wallet_id].holders):
+            continue
         try:
-            text = _refresh(file, party, node, judge, plan) if plan.acks and file.exists() else ""
+            text = _refresh(file, party, node, judge, plan)
         except StateError as error:
             text = f"cannot update the backup ({error}); export a new copy, and replace the earlier ones"
         except BackupError as error:
@@ -48,14 +46,20 @@ def refresh_backups(party: Party, node: Node, judge: Judge, report: Callable[[st
 
 def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletProposal) -> str:
     """Rewrite one file if that is due, and return what to tell the owner, or ""."""
-    stored = read_file(file, max_bytes=MAX_FILE_BYTES)
+    stored = read_file(file, max_bytes=MAX_FILE_BYTES) if file.exists() else b""
     if is_newer(stored):
         return f"the backup {file} is from a newer release, so it is not updated; upgrade Assent"
     if not _is_outdated(stored, party, node, plan):
         return ""
     content = backup_file_of(node, judge, party.roster_exact, plan).file.encode()
-    history_of(read_backup(content)[0])  # a recovery must accept it
+    backup, _ = open_backup(content)  # a recovery must accept it
     _write_and_read_back(file, content)
+    if backup.sharing:
+        state = "final" if backup.sharing.final else "not final yet"
+        return (
+            f"the backup {file} now has share epoch {backup.sharing.epoch} ({state}); copy it off this device, "
+            "since earlier copies restore only earlier shares"
+        )
     return f"the backup {file} was updated; copy it again, to replace the copies that you made earlier"
 
 
@@ -66,7 +70,31 @@ def _is_outdated(stored: bytes, party: Party, node: Node, plan: WalletProposal) 
     current = with_history(
         backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history
     )
-    return is_superseded(stored, current)
+    try:
+        old = decode_backup(stored).backup
+    except BackupError:
+        return True
+    if old.recovery_data != current.recovery_data:
+        return False  # another wallet's
+    if old.with_links(()) != current.with_links(()):
+        return True
+    thresholds = {plan.charter.t, wallet.charter.t}
+    return bool(_milestones(current, history, thresholds) - _milestones(old, history, thresholds))
+
+
+def _milestones(backup: Backup, history: History, thresholds: set[int]) -> set[tuple[bytes | int, str]]:
+    """Return what is worth a new copy: each link, its t-th signature, and its becoming final."""
+    reached: set[tuple[bytes | int, str]] = set()
+    for link in backup.links:
+        key = id_of(link)
+        reached.add((key, "linked"))
+        reached.update((key, f"signed by {t}") for t in thresholds if len(link.signatures) >= t)
+        epoch = None if is_share_link(link) else history.epochs.get(key)
+        if epoch is not None and len(link.acknowledgements) == len(epoch.nodes.present):
+            reached.update((earlier.id, "final") for earlier in epoch.line())
+    if sharing := backup.sharing:
+        reached.update((number, "shares final") for number in range(sharing.epoch + sharing.final))
+    return reached
 
 
 def _write_and_read_back(file: Path, content: bytes) -> None:

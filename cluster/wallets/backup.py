@@ -4,15 +4,16 @@ A backup holds the roster, charter and recovery data, which are the same for all
 plain text. It contains no secrets but reveals every address, so store it like a bank statement. It is written
 as a JSON file or as QR codes; both carry a checksum that detects a damaged copy.
 
-Once the members have changed, a backup also holds the roster links, and its file has version 2.
+Once the members have changed, a backup also holds the roster links, and its file has version 2. Once the nodes
+have, it also holds the wallet's share links, and has version 3. `cluster.members.copies` verifies both kinds.
 """
 
 from __future__ import annotations
 
-import base64
 import io
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Annotated, TypeVar
 
@@ -24,14 +25,15 @@ from msgspec.structs import replace
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import Ack
 from cluster.messages.members import MAX_LINKS, Link
-from cluster.messages.types import Count
+from cluster.messages.types import MAX_NODES, Count
 from cluster.roster.public_part import HOST_KEYS
-from cluster.roster.roster import Roster, RosterError, check_roster
+from cluster.roster.roster import NameOrNone, NodeEntry, Roster, RosterError, check_roster
+from cluster.wallets import backup_codes
+from cluster.wallets.backup_codes import BackupError, checksum
 from cluster.wallets.backup_swaps import swap_lines
 from cluster.wallets.charter import Charter, check_charter
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
-from curve import tagged_hash
 
 __all__ = [
     "FORMAT",
@@ -39,11 +41,12 @@ __all__ = [
     "VERSION",
     "Backup",
     "BackupError",
+    "Sharing",
     "backup_of",
+    "decode_backup",
     "every_wallet",
     "in_order",
     "is_newer",
-    "is_superseded",
     "validate_backup",
     "made_ms_in",
     "others_of",
@@ -51,6 +54,7 @@ __all__ = [
     "qr_png",
     "qr_text",
     "read_backup",
+    "without_links",
     "write_backup",
 ]
 
@@ -63,22 +67,26 @@ VERSION = 1
 LINKED_VERSION = 2
 """The format version of a file with roster links."""
 
-QR_PART_BYTES = 800
-"""Payload bytes per QR code, few enough for an ordinary camera to read from a screen or paper."""
+RESHARED_VERSION = 3
+"""The format version of a file whose links include a change of nodes."""
 
 MAX_FILE_BYTES = 8 * 1024 * 1024
 """Size limit of a backup file. The largest valid backup (128 nodes, the most wallets allowed) is smaller."""
 
-MAX_SHOWN = 20
-"""The maximum number of missing QR codes that an error lists."""
-
-Links = Annotated[tuple[Link, ...], Meta(max_length=MAX_LINKS)]
-
-_PART = re.compile(r"ASSENT1/(ACKS/|LINKS/|)([0-9]{1,4})/([0-9]{1,4})/([0-9A-F]{8})/([A-Z2-7]+)")
+Links = Annotated[tuple[Link, ...], Meta(max_length=8 * MAX_LINKS)]
+"""Roster links, and then share links."""
 
 
-class BackupError(ValueError):
-    """A backup is damaged, incomplete, altered or of an unsupported version."""
+class Sharing(Struct, frozen=True, forbid_unknown_fields=True):
+    """Which shares a backup restores. `epoch` counts the sharings from 1, and `holders` are names.
+
+    `final` is False while a change of nodes is unfinished.
+    """
+
+    epoch: Count
+    threshold: Count
+    holders: Annotated[tuple[NameOrNone, ...], Meta(max_length=MAX_NODES)]
+    final: bool
 
 
 class OtherWallet(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -100,7 +108,7 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
     @property
     def links(self) -> tuple[Link, ...]:
-        """The roster links, parents first. Nothing here verifies them; `cluster.members.copies` does."""
+        """The roster and share links, parents first. Nothing here verifies them; `cluster.members.copies` does."""
         return ()
 
     @property
@@ -108,9 +116,27 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         """The epoch that the links are said to lead to."""
         return 1
 
-    def with_links(self, links: tuple[Link, ...], epoch: int = 1) -> Backup:
-        """Return this backup with other roster links. One without links is the same in every epoch."""
+    @property
+    def sharing(self) -> Sharing | None:
+        """The shares that the links are said to lead to, or None if the nodes have never changed."""
+        return None
+
+    @property
+    def joined(self) -> tuple[NodeEntry, ...]:
+        """The nodes that joined later. No file sets this: it is empty until the links have been verified."""
+        return ()
+
+    def with_links(
+        self,
+        links: tuple[Link, ...],
+        epoch: int = 1,
+        sharing: Sharing | None = None,
+        joined: tuple[NodeEntry, ...] = (),
+    ) -> Backup:
+        """Return this backup with other links. One without links is the same in every epoch."""
         fields = (self.version, self.roster, self.charter, self.recovery_data, self.acks, self.others)
+        if links and (sharing or joined):
+            return _ResharedBackup(*fields, links, epoch, sharing, joined)
         return _LinkedBackup(*fields, links, epoch) if links else Backup(*fields)
 
     def read_roster(self) -> Roster:
@@ -123,19 +149,20 @@ class Backup(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return roster
 
     def read_charter(self) -> Charter:
-        """Decode the backup's charter and validate it against the roster. Raise BackupError if it is invalid."""
+        """Decode the first charter, and check it against the roster and `joined`. Raise BackupError if it fails."""
         return self._charter(self.charter)
 
     def _charter(self, encoded: bytes) -> Charter:
         try:
             charter = decode(encoded, Charter)
-            check_charter(charter, self.read_roster())
+            first = self.read_roster()
+            check_charter(charter, replace(first, nodes=(*first.nodes, *self.joined)))
         except (RosterError, ValueError) as error:
             raise BackupError(f"the backup's charter is invalid ({error})") from None
         return charter
 
     def read_wallet(self) -> Wallet:
-        """Rebuild and validate the wallet from the recovery data. Raise BackupError on failure."""
+        """Rebuild and validate the wallet as it was made. Raise BackupError on failure."""
         try:
             return read_wallet(self.read_charter(), self.recovery_data, known_keys(self.read_others()))
         except KeygenError as trouble:
@@ -172,11 +199,22 @@ class _LinkedBackup(Backup, frozen=True):
     epoch: Count = 1
 
 
+class _ResharedBackup(_LinkedBackup, frozen=True):
+    """A backup after a change of nodes."""
+
+    sharing: Sharing | None = None
+    joined: tuple[NodeEntry, ...] = ()
+
+
 class _Links(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The roster links. They get their own QR codes, so that the others stay valid when the members change."""
 
     links: Links
     epoch: Count
+
+
+class _ShareLinks(_Links, frozen=True):
+    sharing: Sharing
 
 
 class _Acks(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -186,13 +224,15 @@ class _Acks(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 T = TypeVar("T")
+S = TypeVar("S", bound=Struct)
 
 
 class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """A backup as a JSON file. The `wallet`, `network` and `descriptor` fields are there for human readers.
 
     `made` is the wallet's creation date, before which no coins exist. Older releases reject a file that has
-    this field; delete the field to use the file with them. `epoch` and `links` are only in version 2.
+    this field; delete the field to use the file with them. `epoch` and `links` are in versions 2 and 3, and
+    `shares` in version 3. Release 6 names the first unknown field before it looks at the version, hence `upgrade`.
     """
 
     format: str
@@ -208,8 +248,38 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
     checksum: str
     made: str = ""
     swaps: tuple[str, ...] = ()
+    upgrade: int = msgspec.field(default=0, name="upgrade Assent if it cannot read version")
     epoch: int = 1
+    shares: Sharing | None = None
     links: tuple[str, ...] = ()
+
+
+class _Version(Struct, frozen=True):
+    format: str
+    version: int
+
+
+@dataclass(frozen=True, slots=True)
+class Decoded:
+    """An undamaged backup that has not been validated. `said` is a file's name, network and descriptor."""
+
+    backup: Backup
+    said: tuple[str, str, str] | None = None
+
+    def validated(self, backup: Backup) -> Wallet:
+        """Return the first wallet of `backup`, which is this one, perhaps with `joined`. Raise BackupError."""
+        wallet = validate_backup(backup)
+        if backup.acks and not wallet.may_receive:
+            raise BackupError("the backup was altered: it lacks the acknowledgements of some members")
+        if self.said and self.said != (
+            wallet.charter.name,
+            wallet.charter.network,
+            wallet.public.descriptor(),
+        ):
+            raise BackupError(
+                "the backup was altered: its name, network or descriptor does not match its wallet"
+            )
+        return wallet
 
 
 def backup_of(
@@ -277,10 +347,9 @@ def in_order(wallets: Iterable[T], charter_of: Callable[[T], Charter]) -> list[T
 def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) -> bytes:
     """Return a backup as a JSON file. It includes the creation time `made_ms` and Lightning `swaps`, if given."""
     wallet = backup.read_wallet()
-    encoded = encode(backup)
     file = _File(
         format=FORMAT,
-        version=LINKED_VERSION if backup.links else backup.version,
+        version=_file_version(backup),
         wallet=wallet.charter.name,
         network=wallet.charter.network,
         descriptor=wallet.public.descriptor(),
@@ -289,35 +358,54 @@ def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) 
         recovery_data=backup.recovery_data.hex(),
         acks=tuple(ack.hex() for ack in backup.acks),
         others=tuple((other.charter.hex(), other.recovery_data.hex()) for other in backup.others),
-        checksum=_checksum(encoded),
+        checksum=checksum(_encoded(backup)),
         made=datetime.fromtimestamp(made_ms / 1000, UTC).date().isoformat() if made_ms else "",
         swaps=swap_lines(swaps),
+        upgrade=RESHARED_VERSION if backup.sharing else 0,
         epoch=backup.epoch,
+        shares=backup.sharing,
         links=tuple(encode(link).hex() for link in backup.links),
     )
+    return _json(file)
+
+
+def without_links(data: bytes) -> bytes:
+    """Return a backup file without its links, for a place that keeps them once for all wallets."""
+    file, backup = _file_of(data), _from_file(data).backup.with_links(())
+    check = checksum(encode(backup))
+    return _json(replace(file, version=VERSION, checksum=check, upgrade=0, epoch=1, shares=None, links=()))
+
+
+def _json(file: _File) -> bytes:
     return msgspec.json.format(msgspec.json.encode(file), indent=2) + b"\n"
+
+
+def _file_version(backup: Backup) -> int:
+    if backup.sharing:
+        return RESHARED_VERSION
+    return LINKED_VERSION if backup.links else backup.version
+
+
+def _encoded(backup: Backup) -> bytes:
+    return encode(backup.with_links(backup.links, backup.epoch, backup.sharing))
+
+
+def decode_backup(data: bytes) -> Decoded:
+    """Parse a JSON file, or the texts of a backup's QR codes in any order. Raise BackupError if it is damaged."""
+    return Decoded(_from_parts(data)) if re.match(rb"\s*ASSENT1/", data) else _from_file(data)
 
 
 def read_backup(data: bytes) -> tuple[Backup, Wallet]:
     """Parse a backup and validate its wallet, given as a JSON file or as the texts of all its QR codes in any order.
 
+    The wallet is returned as it was made, and must have been made by nodes of the first roster.
+    `cluster.members.copies.open_backup` also verifies the links, and returns any wallet in its newest epoch.
+
     Raises:
         BackupError: the backup is damaged, incomplete, altered, or of an unsupported version.
     """
-    if re.match(rb"\s*ASSENT1/", data):
-        backup, expected = _from_parts(data), None
-    else:
-        backup, expected = _from_file(data)
-    wallet = validate_backup(backup)
-    if backup.acks and not wallet.may_receive:
-        raise BackupError("the backup was altered: it lacks the acknowledgements of some members")
-    if expected is not None:
-        actual = (wallet.charter.name, wallet.charter.network, wallet.public.descriptor())
-        if actual != expected:
-            raise BackupError(
-                "the backup was altered: its name, network or descriptor does not match its wallet"
-            )
-    return backup, wallet
+    decoded = decode_backup(data)
+    return decoded.backup, decoded.validated(decoded.backup)
 
 
 def is_newer(file: bytes) -> bool:
@@ -326,38 +414,13 @@ def is_newer(file: bytes) -> bool:
         fields = msgspec.json.decode(file, type=dict[str, object])
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return False
-    version, known = fields.get("version"), {field.name: field.required for field in struct_fields(_File)}
-    is_later = isinstance(version, int) and version > LINKED_VERSION
+    version, known = (
+        fields.get("version"),
+        {field.encode_name: field.required for field in struct_fields(_File)},
+    )
+    is_later = isinstance(version, int) and version > RESHARED_VERSION
     is_whole = all(name in fields for name, is_required in known.items() if is_required)
     return fields.get("format") == FORMAT and (is_later or (is_whole and bool(fields.keys() - known.keys())))
-
-
-def is_superseded(file: bytes, current: Backup) -> bool:
-    """Return True if a backup file is damaged, or is an earlier version of `current`. Another wallet's is not."""
-    try:
-        stored, _ = _from_file(file)
-    except BackupError:
-        return True
-    if stored.recovery_data != current.recovery_data:
-        return False
-    return stored.with_links(()) != current.with_links(()) or bool(_milestones(current) - _milestones(stored))
-
-
-def _milestones(backup: Backup) -> set[tuple[bytes, bytes, str]]:
-    """Return what is worth a new copy: each link, its t-th signature, and its last acknowledgement."""
-    if not backup.links:
-        return set()
-    t, nodes = backup.read_charter().t, len(backup.read_roster().nodes)
-    return {
-        (link.parent, link.proposal.signature, milestone)
-        for link in backup.links
-        for milestone, is_reached in (
-            ("linked", True),
-            ("signed", len(link.signatures) >= t),
-            ("final", len(link.acknowledgements) == nodes),
-        )
-        if is_reached
-    }
 
 
 def made_ms_in(data: bytes) -> int:
@@ -378,18 +441,21 @@ def validate_backup(backup: Backup) -> Wallet:
     return wallet.with_acks(*acked) if acked else wallet
 
 
-def _from_file(data: bytes) -> tuple[Backup, tuple[str, str, str]]:
+def _file_of(data: bytes) -> _File:
     try:
-        file = msgspec.json.decode(data, type=_File)
+        said = msgspec.json.decode(data, type=_Version)
+        if said.format == FORMAT and VERSION <= said.version <= RESHARED_VERSION:
+            return msgspec.json.decode(data, type=_File)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise BackupError(f"this is not a backup ({error})") from None
-    if file.format != FORMAT or file.version not in {VERSION, LINKED_VERSION}:
-        raise BackupError(
-            f"unsupported backup format {file.format} {file.version}; this program reads {FORMAT} {VERSION} "
-            f"and {LINKED_VERSION}"
-        )
-    if bool(file.links) != (file.version == LINKED_VERSION):
-        raise BackupError("this backup is damaged (its version does not fit its links); use another copy")
+    raise BackupError(
+        f"unsupported backup format {said.format} {said.version}; this program reads {FORMAT} {VERSION} to "
+        f"{RESHARED_VERSION}; for a later version, upgrade Assent"
+    )
+
+
+def _from_file(data: bytes) -> Decoded:
+    file = _file_of(data)
     unhex = bytes.fromhex
     try:
         backup = Backup(
@@ -399,79 +465,65 @@ def _from_file(data: bytes) -> tuple[Backup, tuple[str, str, str]]:
             unhex(file.recovery_data),
             tuple(map(unhex, file.acks)),
             tuple(OtherWallet(unhex(charter), unhex(recovery)) for charter, recovery in file.others),
-        ).with_links(tuple(decode(unhex(link), Link) for link in file.links), file.epoch)
+        ).with_links(tuple(decode(unhex(link), Link) for link in file.links), file.epoch, file.shares)
         encoded = encode(backup)
         decode(encoded, type(backup))
     except (ValueError, OverflowError) as error:
         raise BackupError(f"this backup is damaged ({error}); use another copy") from None
-    if _checksum(encoded) != file.checksum:
+    if file.version != _file_version(backup) or file.shares != backup.sharing:
+        raise BackupError("this backup is damaged (its version does not fit its links); use another copy")
+    if checksum(encoded) != file.checksum:
         raise BackupError("this backup is damaged (checksum mismatch); use another copy")
-    return backup, (file.wallet, file.network, file.descriptor)
+    return Decoded(backup, (file.wallet, file.network, file.descriptor))
 
 
 def qr_parts(backup: Backup) -> tuple[str, ...]:
     """Split a backup into texts for QR codes (alphanumeric mode), of the form `ASSENT1/part/of/checksum/data`.
 
     The members' signed receipts that they stored the backup go into extra `ASSENT1/ACKS/...` codes. The main
-    codes therefore stay valid if they were printed before the receipts arrived. Likewise, roster links go into
-    `ASSENT1/LINKS/...` codes.
+    codes therefore stay valid if they were printed before the receipts arrived. Likewise, links go into
+    `ASSENT1/LINKS/...` codes. Without those, the main codes restore only the first shares.
     """
-    acks = _codes("ASSENT1/ACKS", encode(_Acks(backup.acks))) if backup.acks else ()
-    links = _codes("ASSENT1/LINKS", encode(_Links(backup.links, backup.epoch))) if backup.links else ()
-    return (*_codes("ASSENT1", encode(replace(backup.with_links(()), acks=()))), *acks, *links)
-
-
-def _codes(prefix: str, encoded: bytes) -> tuple[str, ...]:
-    pieces = [encoded[start : start + QR_PART_BYTES] for start in range(0, len(encoded), QR_PART_BYTES)]
-    checksum = _checksum(encoded).upper()
-    return tuple(
-        f"{prefix}/{number}/{len(pieces)}/{checksum}/{base64.b32encode(piece).decode().rstrip('=')}"
-        for number, piece in enumerate(pieces, 1)
-    )
+    parts = backup_codes.split("ASSENT1", encode(replace(backup.with_links(()), acks=())))
+    if backup.acks:
+        parts += backup_codes.split("ASSENT1/ACKS", encode(_Acks(backup.acks)))
+    if backup.sharing:
+        links = encode(_ShareLinks(backup.links, backup.epoch, backup.sharing))
+        parts += backup_codes.split("ASSENT1/LINKS", backup_codes.deflated(links))
+    elif backup.links:
+        parts += backup_codes.split("ASSENT1/LINKS", encode(_Links(backup.links, backup.epoch)))
+    return parts
 
 
 def _from_parts(data: bytes) -> Backup:
-    codes = [_PART.fullmatch(line) for line in data.decode("ascii", "replace").split()]
-    parts = [code.groups() for code in codes if code is not None]
-    if len(parts) < len(codes):
-        raise BackupError("the input contains text that is not from a backup's QR codes")
-    backup = _joined([code for series, *code in parts if not series], Backup)
+    series = backup_codes.by_series(data)
+    backup = _decoded(backup_codes.joined(series[""]), Backup)
     if backup.version != VERSION:
         raise BackupError(f"this backup has version {backup.version}; this program reads version {VERSION}")
-    acks, links = _optional(parts, "ACKS", _Acks(backup.acks)), _optional(parts, "LINKS", _Links((), 1))
-    return replace(backup, acks=acks.acks).with_links(links.links, links.epoch)
-
-
-def _optional(parts: Sequence[Sequence[str]], name: str, absent: T) -> T:
-    """Decode the optional series of QR codes called `name`, or return `absent` if none of them was given."""
-    codes = [code for series, *code in parts if series == f"{name}/"]
     try:
-        return _joined(codes, type(absent)) if codes else absent
+        if series["ACKS"]:
+            backup = replace(backup, acks=_decoded(backup_codes.joined(series["ACKS"]), _Acks).acks)
     except BackupError as error:
-        raise BackupError(f"{error}; or omit all ASSENT1/{name} codes, which are optional") from None
+        raise BackupError(f"{error}; or omit all ASSENT1/ACKS codes, which are optional") from None
+    try:
+        return (
+            _with_printed_links(backup, backup_codes.joined(series["LINKS"])) if series["LINKS"] else backup
+        )
+    except BackupError as error:
+        raise BackupError(
+            f"{error}; or omit all ASSENT1/LINKS codes, which leaves only the first members and their first shares"
+        ) from None
 
 
-def _joined(codes: Sequence[Sequence[str]], kind: type[T]) -> T:
-    """Join and decode one series of QR codes. Raise BackupError if any is missing, damaged or from another backup."""
-    if not codes:
-        raise BackupError("the backup's main QR codes are missing")
-    pieces: dict[int, bytes] = {}
-    for number, _, _, text in codes:
-        try:
-            pieces[int(number)] = base64.b32decode(text + "=" * (-len(text) % 8))
-        except ValueError:
-            raise BackupError(f"QR code {number} is damaged; scan it again") from None
-    if len({(int(count), checksum) for _, count, checksum, _ in codes}) != 1:
-        raise BackupError("these QR codes are from different backups")
-    _, count, checksum, _ = codes[0]
-    numbers = range(1, int(count) + 1)
-    missing = [str(number) for number in numbers if number not in pieces]
-    if missing or len(pieces) != len(numbers):
-        shown = ", ".join(missing[:MAX_SHOWN]) + (", ..." if len(missing) > MAX_SHOWN else "")
-        raise BackupError(f"QR codes are missing: {shown or 'inconsistent numbering'} of {count}")
-    encoded = b"".join(pieces[number] for number in numbers)
-    if _checksum(encoded).upper() != checksum:
-        raise BackupError("these QR codes are damaged (checksum mismatch); scan them again")
+def _with_printed_links(backup: Backup, data: bytes) -> Backup:
+    if not backup_codes.is_deflated(data):
+        plain = _decoded(data, _Links)
+        return backup.with_links(plain.links, plain.epoch)
+    links = _decoded(backup_codes.inflated(data, MAX_FILE_BYTES), _ShareLinks)
+    return backup.with_links(links.links, links.epoch, links.sharing)
+
+
+def _decoded(encoded: bytes, kind: type[S]) -> S:
     try:
         return decode(encoded, kind)
     except ValueError as error:
@@ -494,7 +546,3 @@ def qr_text(text: str) -> str:
     drawn = io.StringIO()
     segno.make(text, error="l", micro=False).terminal(drawn, compact=True, border=2)
     return drawn.getvalue()
-
-
-def _checksum(encoded: bytes) -> str:
-    return tagged_hash("assent/backup/checksum", encoded)[:4].hex()

@@ -119,7 +119,7 @@ def known_epochs(backups: Sequence[Read], roster_file: Path | None = None) -> tu
     histories = [history_of(backup) for backup, _ in backups]
     histories += [] if roster_file is None else [read_history(roster_file)]
     history = joint_history(histories)
-    return history, effective_roster(history, [wallet.charter for _, wallet in backups], NO_ID)
+    return history, effective_roster(history, [wallet.first_charter for _, wallet in backups], NO_ID)
 
 
 def entry_named(roster: Roster, entries: Sequence[E], role: str, name: str) -> E:
@@ -130,7 +130,7 @@ def entry_named(roster: Roster, entries: Sequence[E], role: str, name: str) -> E
     if any(entry.name == name and roster.has_left(entry.identity) for entry in roster.former):
         raise removed_error(name)
     names = ", ".join(entry.name for entry in entries) or "none"
-    later = "" if role == "node" else f"; if it joined after epoch {roster.epoch}, use a newer backup"
+    later = f"; if it joined after epoch {roster.epoch}, use a newer backup, on paper with its LINKS codes"
     raise UsageError(
         f"--name: the roster has no {role} {name} (it has: {names}){later}", code="not-in-roster"
     )

@@ -18,6 +18,7 @@ from assent._device.recover.common import (
     check_network,
     confirm_roster,
     entry_named,
+    entry_of_seed,
     known_epochs,
     now_ms,
     recovered_fields,
@@ -70,6 +71,7 @@ def recover_from_backups(
     datadir = unused_datadir(options.root, roster.network)
     config = Config("node", entry.name, roster.network, anchor=new_anchor(anchor, "node", datadir))
     seed = prompts.seed()
+    entry = entry_of_seed(roster, roster.nodes, entry, seed)
     part = verified_part(roster, config, seed, entry)
     confirm_roster(prompts, roster)
     records = recovery_records(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)

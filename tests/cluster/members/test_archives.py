@@ -8,33 +8,23 @@ from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
-from worlds.members import MemberWorld
 from worlds.policed import FRIENDS
-from worlds.spends import STRANGER, payment
-from worlds.world import Seat
+from worlds.seeded import SeededWorld, datadir_in, recovered, seed_of
 
 from assent._client.addresses import mark_used, new_address
 from assent._client.backups import CopyOutdated, export_backup, verify_copy
 from assent._device.audit import load_record_log
-from assent._device.datadir import kdf_cost
-from assent._device.recover.client import recover_client
-from assent._device.recover.common import RecoveryOptions
-from assent._device.recover.coordinator import recover_coordinator
 from assent._device.recover.events import CompanionRemoved, EpochRestored
-from assent._device.recover.from_backups import recover_from_backups
-from assent._device.recover.from_store import recover_from_store, store_location
+from assent._device.recover.from_store import store_location
 from assent._device.roster import device_history
 from assent.cli.commands import run
 from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
-from cluster.admin.node_facts import backup_file_of
 from cluster.audit import Run, audit
 from cluster.devices.activity import read_activity
 from cluster.errors import ClusterError
 from cluster.evidence.file import read_evidence
 from cluster.evidence.proof import NotProven, prove
 from cluster.joining.admission.plan import Pending, Plan
-from cluster.joining.party import part_of
-from cluster.keys.seed import Seed
 from cluster.members.board import Board
 from cluster.members.copies import MAX_COPIED_BYTES, copied_links, history_of, verified_history
 from cluster.members.exchange import accept, everything
@@ -49,76 +39,16 @@ from cluster.phone.recovering import again, papers_of
 from cluster.process.backup_files import refresh_backups
 from cluster.process.party import opened
 from cluster.process.state_mirror import open_store, sealer_of
-from cluster.records.journal import ComplaintRecord, RequestRecord, RosterRecord, note, read
+from cluster.records.journal import ComplaintRecord, RequestRecord, note, read
 from cluster.records.members import LinkRecord, Suspended
 from cluster.requests.subject import describe
-from cluster.roster.public_part import entry_of
 from cluster.settings.files import profile_of_texts
 from cluster.state_store.batches import Position
 from cluster.state_store.writing import Writer
-from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 from cluster.wallets.backup import BackupError, qr_parts, read_backup, write_backup
-from curve import tagged_hash
 
 pytestmark = pytest.mark.slow
-
-
-def seed_of(seat):
-    """Return a seat's seed. The first coordinator and client are node0's companions."""
-    if seat in {"coord", "client"}:
-        return seed_of("node0").beside("client" if seat == "client" else "coordinator")
-    return Seed(tagged_hash("test/seed", seat.encode()))
-
-
-def entry(seat, role, **fields):
-    return entry_of(part_of(seed_of(seat), role, seat, "regtest", **fields))
-
-
-class SeededWorld(MemberWorld):
-    """A world whose keys come from seeds, so that its parties can be recovered."""
-
-    vouched = False
-
-    def _secrets(self, name, index):
-        return seed_of(name).keys("regtest").secrets(index)
-
-    def _roster(self):
-        for name, seat in self.seats.items():
-            seat.identity = seed_of(name).keys("regtest").identity()
-        return replace(
-            super()._roster(),
-            nodes=tuple(entry(name, "node", roles=(name,)) for name in self.node_names),
-            coordinators=(entry("coord", "coordinator", listen="tcp://127.0.0.1:5555"),),
-            clients=(entry("client", "client"),),
-        )
-
-    def restart(self, name):
-        if not self.seats[name].disk:
-            self.seats[name].disk.append(note(RosterRecord(0, encode(self.roster))))
-        super().restart(name)
-
-    def newcomer(self, seat, kind, *, name="", replaces="", **fields):
-        keys = seed_of(seat).keys("regtest")
-        self.seats[seat] = Seat(seat, keys.identity())
-        self._by_key[self.key(seat)] = seat
-        predecessor = self.key(replaces) if replaces else None
-        return Member(
-            kind, name or seat, self.key(seat), keys.transport().public, replaces=predecessor, **fields
-        )
-
-    def change(self, edits):
-        self.vote(self.propose_members("node1", edits), "node2")
-        self.settle(6_000)
-
-    def backup(self):
-        node = self.node("node1")
-        [plan] = node.keygen.plans.values()
-        return backup_file_of(node, self.watch.judges["node1"].inner, encode(self.roster), plan).file.encode()
-
-    def pays(self):
-        self.paid = self.request(self.wallet, payment(self.wallet, script=STRANGER))
-        return self.run(lambda: self.paid.final is not None, ms=3_000)
 
 
 @dataclass
@@ -299,24 +229,6 @@ def test_a_client_learns_the_removals_of_a_rival_that_lost_from_a_copy(story, tm
 
 
 # Recovery.
-
-
-def recovered(root, role, name, *files, seat="", progress=lambda event: None):
-    options = RecoveryOptions(root=root / "new", network=None, name=name, cost=kdf_cost(19))
-    prompts = SimpleNamespace(
-        seed=lambda: seed_of(seat or name), confirm_roster=lambda words: True, new_passphrase=lambda: b"horse"
-    )
-    if role == "store":
-        return recover_from_store(options, files[0], ["regtest"], None, prompts, progress)
-    if role == "node":
-        return recover_from_backups(options, files, "", prompts, progress)
-    if role == "coordinator":
-        return recover_coordinator(options, files[0], "", prompts, progress)
-    return recover_client(options, role, None, files, prompts, progress)
-
-
-def datadir_in(root):
-    return DataDir(root / "new", "regtest")
 
 
 def test_backups_of_several_epochs_restore_the_newest_without_a_replaced_companion(story, tmp_path):
