@@ -126,3 +126,11 @@ class NodeWorld(MemberWorld):
             self.restart(seat)
         self.settle(6_000)
         return seats if is_signed else None
+
+
+def started(t=2, n=3, policy=OPEN, **options):
+    """Return a world with a finished wallet in `wallet`."""
+    world = NodeWorld(policy, t, n, **options)
+    world.wallet = world.make_wallet()
+    world.settle()
+    return world

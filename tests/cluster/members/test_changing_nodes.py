@@ -2,18 +2,11 @@
 
 import pytest
 from worlds.members import DAY_MS, HOUR_MS
-from worlds.nodes import OPEN, NodeWorld
+from worlds.nodes import OPEN, started
 from worlds.twins import unlike
 
 from cluster.members.nodes import Exit
 from cluster.members.statements import Edits
-
-
-def started(t=2, n=3, **options):
-    world = NodeWorld(OPEN, t, n, **options)
-    world.wallet = world.make_wallet()
-    world.settle()
-    return world
 
 
 @pytest.fixture
