@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from types import SimpleNamespace
 
 from worlds.air_gapped import Keeper, SafeWorld
-from worlds.members import DAY_MS, MemberWorld
+from worlds.members import DAY_MS
+from worlds.nodes import NodeWorld
 from worlds.policed import PolicedWorld
 from worlds.rescuing import Rescue, RescueWorld
 from worlds.spends import STRANGER
@@ -17,6 +18,7 @@ from cluster.devices.client_views import SigningView
 from cluster.devices.person import Person
 from cluster.judge.judgement import Judge
 from cluster.members.exchange import accept, assembled, everything
+from cluster.members.nodes import Exit
 from cluster.node.owner_commands import Answer, Suspend
 from cluster.offline.members import ask_about_changes, without_bundle
 from cluster.phone.vault import AskingJudge
@@ -38,7 +40,7 @@ class _Bundles(SafeWorld):
     __init__ = PolicedWorld.__init__
 
 
-class BereftWorld(StartedWorld, MemberWorld, RescueWorld, _Bundles):
+class BereftWorld(StartedWorld, NodeWorld, RescueWorld, _Bundles):
     """A set-up with its wallet. The spare is a computer that is switched off, or else `air_gapped`.
 
     The node that `phone` names judges as a phone does.
@@ -129,6 +131,25 @@ class BereftWorld(StartedWorld, MemberWorld, RescueWorld, _Bundles):
         accept(board, everything(self.board(source)), self.now.wall_ms, store)
         ask_about_changes(without_bundle(self.premises(SPARE)), self.keepers[SPARE])
         self.carry(SPARE, source)
+
+    def propose_node_successor(self, lost: str) -> bytes:
+        """Propose `new-node` in the place of a lost node, with the approval of those who are asked first."""
+        proposer, *others = self.running[: self.t]
+        spares = [SPARE] if lost != SPARE and SPARE not in self.running else []
+        successor = self.new_node("new-node", replaces=lost, source=proposer)
+        change = self.propose_members(
+            proposer, self.node_edits(proposer, successor, spares=spares, **{lost: Exit.LOST})
+        )
+        self.vote(change, *others, *self.approvers[:2])
+        return change
+
+    def visit_spare(self, *, is_needed: bool = True) -> None:
+        """Take a bundle to an air-gapped spare and back, or switch a spare that is a computer on."""
+        if self.offline and is_needed:
+            self.round_trip(None, SPARE)
+        elif is_needed and SPARE not in self.running:
+            self.restart(SPARE)
+        self.settle(12_000)
 
     def propose_successor(self, lost: str) -> None:
         """Have a threshold of owners and the remaining treasurers approve `cara` in the place of a treasurer."""

@@ -81,12 +81,11 @@ def test_the_change_is_refused(world, reason):
 
 
 def test_at_most_32_nodes_hold_a_key(world):
-    epoch = world.board("node0").history.current
+    first, second = ([world.new_node(f"extra-{batch}-{i}") for i in range(15)] for batch in range(2))
+    epoch = world.board("node0").history.current.after(b"1" * 32, world.node_edits("node0", *first))
+    assert epoch.after(b"2" * 32, world.node_edits("node0", *second[1:])).number == 3
     with pytest.raises(RosterError, match="at most 32 nodes"):
-        for batch in range(2):
-            joining = [world.new_node(f"extra-{batch}-{i}") for i in range(15)]
-            epoch = epoch.after(bytes([batch]) * 32, world.node_edits("node0", *joining))
-    assert epoch.number == 2
+        epoch.after(b"2" * 32, world.node_edits("node0", *second))
 
 
 def test_wallets_that_do_not_fit_into_a_proposal_are_left_out(world):
