@@ -33,16 +33,22 @@ def members_if_known(datadir: DataDir) -> MembersShown | None:
 
 
 def member_news(shown: MembersShown | None) -> Iterator[News]:
-    """Yield the open changes, suspensions, and what keeps the epoch from being obeyed everywhere."""
+    """Yield the open changes and resharings, suspensions, and what keeps the epoch from being obeyed everywhere."""
     if shown is None:
         return
     if shown.removed:
-        yield News("device-removed", f"{shown.me} has been removed from the cluster", "use another device")
+        is_needed = any(shown.me in (*r.not_dealt, *r.unacknowledged) for r in shown.resharings)
+        do = "keep it running until `assent member list` says done" if is_needed else "use another device"
+        yield News("device-removed", f"{shown.me} has been removed from the cluster", do)
         return
     for change in shown.changes:
         text = f"change of members {change.id[:16]} by {change.proposer} is open: {'; '.join(change.lines)}"
         answer = "answer with `assent member approve` or `assent member refuse`"
-        yield News("member-change-open", text, answer if change.needs_answer else "see `assent member list`")
+        if change.needs_answer or not (change.in_force and change.nodes and change.nodes.keys):
+            yield News(
+                "member-change-open", text, answer if change.needs_answer else "see `assent member list`"
+            )
+    yield from _resharing_news(shown)
     if shown.suspended:
         text = f"suspended at this node: {', '.join(shown.suspended)}"
         yield News("member-suspended", text, "`assent member resume` ends that")
@@ -59,6 +65,17 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
         yield News("epoch-unacknowledged", text, advice)
     if shown.changes or shown.epoch > 1:
         yield from older_releases(shown)
+
+
+def _resharing_news(shown: MembersShown) -> Iterator[News]:
+    for resharing in shown.resharings:
+        if resharing.stage not in {"approving", "done"}:
+            is_stuck = resharing.failed or resharing.declined
+            text = f"new shares of wallet {resharing.holders.wallet} are unfinished: {resharing.summary}"
+            do = "; ".join((*resharing.next_steps, "see `assent member list`"))
+            yield News(
+                "resharing-stuck" if is_stuck else "resharing-unfinished", text, f"{do}. {shown.limit}"
+            )
 
 
 def older_releases(shown: MembersShown) -> Iterator[News]:

@@ -66,6 +66,8 @@ class ProblemCode(StrEnum):
     MEMBER_CHANGE_OPEN = "member-change-open"
     MEMBER_SUSPENDED = "member-suspended"
     EPOCH_UNACKNOWLEDGED = "epoch-unacknowledged"
+    RESHARING_UNFINISHED = "resharing-unfinished"
+    RESHARING_STUCK = "resharing-stuck"
     OLDER_RELEASE = "older-release"
     NO_BACKUP_ELSEWHERE = "no-copy-outside"
     BACKUP_COPY_OUTDATED = "copy-outdated"
@@ -164,7 +166,10 @@ def lacks_wallet(datadir: DataDir) -> bool:
 def _check_members(datadir: DataDir, config: Config) -> Iterator[Problem]:
     """Yield what is unsettled about the members. A client knows only the acknowledgements that it last fetched."""
     for code, text, do in member_news(members_if_known(datadir)):
-        is_stale = config.is_client_or_viewer and code == ProblemCode.EPOCH_UNACKNOWLEDGED
+        is_stale = config.is_client_or_viewer and code in {
+            ProblemCode.EPOCH_UNACKNOWLEDGED,
+            ProblemCode.RESHARING_UNFINISHED,
+        }
         yield (_Unconfirmed if is_stale else Problem)(ProblemCode(code), text, do)
 
 

@@ -32,11 +32,11 @@ from cluster.storage.datadir import DataDir
 __all__ = ["status"]
 
 _ALARM = re.compile(
-    r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED)\b"
+    r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED|STUCK)\b"
 )
 _WARNING = re.compile(
     r"\b(?:HIDDEN|UNREACHABLE|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"
-    r"|change of members|suspended|no acknowledgement|older release|has been removed)"
+    r"|change of members|suspended|no acknowledgement|older release|has been removed|are unfinished)"
 )
 
 

@@ -11,6 +11,7 @@ from assent._client.wallets import known_thresholds, shown_wallet, verify_descri
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.wallet_list import wallets
 from assent.cli.wallet_move import move
+from assent.cli.wallet_refresh import refresh
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
 from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
@@ -37,7 +38,7 @@ def descriptor(call: Call, *, wallet: str) -> None:
 
 @click.group()
 def wallet() -> None:
-    """Create, list, show and move wallets, and verify their descriptors."""
+    """Create, list, show, refresh and move wallets, and verify their descriptors."""
 
 
 @wallet.command()
@@ -154,6 +155,7 @@ def create(
 
 wallet.add_command(wallets, "list")
 wallet.add_command(move)
+wallet.add_command(refresh)
 
 
 @wallet.command()

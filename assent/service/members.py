@@ -22,6 +22,7 @@ from assent.service.delivery.posting import NotDelivered, Poster
 from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.admin.member_replies import MemberChange, MembersShown
+from cluster.admin.resharing_replies import ResharingShown
 from cluster.errors import AuthenticationError, PeerError
 from cluster.keys.seed import Keys
 from cluster.process.control_socket import process_at
@@ -37,6 +38,12 @@ _ASK_COORDINATOR_EVERY_S = 600.0
 
 _LONGEST_RETRY_S = 600.0
 
+_RESHARING_TEXTS = {
+    "stuck": "A change of nodes is stuck, and the old shares stay in use.",
+    "counts": "New shares count, but not every node has acknowledged them. Destroy no old seed phrase yet.",
+    "done": "A change of nodes is done. Copy the new backup before you destroy any old seed phrase.",
+}
+
 
 def start_following(progress: Progress, datadir: DataDir, keys: Keys, settings: ServiceConfig) -> None:
     """Start the thread that stores new links in the client's records. The rest of the service finds them there."""
@@ -44,13 +51,18 @@ def start_following(progress: Progress, datadir: DataDir, keys: Keys, settings: 
 
 
 class _MemberNotice(NamedTuple):
-    change: MemberChange
+    """A notification about a change or a resharing. It is sent once for each `key`."""
+
+    key: tuple[object, ...]
+    about: MemberChange | ResharingShown
     text: str
     needs_reply: bool
 
     def body(self) -> bytes:
-        facts = {"type": "member-change", "timestamp": datetime.now(UTC), "data": self.change}
-        return json.encode({**facts, "text": self.text})
+        kind = "member-change" if isinstance(self.about, MemberChange) else "resharing"
+        return json.encode(
+            {"type": kind, "timestamp": datetime.now(UTC), "data": self.about, "text": self.text}
+        )
 
 
 class MemberFollower:
@@ -60,7 +72,8 @@ class MemberFollower:
         self._progress, self._datadir, self._keys = progress, datadir, keys
         self._channels = [(entry, Retry(_LONGEST_RETRY_S)) for entry in settings.notify]
         self._stored: object = None
-        self._told: set[tuple[int, str, tuple[str, ...]]] = set()
+        self._told: set[tuple[object, ...]] = set()
+        self._done_before: set[tuple[str, int]] | None = None
         self._ask_coordinator_at = time.monotonic() + _ASK_COORDINATOR_EVERY_S
 
     def run(self) -> None:
@@ -85,16 +98,22 @@ class MemberFollower:
                 catch_up(ClientSession(self._progress, party, self._keys, wallets_of_client(party)))
 
     def _copy_links(self, node: Node, shown: MembersShown) -> None:
-        state = (shown.epoch_id, shown.members, shown.former, shown.unacknowledged)
+        state = (shown.epoch_id, shown.members, shown.former, shown.unacknowledged, _share_states(shown))
         if shown.epoch > 1 and state != self._stored:
             store_members_file(self._datadir, node.export_members().file)
             self._stored = state
 
     def _notify(self, shown: MembersShown) -> None:
-        """Tell each channel of every open change once, and again when the list of those who refuse it changes."""
+        """Tell each channel of every open change once, and again when the list of those who refuse it changes.
+
+        A resharing is reported when it is stuck, counts or is done, unless it was done when the service started.
+        """
+        if self._done_before is None:
+            self._done_before = {_sharing(r) for r in shown.resharings if r.stage == "done"}
+        notices = (*_notices(shown), *_resharing_notices(shown, self._done_before))
         for number, (entry, retry) in enumerate(self._channels, 1):
-            for notice in _notices(shown):
-                news = (number, notice.change.id, notice.change.refused)
+            for notice in notices:
+                news = (number, *notice.key)
                 if news not in self._told and retry.is_due:
                     try:
                         self._send(entry, notice)
@@ -116,4 +135,23 @@ def _notices(shown: MembersShown) -> Iterator[_MemberNotice]:
         refused = f", and refused by {', '.join(change.refused)}" if change.refused else ""
         text = f"A change of members was proposed by {change.proposer}{refused}. To review it, run: assent member list"
         if not change.in_force:
-            yield _MemberNotice(change, text, needs_reply=True)
+            limit = "" if change.nodes is None else f"\nIt deals new shares. {change.nodes.limit}"
+            yield _MemberNotice((change.id, change.refused), change, text + limit, needs_reply=True)
+
+
+def _resharing_notices(shown: MembersShown, skipped: set[tuple[str, int]]) -> Iterator[_MemberNotice]:
+    for resharing in shown.resharings:
+        is_stuck = bool(resharing.failed or resharing.declined)
+        state = "stuck" if is_stuck else resharing.stage
+        if state in _RESHARING_TEXTS and _sharing(resharing) not in skipped:
+            text = f"{_RESHARING_TEXTS[state]} For details, run: assent member list\n{shown.limit}"
+            key = (*_sharing(resharing), resharing.changes, state)
+            yield _MemberNotice(key, resharing, text, needs_reply=is_stuck)
+
+
+def _sharing(resharing: ResharingShown) -> tuple[str, int]:
+    return resharing.holders.wallet, resharing.share_epoch
+
+
+def _share_states(shown: MembersShown) -> tuple[object, ...]:
+    return tuple((r.changes, r.share_epoch, r.stage, r.unacknowledged) for r in shown.resharings)

@@ -53,14 +53,12 @@ def spare_keys(shown: MembersShown, names: Iterable[str]) -> tuple[bytes, ...]:
 
 
 def removal(shown: MembersShown, names: Iterable[str], spares: Iterable[str] = ()) -> Edits:
-    """Return the edits that remove these members, and the clients of the people among them."""
+    """Return the edits that remove these members without a share, and the clients of the people among them."""
     leaving = [member_named(shown, name) for name in names]
     for member in leaving:
         if member.kind == "node":
             raise UsageError(
-                f"{member.name} holds a share, and this release cannot remove a node; run `assent member suspend "
-                f"{member.name}` on each other node, then recover it from its seed phrase (`assent recover`) or "
-                "pay the coins to a new wallet",
+                f"{member.name} holds a share, so only a change of nodes removes it (`assent member remove`)",
                 code="node-not-removable",
             )
         if member in shown.former:

@@ -6,19 +6,24 @@ wrong guess would keep a thief in the roster.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
+from itertools import zip_longest
 
 from msgspec import Struct
 
 from cluster.errors import Refused
 from cluster.members.board import Board
+from cluster.members.effective import current_charter
 from cluster.members.epoch import with_members
-from cluster.members.statements import NO_EDITS, Edits
+from cluster.members.holders import targets_of
+from cluster.members.statements import NO_EDITS, Edits, NodeEdits
+from cluster.roster.roster import NodeEntry
 from cluster.wallets.charter import Charter
 from cluster.wallets.parties import membership_of
-from policy.linting.losses import Abilities, Can, Membership, abilities
+from policy.linting.losses import Abilities, Can, Membership, Signer, abilities
 from policy.linting.overview import overview
+from policy.profile.later_nodes import with_later_roles
 from policy.profile.profile import Profile
 
 __all__ = ["KnownPolicies", "WalletEffect", "check_effects", "effects", "suspension_warnings"]
@@ -44,21 +49,30 @@ def check_effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: i
         if before != after and before.profiles and (harm := _harm(before, after, now_ms)):
             cannot_pay, why = harm
             raise Refused(
-                f"after this change, wallet {charter.name} {why}; replace the member instead, or only suspend it "
-                "(`assent member suspend`)",
+                f"after this change, wallet {charter.name} {why}; {_advice(charter, edits)}",
                 code="no-way-to-pay" if cannot_pay else "no-way-to-change",
             )
 
 
+def _advice(first: Charter, edits: Edits) -> str:
+    if not isinstance(edits, NodeEdits):
+        return "replace the member instead, or only suspend it (`assent member suspend`)"
+    if any(wallet.origin.describes(first) for wallet in edits.wallets):
+        return "replace a node instead of removing it, choose another threshold, or change the policies first"
+    return "it gets no new shares, so first move its coins (`assent wallet move`), and suspend the node meanwhile"
+
+
 def effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: int) -> tuple[WalletEffect, ...]:
-    """Return the effect on each wallet whose people or clients a change touches."""
+    """Return the effect on each wallet whose nodes, threshold, people or clients a change touches."""
     found = []
     for charter in board.charters.values():
         before, after = (_membership(board, charter, e, known) for e in (NO_EDITS, edits))
         if before != after:
-            lines = (_lines(before, now_ms), _lines(after, now_ms))
+            lines = _side_by_side(_lines(before, now_ms), _lines(after, now_ms))
             warnings = tuple(_guesses(before, after, board.roster.name_of(board.me), now_ms))
-            found.append(WalletEffect(charter.name, *lines, _assumed(before), warnings))
+            found.append(
+                WalletEffect(charter.name, *lines, _assumed(after if after.profiles else before), warnings)
+            )
     return tuple(found)
 
 
@@ -78,14 +92,44 @@ def suspension_warnings(
             )
 
 
-def _membership(board: Board, charter: Charter, edits: Edits, known: KnownPolicies) -> Membership:
+def _membership(board: Board, first: Charter, edits: Edits, known: KnownPolicies) -> Membership:
     ever = {key: member for epoch in board.history.epochs.values() for key, member in epoch.members.items()}
-    members = {key: m for key, m in ever.items() if board.roster.counts_in(key, charter.wallet_id)}
+    members = {key: m for key, m in ever.items() if board.roster.counts_in(key, first.wallet_id)}
     members |= {member.identity: member for member in edits.added}
     staying = (member for key, member in members.items() if key not in edits.removed)
-    return membership_of(
-        with_members(board.history.first, staying, board.roster.nodes), charter, known.get(charter.name, {})
+    charter = current_charter(board.history, first)
+    t, nodes = _holders(board, first, edits)
+    roles = {node.role for node in nodes}.difference(node.role for node in board.history.first.nodes)
+    signers = tuple(
+        Signer(node.name, node.role, profile and with_later_roles(profile, roles))
+        for node, profile in zip(nodes, _profiles(nodes, edits, known.get(first.name, {})), strict=True)
     )
+    wallet = membership_of(with_members(board.history.first, staying, ()), charter, {})
+    return replace(wallet, threshold=t, nodes=signers)
+
+
+def _holders(board: Board, first: Charter, edits: Edits) -> tuple[int, tuple[NodeEntry, ...]]:
+    """Return a wallet's threshold and nodes once a change is done."""
+    for _, target in targets_of(board, edits) if edits.wallets else ():
+        if target.origin.describes(first):
+            return target.t, target.nodes
+    charter = current_charter(board.history, first)
+    counted = (m.identity for m in charter.members if board.roster.counts_in(m.identity, first.wallet_id))
+    nodes = tuple(board.history.nodes[key] for key in counted)
+    staying = tuple(node for node in nodes if node.identity not in edits.removed)
+    return charter.t, staying if len(staying) >= min(
+        charter.t, charter.n
+    ) else nodes  # it keeps those that it needs
+
+
+def _profiles(
+    nodes: Iterable[NodeEntry], edits: Edits, known: Mapping[str, Profile]
+) -> Iterator[Profile | None]:
+    """Yield each node's policy. A newcomer's is known by its digest, since it may have its predecessor's name."""
+    by_digest = {profile.digest: profile for profile in known.values()}
+    digests = {new.entry.identity: new.policy for new in edits.nodes}
+    for node in nodes:
+        yield by_digest.get(digests[node.identity]) if node.identity in digests else known.get(node.name)
 
 
 def _harm(before: Membership, after: Membership, now_ms: int) -> tuple[bool, str] | None:
@@ -94,10 +138,13 @@ def _harm(before: Membership, after: Membership, now_ms: int) -> tuple[bool, str
     loses_rescue = left.rescue.can is Can.NO and was.rescue.can is not Can.NO
     if left.is_locked and (not was.is_locked or _pays_less(was, left) or loses_rescue):
         return True, f"would have no way to pay a new payee ({left.pay.why})"
-    spare_nodes = len(after.nodes) + len(after.outsiders) - after.threshold
-    if len(was.unchangeable) <= spare_nodes < len(left.unchangeable):
+    if len(was.unchangeable) <= _spare_keys(before) and max(0, _spare_keys(after)) < len(left.unchangeable):
         return False, f"could never loosen the policies of {', '.join(left.unchangeable)}"
     return None
+
+
+def _spare_keys(wallet: Membership) -> int:
+    return len(wallet.nodes) + len(wallet.outsiders) - wallet.threshold
 
 
 def _pays_less(was: Abilities, left: Abilities) -> bool:
@@ -106,20 +153,31 @@ def _pays_less(was: Abilities, left: Abilities) -> bool:
 
 def _guesses(before: Membership, after: Membership, me: str, now_ms: int) -> Iterator[str]:
     own = next((node.profile for node in before.nodes if node.name == me), None)
-    if own is None or not before.unknown:
+    unknown = dict.fromkeys((*before.unknown, *after.unknown))
+    if own is None or not unknown:
         return
-    nodes = tuple(replace(node, profile=node.profile or own) for node in before.nodes)
-    if harm := _harm(replace(before, nodes=nodes), replace(after, nodes=nodes), now_ms):
-        yield f"if the policy of {', '.join(before.unknown)} is like this node's, the wallet {harm[1]}"
+    was, left = (
+        replace(wallet, nodes=tuple(replace(node, profile=node.profile or own) for node in wallet.nodes))
+        for wallet in (before, after)
+    )
+    if harm := _harm(was, left, now_ms):
+        yield f"if the policy of {', '.join(unknown)} is like this node's, the wallet {harm[1]}"
 
 
 def _lines(wallet: Membership, now_ms: int) -> tuple[str, ...]:
     people = (f"{person.name} ({', '.join(person.roles) or 'no role'})" for person in wallet.people)
     return (
+        f"nodes: any {wallet.threshold} of {', '.join((*(node.name for node in wallet.nodes), *wallet.outsiders))}",
         f"people: {', '.join(people) or 'none'}",
         f"clients: {', '.join(client.name for client in wallet.clients) or 'none'}",
         *(overview(wallet, now_ms=now_ms).lines() if wallet.profiles else ()),
     )
+
+
+def _side_by_side(before: tuple[str, ...], after: tuple[str, ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Pad the shorter list, which is that of a wallet whose only known policy joins or leaves."""
+    pairs = list(zip_longest(before, after, fillvalue="not known here"))
+    return tuple(line for line, _ in pairs), tuple(line for _, line in pairs)
 
 
 def _assumed(wallet: Membership) -> str:

@@ -11,7 +11,9 @@ class MemberShown(Struct, frozen=True):
     """A party that is or was in the roster. `kind` is node, coordinator, client, person or viewer.
 
     `not_counted_in` names this device's wallets in which a newcomer does not count yet, and `kept_in` those that
-    still obey a removed party. In both cases too few of the wallet's nodes have signed the change.
+    still obey a removed party. In both cases too few of the wallet's nodes have signed the change, or it
+    cannot do without a removed node yet. A node `holds` a share that counts of these wallets, and a removed one has
+    `left` as retired, renewed, lost or stolen.
     """
 
     name: str
@@ -23,6 +25,8 @@ class MemberShown(Struct, frozen=True):
     suspended: bool = False
     not_counted_in: tuple[str, ...] = ()
     kept_in: tuple[str, ...] = ()
+    holds: tuple[str, ...] = ()
+    left: str = ""
 
 
 class MemberDelay(Struct, frozen=True):

@@ -6,6 +6,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
 from cluster.admin.node_changes import node_change
 from cluster.admin.resharing_views import OwnPart, resharings_shown
@@ -15,6 +17,7 @@ from cluster.members.describing import lines
 from cluster.members.holders import LIMIT
 from cluster.members.quorum import majority, quorum_of
 from cluster.members.statements import Answer, Member
+from cluster.roster.roster import NodeEntry
 from policy.profile.wording import duration, remaining
 
 if TYPE_CHECKING:
@@ -43,12 +46,9 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
     """Return the members and open changes on a board. `sync` adds what the device's connections have shown."""
     history, roster = board.history, board.roster
     suspended = () if node is None else node.suspended
-    ever = {key: member for epoch in history.epochs.values() for key, member in epoch.members.items()}
-    nodes = (
-        MemberShown(n.name, "node", n.identity.hex(), (n.role,), suspended=n.identity in suspended)
-        for n in roster.nodes
-    )
-    staying = (member for key, member in history.current.members.items() if key not in history.removed)
+    ever: dict[bytes, Member | NodeEntry] = dict(history.nodes)
+    ever |= {key: member for epoch in history.epochs.values() for key, member in epoch.members.items()}
+    present: dict[bytes, Member | NodeEntry] = {**history.current.nodes.present, **history.current.members}
     coordinators = [entry.identity for entry in roster.coordinators]
     unable = () if sync is None else sync.unable
     listed = () if sync is None else (key for peer in coordinators for key in sync.older.get(peer, ()))
@@ -64,7 +64,9 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
         final=history.final is history.current,
         quorum=_quorum(board),
         removed=board.me in history.removed,
-        members=(*nodes, *(_member(member, board, suspended) for member in staying)),
+        members=tuple(
+            _member(m, board, suspended) for key, m in present.items() if key not in history.removed
+        ),
         former=tuple(_member(m, board, suspended) for key, m in ever.items() if key in history.removed),
         suspended=None if node is None else _names(board, filter(roster.role_of, suspended)),
         unacknowledged=_names(board, history.unacknowledged()),
@@ -94,20 +96,28 @@ def _quorum(board: Board) -> int:
     return min((quorum_of(charter, first) for charter in board.current_charters()), default=majority(first))
 
 
-def _member(member: Member, board: Board, suspended: Collection[bytes]) -> MemberShown:
+def _member(member: Member | NodeEntry, board: Board, suspended: Collection[bytes]) -> MemberShown:
     key, has_left = member.identity, member.identity in board.history.removed
     counts = {c.name: board.roster.counts_in(key, c.wallet_id) for c in board.charters.values()}
-    return MemberShown(
-        member.name,
-        member.kind,
-        key.hex(),
-        member.roles,
-        member.person,
-        member.endpoint,
+    if isinstance(member, NodeEntry):
+        held = tuple(c.name for c in board.current_charters() if c.participant(key) is not None)
+        counts = {name: counted for name, counted in counts.items() if name in held or not has_left}
+        shown = MemberShown(
+            member.name, "node", key.hex(), (member.role,), holds=held, left=_left(board, key)
+        )
+    else:
+        shown = MemberShown(member.name, member.kind, key.hex(), member.roles, member.person, member.endpoint)
+    return replace(
+        shown,
         suspended=key in suspended,
         not_counted_in=tuple(name for name, counted in counts.items() if not counted and not has_left),
         kept_in=tuple(name for name, counted in counts.items() if counted and has_left),
     )
+
+
+def _left(board: Board, node: bytes) -> str:
+    departure = board.history.current.nodes.departed.get(node)
+    return "" if departure is None else departure.exit.name.lower()
 
 
 def _listed(board: Board, node: AtNode | None) -> Iterator[Change]:

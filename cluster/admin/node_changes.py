@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from cluster.admin.resharing_advice import for_distrusted, too_few_dealers
 from cluster.admin.resharing_replies import NewcomerShown, NodeChange, WalletLeftOut
 from cluster.errors import Refused
 from cluster.members.board import Board
 from cluster.members.effective import current_charter
 from cluster.members.holders import LIMIT, key_holders, targets_of
+from cluster.members.nodes import Exit
 from cluster.members.statements import Edits, NewNode, NodeEdits
-from cluster.wallets.origin import resharing_obstacle
+from cluster.wallets.origin import Origin, resharing_obstacle
 
 if TYPE_CHECKING:
     from cluster.admin.member_effects import KnownPolicies
 
-__all__ = ["UNREVIEWED", "check_acknowledged", "needs_acknowledgement", "node_change"]
+__all__ = ["UNREVIEWED", "check_acknowledged", "dealers_left", "needs_acknowledgement", "node_change"]
 
 UNREVIEWED = (
     "Nobody outside the project has reviewed the protocol that deals new shares. A flaw in it could reveal the key "
@@ -40,11 +42,16 @@ def check_acknowledged(board: Board, edits: Edits, *, is_accepted: bool) -> None
 
 
 def node_change(
-    board: Board, edits: Edits, known: KnownPolicies | None = None, named: Mapping[bytes, str] | None = None
+    board: Board,
+    edits: Edits,
+    known: KnownPolicies | None = None,
+    named: Mapping[bytes, str] | None = None,
+    suspended: Collection[bytes] = (),
 ) -> NodeChange | None:
     """Describe a change of nodes that is possible on this board, or return None for any other change.
 
     `known` has the nodes' policies, and `named` a description of any further policies by their digest.
+    `suspended` has the parties that are suspended at this node.
     """
     if not isinstance(edits, NodeEdits):
         return None
@@ -57,10 +64,26 @@ def node_change(
         key_holders(board, edits),
         tuple(_newcomer(new, policies) for new in edits.nodes),
         tuple(_left_out(board, edits)),
-        tuple(_warnings(board, edits)),
+        tuple(_warnings(board, edits, suspended)),
         LIMIT,
         UNREVIEWED if needs_acknowledgement(board, edits) else "",
     )
+
+
+def dealers_left(board: Board, origin: Origin, gone: Collection[bytes]) -> tuple[int, int]:
+    """Return how many holders of a key may deal once the nodes in `gone` are lost too, and how many must."""
+    chain = board.history.shares.get(origin.key_id)
+    holders, t = (
+        (origin.members, origin.t)
+        if chain is None
+        else (chain.current.target.holders, chain.current.target.t)
+    )
+    return _count_left(board, holders, gone), t
+
+
+def _count_left(board: Board, holders: Collection[bytes], gone: Collection[bytes]) -> int:
+    departed = board.history.current.nodes.departed
+    return len(set(holders).difference(gone, (key for key in departed if departed[key].exit >= Exit.LOST)))
 
 
 def _newcomer(new: NewNode, policies: Mapping[bytes, str]) -> NewcomerShown:
@@ -71,20 +94,36 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
     """Yield the wallets that lose a holder or miss a newcomer, and are not dealt again."""
     is_growing = any(new.replaces is None for new in edits.nodes)
     for first in board.charters.values():
-        is_concerned = is_growing or current_charter(board.history, first).participants(edits.removed)
+        charter = current_charter(board.history, first)
+        is_concerned = is_growing or charter.participants(edits.removed)
         if not is_concerned or any(wallet.origin.describes(first) for wallet in edits.wallets):
             continue
-        if why := resharing_obstacle(first):
+        left = _count_left(
+            board, [member.identity for member in charter.members], (*edits.lost, *edits.stolen)
+        )
+        if why := resharing_obstacle(first) or (
+            "too few of its holders are left" if left < charter.t else ""
+        ):
             do = f"it keeps its old keys until you run `assent wallet move --wallet {first.name}`"
         else:
             why = "the change does not name it"
-            do = f"run `assent wallet refresh --wallet {first.name}` afterwards, or move its coins"
+            do = (
+                f"for new nodes to hold it, run `assent wallet move --wallet {first.name}`"
+                if is_growing
+                else f"run `assent wallet refresh --wallet {first.name}` afterwards"
+            )
         yield WalletLeftOut(first.name, why, do)
 
 
-def _warnings(board: Board, edits: Edits) -> Iterator[str]:
+def _warnings(board: Board, edits: Edits, suspended: Collection[bytes]) -> Iterator[str]:
     for before, after in targets_of(board, edits):
         name, lowest = after.origin.name, _lowest_threshold(board, after.key_id, before.t)
+        left, needed = dealers_left(board, after.origin, (*edits.lost, *edits.stolen))
+        if left < needed:
+            yield too_few_dealers(name, left, needed)
+        for node in after.nodes:
+            if node.identity in suspended:
+                yield f"wallet {name} gets no new shares for now: {for_distrusted(node.name)}"
         if after.t > lowest:
             yield (
                 f"the threshold of {after.t} does not bind old shares: {lowest} old seed phrases still spend "

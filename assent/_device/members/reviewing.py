@@ -3,46 +3,84 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from itertools import product
 
 from msgspec import Struct
 
-from assent._device.losses import wallet_views
+from assent._device.losses import recognise, wallet_views
+from assent._device.members.devices import beside
 from assent._device.members.voters import NodeVoter, Voter
 from assent.node import Node
+from cluster.admin.member_checks import member_named
 from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effects, effects
-from cluster.admin.member_replies import MembersShown
+from cluster.admin.member_replies import MemberShown, MembersShown
+from cluster.admin.node_changes import node_change
+from cluster.admin.resharing_replies import NodeChange
 from cluster.errors import Refused
-from cluster.joining.plan import client_name
 from cluster.members.board import Board
 from cluster.members.describing import fingerprint, lines
-from cluster.members.statements import Edits
+from cluster.members.holders import epoch_after
+from cluster.members.statements import Edits, NodeEdits
 from cluster.messages.codec import encode
 from cluster.node.member_rules import is_minor
 from cluster.process.device_connection import now
-from cluster.roster.roster import Roster, digest
+from cluster.roster.roster import digest
 
 __all__ = ["Review", "absent_nodes", "check_fingerprint", "known_policies", "review"]
 
 
 class Review(Struct, frozen=True):
-    """A change in words, with its effect on each wallet. `same` has the ids of others' equal open changes."""
+    """A change in words, with its effect on each wallet. `same` has the ids of others' equal open changes.
+
+    `nodes` is None unless it is a change of nodes.
+    """
 
     lines: tuple[str, ...]
     wallets: tuple[WalletEffect, ...]
     same: tuple[str, ...]
+    nodes: NodeChange | None = None
 
 
 def review(voter: Voter, edits: Edits) -> Review:
     """Describe a change. Raise Refused if it leaves a wallet no way to pay or to change its policies."""
     board, now_ms = voter.board(), now().wall_ms
     known = known_policies(voter.node) if isinstance(voter, NodeVoter) else {}
+    known, named = with_newcomers(board, edits, known)
     check_effects(board, edits, known, now_ms=now_ms)
     same = (
         change.id.hex()
         for change in board.open.values()
-        if change.author != board.me and _essence(change.body.edits) == _essence(edits)
+        if change.author != board.me
+        and not (isinstance(edits, NodeEdits) and board.linked(change.id))
+        and _essence(change.body.edits) == _essence(edits)
     )
-    return Review(tuple(lines(edits, board)), effects(board, edits, known, now_ms=now_ms), tuple(same))
+    suspended = (
+        [bytes.fromhex(m.identity) for m in voter.shown().members if m.suspended] if edits.wallets else []
+    )
+    return Review(
+        tuple(lines(edits, board)),
+        effects(board, edits, known, now_ms=now_ms),
+        tuple(same),
+        node_change(board, edits, known, named, suspended),
+    )
+
+
+def with_newcomers(
+    board: Board, edits: Edits, known: KnownPolicies
+) -> tuple[KnownPolicies, dict[bytes, str]]:
+    """Return the known policies with those of the new nodes that can be recognised, and these in words by digest."""
+    me, found, named = board.roster.name_of(board.me), {}, {}
+    own = {profile.digest: profile for profiles in known.values() if (profile := profiles.get(me))}
+    for new in edits.nodes:
+        rosters = (epoch_after(board, edits).roster, board.roster, board.history.first)
+        for roster, like in product(rosters, own.values()):
+            if profile := recognise(new.policy.hex(), new.entry, roster, like):
+                is_own = replace(profile, name=like.name).digest == like.digest
+                found[f"{new.entry.name} (new)"] = profile
+                named[new.policy] = "the same as this node's" if is_own else "one of the ready policies"
+                break
+    return {wallet: {**profiles, **found} for wallet, profiles in known.items()}, named
 
 
 def known_policies(node: Node) -> KnownPolicies:
@@ -60,7 +98,7 @@ def absent_nodes(voter: Voter, edits: Edits) -> tuple[str, ...]:
     status, board = voter.node.status(), voter.board()
     if is_minor(edits, board, [view.profile for view in wallet_views(voter.node, status)]):
         return ()
-    spares = set(map(board.roster.name_of, edits.spares))
+    spares = set(map(board.roster.name_of, (*edits.spares, *edits.removed)))
     absent = (peer.name for peer in status.heads.peers if peer.hidden or peer.heard_s is None)
     return tuple(name for name in absent if name not in spares)
 
@@ -76,16 +114,21 @@ def check_fingerprint(board: Board, proposal_id: bytes, typed: Mapping[int, str]
         )
 
 
-def companions(shown: MembersShown, first: Roster, names: Iterable[str]) -> tuple[str, ...]:
+def companions(shown: MembersShown, board: Board, names: Iterable[str]) -> tuple[str, ...]:
     """Return the clients and coordinators, not yet suspended, that share a device with these members."""
     names = set(names)
-    # Pairing names a client and a coordinator after the node whose device they share. A successor keeps that name on
-    # another device, so the name says where a party runs only if it is in the `first` roster.
-    beside = {*map(client_name, names), *(f"{name}-coordinator" for name in names)}
-    paired = {entry.identity.hex() for entry in (*first.clients, *first.coordinators) if entry.name in beside}
+    nodes = (member for member in suspendable(shown, names) if member.kind == "node")
+    paired = {m.identity.hex() for node in nodes for m in beside(board, bytes.fromhex(node.identity))}
     obeyed = (*shown.members, *(former for former in shown.former if former.kept_in))
     others = (member for member in obeyed if member.name not in names and not member.suspended)
     return tuple(dict.fromkeys(m.name for m in others if m.identity in paired or m.person in names))
+
+
+def suspendable(shown: MembersShown, names: Iterable[str]) -> list[MemberShown]:
+    """Return the parties that `assent member suspend` means by these names. Raise UsageError for an unknown one."""
+    # A successor and the predecessor that a wallet still keeps can have one name. The one that has left goes first.
+    kept = {member.name: member for member in shown.former if member.kept_in and not member.suspended}
+    return [kept.get(name) or member_named(shown, name) for name in names]
 
 
 def successors(shown: MembersShown, names: Iterable[str]) -> tuple[str, ...]:
@@ -96,4 +139,4 @@ def successors(shown: MembersShown, names: Iterable[str]) -> tuple[str, ...]:
 
 
 def _essence(edits: Edits) -> tuple[object, ...]:
-    return edits.added, set(edits.removed), set(edits.resumed)
+    return edits.added, edits.nodes, set(edits.removed), set(edits.resumed), set(edits.wallets)

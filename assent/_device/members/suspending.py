@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from assent._device.members.reviewing import known_policies
+from assent._device.members.reviewing import known_policies, suspendable
 from assent.node import Node, Signer
-from cluster.admin.member_checks import member_named
 from cluster.admin.member_effects import suspension_warnings
 from cluster.admin.member_files import board_of
 from cluster.admin.member_replies import MembersShown
@@ -37,9 +36,7 @@ def suspend_members(
             f"{shown.me} is this node; suspend it at the other nodes, and run `assent freeze` here",
             code="own-node",
         )
-    # A successor and the predecessor that a wallet still keeps can have one name. The one that has left goes first.
-    kept = {member.name: member for member in shown.former if member.kept_in and not member.suspended}
-    members, signer = [kept.get(name) or member_named(shown, name) for name in names], get_signer()
+    members, signer = suspendable(shown, names), get_signer()
     for member in members:
         shown = node.suspend_member(member.identity, signer)
     try:

@@ -159,7 +159,7 @@ class ApproverVoter:
     """Votes on an approver's device, which is connected only while a command runs."""
 
     def __init__(self, connection: PersonConnection) -> None:
-        self._connection = connection
+        self.connection = connection
         self._person = connection.person
         self.accepts_unreviewed = False
 
@@ -169,7 +169,7 @@ class ApproverVoter:
 
     def catch_up(self) -> None:
         """Exchange changes and votes with every coordinator. Raise PeerError if none replies."""
-        connection, person = self._connection, self._person
+        connection, person = self.connection, self._person
 
         def is_older() -> bool:
             return person.coordinator in person.members.unable
@@ -215,7 +215,7 @@ class ApproverVoter:
 
     def wait(self, until: Callable[[MembersShown], bool], timeout_s: float) -> MembersShown:
         """Return the members once `until` holds for them, or at the timeout."""
-        self._connection.wait(lambda: until(self.shown()), timeout_s)
+        self.connection.wait(lambda: until(self.shown()), timeout_s)
         return self.shown()
 
     def _send(self, act: Callable[[Now, bytes], Step], *, wait: bool = True) -> None:
@@ -223,7 +223,7 @@ class ApproverVoter:
             step = act(now(), os.urandom(32))
         except ValueError as error:
             raise StateError(str(error), code="command-not-applicable") from None
-        self._connection.send(step)
+        self.connection.send(step)
         if wait and not self.wait(lambda shown: shown.delivered, DELIVERY_S).delivered:
             raise Waiting(
                 "your answer is stored on this device, but no coordinator has confirmed it; "
@@ -238,7 +238,7 @@ class UnservedVoter(ApproverVoter):
     def catch_up(self) -> None:
         """Exchange changes and votes with the roster's coordinators, if the first answers promptly."""
         with suppress(PeerError):
-            if self._connection.wait(
+            if self.connection.wait(
                 lambda: self._person.members.is_able(self._person.coordinator), _PROMPT_S
             ):
                 super().catch_up()
@@ -247,8 +247,8 @@ class UnservedVoter(ApproverVoter):
         """Return the members once `until` holds for them, or at the timeout."""
         deadline = time.monotonic() + timeout_s
         while True:
-            self._connection.carry()
-            self._connection.poll()
+            self.connection.carry()
+            self.connection.poll()
             if until(shown := self.shown()) or time.monotonic() >= deadline:
                 return shown
             time.sleep(_POLL_S)

@@ -9,25 +9,29 @@ import click
 
 from assent._client.boards import catch_up, known_members
 from assent._device.approvals import hex_prefix
+from assent._device.members.devices import node_named
 from assent._device.members.files import export_members, import_members
+from assent._device.members.node_changes import Cluster, exit_of, removal_of
 from assent._device.members.reviewing import companions, review, successors
 from assent._device.members.suspending import running_node, suspend_members
 from assent._device.members.voters import check_changeable, signer_of
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.member import inviting
+from assent.cli.member.options import spare_option, threshold_option, unreviewed_option, yes_option
 from assent.cli.member.screens import change_text, members_text, show_review, warn_of_older_releases
+from assent.cli.member.theft import answer_theft
 from assent.cli.member.voting import (
+    acknowledge,
     as_voter,
     compare_fingerprint,
     propose,
     report_outcome,
-    spare_option,
-    yes_option,
 )
 from assent.cli.owner import confirm, unlock_node
 from assent.events import Level
-from cluster.admin.member_checks import change_with, member_named, removal, resumption
+from cluster.admin.member_checks import change_with, member_named, resumption
+from cluster.admin.member_files import board_of
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import AuthenticationError, PeerError, Refused, UsageError, one_line
 from cluster.process.config import read_config
@@ -41,7 +45,7 @@ _file = click.argument("file", type=click.Path(path_type=Path))
 
 @click.group()
 def member() -> None:
-    """Show and change the people, clients, viewers and coordinators, or suspend any member."""
+    """Show and change the nodes, people, clients, viewers and coordinators, or suspend one."""
 
 
 member.add_command(inviting.add)
@@ -86,21 +90,54 @@ def _fetched(call: Call, role: str) -> MembersShown:
 @member.command()
 @common
 @passphrase_options
+@click.option("--lost", is_flag=True, help="The node is gone for good, so the change does not wait for it.")
+@click.option(
+    "--stolen", is_flag=True, help="Somebody else may have the node. Also freezes its wallets at once."
+)
+@threshold_option
 @spare_option
+@unreviewed_option
 @yes_option
 @_names
-def remove(call: Call, *, names: tuple[str, ...], spares: tuple[str, ...], yes: bool) -> None:
-    """Propose to remove people, clients, viewers or coordinators. A person's clients are removed too.
+def remove(
+    call: Call,
+    *,
+    names: tuple[str, ...],
+    lost: bool,
+    stolen: bool,
+    threshold: int,
+    spares: tuple[str, ...],
+    accept_unreviewed: bool,
+    yes: bool,
+) -> None:
+    """Propose to remove nodes, people, clients, viewers or coordinators. A person's clients are removed too.
 
     On a node, this also suspends them there at once. The other owners then run `assent member approve`.
+
+    The nodes that stay get new shares of the same key. A node that still works takes part until that is done; a lost
+    or stolen one is removed with the client and coordinator on its device. Old seed phrases and an old backup give
+    the old shares for ever, so after a theft the coins must still move (`assent wallet move`).
 
     \b
     Examples:
       assent member remove laptop-client
       assent member remove ben --spare drawer
+      assent member remove shop --lost --threshold 2
     """
+    way = exit_of(lost=lost, stolen=stolen)
     with as_voter(call) as voter:
-        propose(call, voter, removal(voter.shown(), names, spares), yes=yes)
+        if stolen:
+            answer_theft(call, voter, names)
+        cluster = Cluster.at(voter)
+        edits = removal_of(cluster, names, way, threshold, spares)
+        nodes = (node.identity for name in names if (node := node_named(cluster.board, name)))
+        if left := [
+            m.name for key in nodes for m in cluster.companions(key) if m.identity not in edits.removed
+        ]:
+            call.output.talk(
+                f"note: this leaves {' and '.join(left)}; `assent member remove` removes them too"
+            )
+        propose(call, voter, edits, yes=yes, accept_unreviewed=accept_unreviewed)
 
 
 @member.command()
@@ -133,13 +170,17 @@ def resume(call: Call, *, names: tuple[str, ...], spares: tuple[str, ...], yes: 
     metavar="WORDS",
     help="The twelve words on the newcomer's screen (for scripts). Without it, you are asked for two.",
 )
+@unreviewed_option
 @yes_option
 @_change_id
-def approve(call: Call, *, typed_id: str, words: str, yes: bool) -> None:
+def approve(call: Call, *, typed_id: str, words: str, accept_unreviewed: bool, yes: bool) -> None:
     """Approve a change of members. This always needs the passphrase.
 
     ID comes from `assent member list`. At a terminal it may be left out if only one change is open. On a node,
-    approving a removal suspends the removed members there at once.
+    approving a removal suspends the removed members there at once, except a node that still works.
+
+    Approving a change of nodes is like approving a payment of everything: this node then deals its share to the new
+    holders. Old seed phrases and an old backup give the old shares for ever.
 
     \b
     Examples:
@@ -157,13 +198,16 @@ def approve(call: Call, *, typed_id: str, words: str, yes: bool) -> None:
         shown = voter.shown()
         check_changeable(shown)
         change, changes = change_with(shown, prefix), voter.board().open
-        call.output.talk(change_text(change, with_advice=False))
+        call.output.talk(change_text(change, with_advice=False, with_limit=False))
         if change.void or (proposal := changes.get(bytes.fromhex(change.id))) is None:
             why = change.void or "it has just been made or withdrawn"
             raise Refused(f"the change cannot be approved, because {why}", code="member-change-void")
         show_review(call.output, review(voter, proposal.body.edits))
         if change.adds and (words or change.answer != "approved"):
             compare_fingerprint(call, voter, change.id, words)
+        voter.accepts_unreviewed = acknowledge(
+            call, voter.board(), proposal.body.edits, is_given=accept_unreviewed
+        )
         confirm(call, "Approve this change?", "not approved", skip=yes)
         voter.answer(proposal.id, yes=True)
         report_outcome(call, voter, change.id, "approved")
@@ -222,7 +266,7 @@ def suspend(call: Call, *, names: tuple[str, ...], whole_device: bool) -> None:
             f"warning: the earlier {name} has already been removed, so this suspends its SUCCESSOR",
             Level.WARNING,
         )
-    others = () if before.me in chosen else companions(before, node.roster(), chosen)
+    others = () if before.me in chosen else companions(before, board_of(node.export_members()), chosen)
     question = f"Also suspend {' and '.join(others)}?"
     if others and (whole_device or (sys.stdin.isatty() and click.confirm(question, default=True, err=True))):
         chosen += others

@@ -10,13 +10,14 @@ from assent._client.member_news import older_releases
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
+from cluster.admin.resharing_replies import ResharingShown
 from cluster.errors import one_line
 from policy.profile.wording import duration
 
 if TYPE_CHECKING:
     from assent._device.members.reviewing import Review
 
-__all__ = ["change_text", "members_text", "show_review", "warn_of_older_releases"]
+__all__ = ["change_text", "members_text", "resharing_text", "show_review", "warn_of_older_releases"]
 
 
 def members_text(shown: MembersShown) -> str:
@@ -33,7 +34,23 @@ def members_text(shown: MembersShown) -> str:
     rows += [_member_row(member, width, is_me=member.name == shown.me) for member in shown.members]
     if shown.former:
         rows += ["removed:", *(_member_row(member, width, is_member=False) for member in shown.former)]
-    return "\n\n".join(("\n".join(rows), *map(change_text, shown.changes)))
+    changes = (change_text(change, with_limit=not shown.limit) for change in shown.changes)
+    blocks = ("\n".join(rows), *changes, *map(resharing_text, shown.resharings), shown.limit)
+    return "\n\n".join(filter(None, blocks))
+
+
+def resharing_text(shown: ResharingShown) -> str:
+    """Return who holds a wallet's key, how far its dealing has got, and what to do next."""
+    holders = shown.holders
+    old, new = (
+        f"{holders.t_before} of {', '.join(holders.before)}",
+        f"{holders.t_after} of {', '.join(holders.after)}",
+    )
+    rows = [f"from {old} to {new}", shown.summary]
+    rows += [f"dealt by {', '.join(shown.dealt)}"] if shown.dealt else []
+    rows += [f"to do: {step}" for step in shown.next_steps]
+    head = f"new shares of wallet {holders.wallet} (share epoch {shown.share_epoch}): {shown.stage}"
+    return "\n".join((head, *(f"  {row}" for row in rows)))
 
 
 def _member_row(member: MemberShown, width: int, *, is_me: bool = False, is_member: bool = True) -> str:
@@ -41,6 +58,8 @@ def _member_row(member: MemberShown, width: int, *, is_me: bool = False, is_memb
         ", ".join(member.roles) if member.roles != (member.name,) else "",
         member.person and f"of {member.person}",
         one_line(member.endpoint),
+        member.left,
+        f"share of {', '.join(member.holds)}" if member.holds else "",
         "this device" if is_me else "",
         "SUSPENDED at this node" if member.suspended and (is_member or member.kept_in) else "",
         *(f"does not count in wallet {wallet} yet" for wallet in member.not_counted_in),
@@ -49,13 +68,15 @@ def _member_row(member: MemberShown, width: int, *, is_me: bool = False, is_memb
     return f"  {member.name:<{width}}  {member.kind:<11}  {'; '.join(filter(None, notes))}".rstrip()
 
 
-def change_text(change: MemberChange, *, with_advice: bool = True) -> str:
-    """Return one open change: its edits, the answers, and what it waits for."""
+def change_text(change: MemberChange, *, with_advice: bool = True, with_limit: bool = True) -> str:
+    """Return one open change: its edits, the answers, what it waits for, and the limit of a change of nodes."""
     rows = [f"change of members {change.id[:16]}, proposed by {change.proposer}"]
     rows += [f"  {one_line(line)}" for line in change.lines]
     rows += [f"  {row}" for row in _progress(change)]
     if change.needs_answer and with_advice:
         rows.append(f"  to answer: `assent member approve {change.id[:16]}` or `assent member refuse`")
+    if change.nodes is not None and with_limit:
+        rows.append(f"  {change.nodes.limit}")
     return "\n".join(rows)
 
 
@@ -84,7 +105,7 @@ def _delay_rows(delay: MemberDelay) -> Iterator[str]:
 
 
 def show_review(output: Output, review: Review) -> None:
-    """Print who can do what with each wallet, before and after a change."""
+    """Print who can do what with each wallet, before and after a change, and all about a change of nodes."""
     for effect in review.wallets:
         output.talk(f"wallet {effect.wallet}:")
         for before, after in zip(effect.before, effect.after, strict=True):
@@ -96,6 +117,8 @@ def show_review(output: Output, review: Review) -> None:
             output.talk(f"  note: {effect.assumed}")
         for warning in effect.warnings:
             output.talk(f"  warning: {one_line(warning)}", Level.WARNING)
+    for note in () if review.nodes is None else review.nodes.notes():
+        output.talk(note, Level.WARNING)
 
 
 def warn_of_older_releases(output: Output, shown: MembersShown) -> None:

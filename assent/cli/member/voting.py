@@ -13,18 +13,21 @@ from msgspec.structs import replace
 from assent._device.members.reviewing import absent_nodes, check_fingerprint, review
 from assent._device.members.voters import Voter, open_voter
 from assent.cli.call import Call
-from assent.cli.member.screens import change_text, show_review, warn_of_older_releases
+from assent.cli.member.options import spare_option
+from assent.cli.member.screens import change_text, resharing_text, show_review, warn_of_older_releases
 from assent.cli.owner import confirm, unlock_node
 from assent.events import Level
 from cluster.admin.member_checks import spare_keys
 from cluster.admin.member_replies import MembersShown
+from cluster.admin.node_changes import UNREVIEWED, check_acknowledged, needs_acknowledgement
 from cluster.errors import UsageError, one_line
+from cluster.members.board import Board
 from cluster.members.statements import Edits
 from cluster.process.config import read_config
 
 __all__ = [
-    "as_voter", "compare_fingerprint", "is_interactive", "propose", "report_outcome", "spare_option",
-    "with_offered_spares", "yes_option",
+    "acknowledge", "as_voter", "compare_fingerprint", "is_interactive", "propose", "report_outcome", "spare_option",
+    "with_offered_spares",
 ]  # fmt: skip
 
 FINGERPRINT_WORDS = 12
@@ -33,15 +36,10 @@ _WORDS_ASKED = 2
 _RECEIPTS_S = 3.0
 """Seconds to wait for the running nodes' receipts, so that the result names only those that are away."""
 
-yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
+_DEALING_S = 10.0
+"""Seconds to wait for the new shares of a change that is in force."""
 
-spare_option = click.option(
-    "--spare",
-    "spares",
-    multiple=True,
-    metavar="NODE",
-    help="A node that is switched off or air-gapped, so that the short delay does not wait for it. Repeatable.",
-)
+_ACKNOWLEDGEMENT = "unreviewed"
 
 
 def as_voter(call: Call, *, needs_coordinator: bool = True) -> AbstractContextManager[Voter]:
@@ -57,7 +55,7 @@ def is_interactive(call: Call, *, yes: bool) -> bool:
     return not yes and call.passphrase.asks and sys.stdin.isatty()
 
 
-def propose(call: Call, voter: Voter, edits: Edits, *, yes: bool) -> None:
+def propose(call: Call, voter: Voter, edits: Edits, *, yes: bool, accept_unreviewed: bool = False) -> None:
     """Show a change, have it confirmed, propose it, and print the result."""
     voter.check(edits)
     reviewed = review(voter, edits)
@@ -71,8 +69,21 @@ def propose(call: Call, voter: Voter, edits: Edits, *, yes: bool) -> None:
         )
     if is_interactive(call, yes=yes):
         edits = with_offered_spares(voter, edits)
+    voter.accepts_unreviewed = acknowledge(call, voter.board(), edits, is_given=accept_unreviewed)
     confirm(call, "Propose and approve this change?", "not proposed", skip=yes)
     report_outcome(call, voter, voter.propose(edits).hex(), "proposed")
+
+
+def acknowledge(call: Call, board: Board, edits: Edits, *, is_given: bool) -> bool:
+    """Return the value for `Voter.accepts_unreviewed`. Raise Refused if it is needed, and neither given nor typed."""
+    if not needs_acknowledgement(board, edits):
+        return False
+    call.output.talk(UNREVIEWED, Level.WARNING)
+    if not is_given and sys.stdin.isatty():
+        typed = click.prompt(f'To go on with real money, type "{_ACKNOWLEDGEMENT}"', err=True)
+        is_given = typed.lower().strip(' "') == _ACKNOWLEDGEMENT
+    check_acknowledged(board, edits, is_accepted=is_given)
+    return True
 
 
 def with_offered_spares(voter: Voter, edits: Edits) -> Edits:
@@ -106,11 +117,15 @@ def compare_fingerprint(call: Call, voter: Voter, change_id: str, words: str) ->
 def report_outcome(call: Call, voter: Voter, change_id: str, answer: str) -> None:
     """Print this device's answer, and the state of the change after it."""
     shown = voter.wait(_has_settled(change_id), _RECEIPTS_S)
-    change = next((change for change in shown.changes if change.id == change_id), None)
     in_force = voter.board().linked(bytes.fromhex(change_id)) is not None
+    if in_force and answer in {"proposed", "approved"}:
+        shown = voter.wait(lambda shown: _is_dealt(shown, change_id), _DEALING_S)
+    change = next((change for change in shown.changes if change.id == change_id), None)
+    dealt = [r for r in shown.resharings if change_id in r.changes and r.stage != "approving"]
     rows = [f"{answer} {change_id}"]
     rows += [f"the change is in force: epoch {shown.epoch}"] if in_force else []
-    rows += [] if change is None else [change_text(change)]
+    rows += [] if change is None else [change_text(change, with_limit=not dealt)]
+    rows += [*map(resharing_text, dealt), shown.limit] if dealt else []
     rows += [f"suspended at this node: {', '.join(shown.suspended)}"] if shown.suspended else []
     facts = {"id": change_id, "answer": answer, "in_force": in_force, "change": change, "roster": shown}
     call.output.give(facts, "\n".join(rows))
@@ -119,10 +134,16 @@ def report_outcome(call: Call, voter: Voter, change_id: str, answer: str) -> Non
     warn_of_older_releases(call.output, shown)
 
 
+def _is_dealt(shown: MembersShown, change_id: str) -> bool:
+    """Return True if each resharing of a change is done, or waits for something that takes a person."""
+    own = (resharing for resharing in shown.resharings if change_id in resharing.changes)
+    return all(r.stage == "done" or r.failed or r.declined for r in own)
+
+
 def _has_settled(change_id: str) -> Callable[[MembersShown], bool]:
     def check(shown: MembersShown) -> bool:
         change = next((change for change in shown.changes if change.id == change_id), None)
-        if change is None:
+        if change is None or (change.in_force and change.nodes is not None):
             return True
         is_complete = len(change.signed) >= shown.quorum and not change.in_force  # the link follows at once
         return not is_complete and set(change.no_receipt) <= {*change.spares, *shown.older_nodes}

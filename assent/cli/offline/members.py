@@ -45,8 +45,8 @@ def suspend(call: Call, *, names: tuple[str, ...]) -> None:
       assent offline suspend home home-client home-coordinator
     """
     with open_signer(call.locate(), call.unlock, call.output.report) as signer:
-        shown, first = suspend_members(signer, names), signer.premises.node.roster.first
-    if others := companions(shown, first, names):
+        shown, board = suspend_members(signer, names), signer.premises.node.members.board
+    if others := companions(shown, board, names):
         call.output.talk(
             f"If the whole device is gone, also run: assent offline suspend {' '.join(others)}", Level.WARNING
         )

@@ -99,13 +99,12 @@ def test_suspending_a_lost_device_spares_the_successor_that_has_its_clients_name
     world = Paired(COMPANY, people=dict.fromkeys(("ann", "ben"), ("treasurer",)))
     world.make_wallet()
     world.settle()
-    first = world.board("node1").history.first
-    assert companions(shown(world, "node1"), first, ["node0"]) == ("node0-client",)
+    assert companions(shown(world, "node1"), world.board("node1"), ["node0"]) == ("node0-client",)
     assert successors(shown(world, "node1"), ["node0-client"]) == ()
     heir = world.newcomer("heir", "client", name="node0-client", replaces="node0-client")
     world.vote(world.propose_members("node1", world.edits(heir)), "node2")
     assert shown(world, "node1").epoch == 2
-    assert companions(shown(world, "node1"), first, ["node0"]) == ()
+    assert companions(shown(world, "node1"), world.board("node1"), ["node0"]) == ()
     assert successors(shown(world, "node1"), ["node0", "node0-client"]) == ("node0-client",)
 
 

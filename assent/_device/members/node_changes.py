@@ -1,0 +1,160 @@
+"""Turns the arguments of `assent member remove` and `assent wallet refresh` into a change of nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+
+from assent._device.members.devices import beside, node_named
+from assent._device.members.voters import Voter
+from cluster.admin.member_checks import removal, spare_keys
+from cluster.admin.member_replies import MembersShown
+from cluster.admin.node_changes import dealers_left
+from cluster.errors import UsageError
+from cluster.members.board import Board
+from cluster.members.node_edits import node_edits
+from cluster.members.nodes import Exit
+from cluster.members.statements import Edits, Member, NodeEdits
+from cluster.process.device_connection import now
+from cluster.roster.roster import RosterError
+from cluster.wallets.origin import Origin, resharing_obstacle
+
+__all__ = ["Cluster", "exit_of", "refreshment", "removal_of"]
+
+
+@dataclass(frozen=True, slots=True)
+class Cluster:
+    """What a proposer knows: its board, the view of it, and the wallets that can be dealt again."""
+
+    board: Board
+    shown: MembersShown
+    origins: tuple[Origin, ...]
+    wall_ms: int
+
+    @classmethod
+    def at(cls, voter: Voter) -> Cluster:
+        """Ask a node or an approver's device."""
+        return cls(voter.board(), voter.shown(), voter.origins(), now().wall_ms)
+
+    def holders(self, origin: Origin) -> tuple[bytes, ...]:
+        """Return the nodes whose shares of a key count."""
+        chain = self.board.history.shares.get(origin.key_id)
+        return origin.members if chain is None else chain.current.target.holders
+
+    def companions(self, node: bytes) -> tuple[Member, ...]:
+        """Return the present clients and coordinators on a node's device."""
+        return tuple(m for m in beside(self.board, node) if m.identity in self.board.history.current.members)
+
+    def dealable(self, leaving: Mapping[bytes, Exit], code: str) -> tuple[Origin, ...]:
+        """Return the wallets of which enough holders could still deal. Raise UsageError if that excludes them all."""
+        gone = [key for key, way in leaving.items() if way >= Exit.LOST]
+        counts = {origin: dealers_left(self.board, origin, gone) for origin in self.origins}
+        able = tuple(origin for origin, (left, t) in counts.items() if left >= t)
+        if counts and not able:
+            origin, (left, t) = next(iter(counts.items()))
+            raise UsageError(
+                f"{t} nodes must deal the key of wallet {origin.name}, and only {left} would be left; recover a lost "
+                "one from its seed phrase (`assent recover`), then run `assent member replace NAME --new-words`, or "
+                "after a theft `assent wallet move`",
+                code=code,
+            )
+        return able
+
+    def check_trusted(self, origins: Collection[Origin], code: str) -> None:
+        """Raise UsageError if a node that would get new shares is suspended here, since none would be dealt."""
+        targets = self.board.history.current.targets
+        holders = {
+            key for o in origins for key in (targets[o.key_id].holders if o.key_id in targets else o.members)
+        }
+        for member in self.shown.members:
+            if member.suspended and bytes.fromhex(member.identity) in holders:
+                raise UsageError(
+                    f"{member.name} is suspended here, and every holder must receive a new share; first run "
+                    f"`assent member resume {member.name}`, or replace or remove it with --lost or --stolen",
+                    code=code,
+                )
+
+
+def exit_of(*, lost: bool, stolen: bool, new_words: bool = False) -> Exit:
+    """Return how the options say that a node has left. Raise UsageError if they say two things."""
+    ways = [
+        way for way, given in {Exit.LOST: lost, Exit.STOLEN: stolen, Exit.RENEWED: new_words}.items() if given
+    ]
+    if len(ways) > 1:
+        raise UsageError(
+            "say in one way how the node has left; if somebody else may have it, that is --stolen",
+            code="conflicting-options",
+        )
+    return ways[0] if ways else Exit.RETIRED
+
+
+def removal_of(
+    cluster: Cluster, names: Sequence[str], way: Exit = Exit.RETIRED, t: int = 0, spares: Sequence[str] = ()
+) -> Edits:
+    """Return the edits that remove any members. A lost or stolen node takes the others on its device with it."""
+    board = cluster.board
+    nodes = {name: node for name in names if (node := node_named(board, name))}
+    others = removal(cluster.shown, [name for name in names if name not in nodes], spares)
+    if not nodes:
+        if t:
+            raise UsageError("--threshold is only for a change of nodes", code="conflicting-options")
+        return others
+    leaving = {node.identity: way for node in nodes.values()}
+    _check_leaving(cluster, leaving)
+    gone = (
+        m.identity for key in leaving if _is_device_gone(cluster, key, way) for m in cluster.companions(key)
+    )
+    others = Edits(removed=(*others.removed, *gone), spares=others.spares)
+    origins = cluster.dealable(leaving, "node-not-removable")
+    edits = node_edits(board, cluster.wall_ms, origins, leaving=leaving, t=t, others=others)
+    try:
+        board.check(edits)
+    except RosterError as error:
+        raise UsageError(str(error), code="node-not-removable") from None
+    return edits
+
+
+def _check_leaving(cluster: Cluster, leaving: Mapping[bytes, Exit]) -> None:
+    nodes = cluster.board.history.current.nodes
+    for key, way in leaving.items():
+        if key in nodes.departed and way <= nodes.departed[key].exit:
+            raise UsageError(
+                f"{nodes.departed[key].entry.name} has already been removed", code="member-removed"
+            )
+        if key == cluster.board.me and way >= Exit.LOST:
+            raise UsageError(
+                f"{cluster.shown.me} is this node; report its loss or theft on another device",
+                code="own-node",
+            )
+
+
+def _is_device_gone(cluster: Cluster, node: bytes, way: Exit) -> bool:
+    """Return False for a newcomer that never came, since removing only such nodes needs no larger quorum."""
+    is_newcomer = cluster.origins and not any(node in cluster.holders(origin) for origin in cluster.origins)
+    return way is Exit.STOLEN or (way is Exit.LOST and not is_newcomer)
+
+
+def refreshment(cluster: Cluster, wallet: str = "", t: int = 0, spares: Sequence[str] = ()) -> NodeEdits:
+    """Return the edits that deal new shares of one wallet, or of all that allow it, to the present nodes."""
+    origins = [
+        origin for origin in cluster.dealable({}, "wallet-not-reshareable") if wallet in {"", origin.name}
+    ]
+    if not origins:
+        raise _no_wallet(cluster.board, wallet)
+    cluster.check_trusted(origins, "holder-suspended")
+    others = Edits(spares=spare_keys(cluster.shown, spares))
+    return node_edits(cluster.board, cluster.wall_ms, origins, t=t, others=others)
+
+
+def _no_wallet(board: Board, wallet: str) -> UsageError:
+    for first in board.charters.values():
+        if wallet in {"", first.name}:
+            why = resharing_obstacle(first) or "its set-up is unfinished, or too few of its holders are left"
+            return UsageError(
+                f"wallet {first.name} cannot get new shares, because {why}; use `assent wallet move`",
+                code="wallet-not-reshareable",
+            )
+    return UsageError(
+        f"this device has no wallet{f' {wallet}' if wallet else ''}; `assent wallets` lists them",
+        code="unknown-wallet",
+    )

@@ -1,0 +1,85 @@
+"""Freezes the wallets of a stolen node, from a node or an approver's device."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec import Struct
+
+from assent._client.freezes import freeze_as_approver, freeze_everywhere
+from assent._device.members.devices import node_named
+from assent._device.members.voters import ApproverVoter, NodeVoter, Voter
+from assent._device.policies import active_texts
+from assent._device.profile_files import profile_of
+from assent.node import Node
+from cluster.admin.replies import Receipt
+from cluster.errors import ClusterError
+from cluster.joining.set_ups import is_plain_address
+
+__all__ = ["FREEZE_MS", "Secured", "secure_wallets"]
+
+FREEZE_MS = 72 * 3_600_000
+"""How long the other nodes are asked to freeze, as by `assent freeze --everywhere`."""
+
+
+class Secured(Struct, frozen=True):
+    """A wallet with a stolen share, and the other nodes at which it is frozen and is not known to be.
+
+    `rescue_to` is the rescue address in this node's policy, "" if there is none, or None if that is not known here.
+    """
+
+    name: str
+    frozen: tuple[str, ...]
+    not_frozen: tuple[str, ...]
+    rescue_to: str | None
+    trouble: str = ""
+
+
+def secure_wallets(voter: Voter, names: Sequence[str]) -> tuple[Secured, ...]:
+    """Freeze everywhere each wallet in which a named node has ever held a share. A failure is in the result."""
+    board, secured = voter.board(), []
+    stolen = {node.identity for name in names if (node := node_named(board, name))}
+    for first, charter in zip(board.charters.values(), board.current_charters(), strict=True):
+        chains = (key for key, chain in board.history.shares.items() if chain.origin.describes(first))
+        if first.participants(stolen) or any(
+            board.history.has_held(c, key) for c in chains for key in stolen
+        ):
+            others = [board.roster.name_of(m.identity) for m in charter.members if m.identity not in stolen]
+            secured.append(_secure(voter, charter.name, others))
+    return tuple(secured)
+
+
+def _secure(voter: Voter, wallet: str, others: Sequence[str]) -> Secured:
+    frozen, trouble = set(), ""
+    try:
+        if isinstance(voter, NodeVoter):
+            voter.node.freeze(wallet)  # this holds even if the freeze everywhere is used up
+            frozen.add(voter.shown().me)
+        frozen.update(name for name, receipt in _ask_all(voter, wallet).items() if receipt.left_ms)
+    except ClusterError as error:
+        trouble = str(error)
+    return Secured(
+        wallet,
+        tuple(name for name in others if name in frozen),
+        tuple(name for name in others if name not in frozen),
+        _rescue_address(voter.node, wallet) if isinstance(voter, NodeVoter) else None,
+        trouble,
+    )
+
+
+def _ask_all(voter: Voter, wallet: str) -> Mapping[str, Receipt]:
+    if isinstance(voter, NodeVoter):
+        spread = freeze_everywhere(voter.node, wallet, FREEZE_MS).frozen_everywhere
+        return {} if spread is None else spread.taken
+    assert isinstance(voter, ApproverVoter)  # the only other kind
+    return freeze_as_approver(voter.connection, voter.board().roster, wallet, FREEZE_MS).taken
+
+
+def _rescue_address(node: Node, wallet: str) -> str | None:
+    try:
+        rescue = profile_of(active_texts(node.datadir, wallet), "the policy").rescue
+    except ClusterError:
+        return None
+    if rescue is None:
+        return ""
+    return rescue.to.words[0] if is_plain_address(rescue.to.words[0]) else None
