@@ -148,7 +148,7 @@ class BereftWorld(StartedWorld, NodeWorld, RescueWorld, _Bundles):
         if self.offline and is_needed:
             self.round_trip(None, SPARE)
         elif is_needed and SPARE not in self.running:
-            self.restart(SPARE)
+            self.carry(self.running[0], SPARE)  # it may not know the present coordinator
         self.settle(12_000)
 
     def propose_successor(self, lost: str) -> None:
