@@ -167,9 +167,9 @@ def _guesses(before: Membership, after: Membership, me: str, now_ms: int) -> Ite
 def _lines(wallet: Membership, now_ms: int) -> tuple[str, ...]:
     people = (f"{person.name} ({', '.join(person.roles) or 'no role'})" for person in wallet.people)
     return (
-        f"nodes: any {wallet.threshold} of {', '.join((*(node.name for node in wallet.nodes), *wallet.outsiders))}",
         f"people: {', '.join(people) or 'none'}",
         f"clients: {', '.join(client.name for client in wallet.clients) or 'none'}",
+        f"nodes: any {wallet.threshold} of {', '.join((*(node.name for node in wallet.nodes), *wallet.outsiders))}",
         *(overview(wallet, now_ms=now_ms).lines() if wallet.profiles else ()),
     )
 
