@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from assent._client.bundle_relay import Relay
@@ -17,15 +17,19 @@ from assent.events import Event, Progress
 from chain.source import ChainFault, ChainTx
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, Refused, UsageError, Waiting
 from cluster.machine.bundled_members import BundledMembers
-from cluster.members.board import Board
+from cluster.members.board import Board, Change
 from cluster.members.describing import summary
-from cluster.members.exchange import accept
-from cluster.messages.codec import open_inner
+from cluster.members.exchange import Offer, accept
+from cluster.members.share_chain import is_share_link
+from cluster.messages.codec import Message, open_inner
 from cluster.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
+from cluster.messages.members import Members
 from cluster.messages.offline import BundleAsk, BundleReply, Drilled, Outcome
 from cluster.offline.envelope import BundleEnvelope, wrap
-from cluster.offline.errors import bundle_error, names
+from cluster.offline.errors import bundle_error, names, signer_names
+from cluster.offline.members import follow_links
 from cluster.offline.round_trip import rejecting_bad_messages
+from cluster.offline.waiting import awaited_acknowledgements, awaited_dealings, needs_approval
 from cluster.requests.bundles import read_answer, read_bundle
 from cluster.requests.drills import proves_alone
 from cluster.roster.roster import Roster
@@ -74,6 +78,9 @@ class ExportedBundle:
         open_requests: the ids of other open signing requests, which are not in this bundle.
         member_changes: the open changes of members that the signer has not signed, in words. Only a bundle
             without a request asks about them.
+        dealings: what new shares need from the signer. Only a bundle without a request lets it do that.
+        acknowledgements: the new shares that its answer to this bundle acknowledges, in words.
+        concerns_nodes: True if any of these belongs to a change of nodes.
     """
 
     content: bytes
@@ -83,6 +90,9 @@ class ExportedBundle:
     keygen_waits_for: str
     open_requests: tuple[bytes, ...]
     member_changes: tuple[str, ...] = ()
+    dealings: tuple[str, ...] = ()
+    acknowledgements: tuple[str, ...] = ()
+    concerns_nodes: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,12 +112,14 @@ class ImportedAnswer:
     """The result of delivering an air-gapped signer's answer to a coordinator.
 
     `signed` is the final transaction, if the answer completed one. If the answer held test signatures, `drill`
-    says for each wallet name whether the signature was valid.
+    says for each wallet name whether the signature was valid. `concerns_nodes` is True if the answer helped
+    a change of nodes.
     """
 
     signer: str
     drill: Mapping[str, bool]
     signed: SignedByOffline | None
+    concerns_nodes: bool = False
 
     def check_drill(self) -> None:
         """Raise NoQuorum if the air-gapped signer failed the drill (test signature) for any wallet."""
@@ -156,7 +168,12 @@ def import_answer(
     """
     with rejecting_bad_messages("answer"):
         header, answer, messages = read_answer(message, relay.roster)
-    signer = relay.roster.name_of(header.sender)
+    signer = signer_names(relay.roster).get(header.sender) or relay.roster.name_of(header.sender)
+    if answer.verdict is not None and relay.roster.node(header.sender) is None:
+        raise Refused(
+            f"{signer} was removed after this bundle was exported, so its answer is not used; let other nodes sign",
+            code="signer-removed",
+        )
     drill = _check_drill(relay, header.sender, answer.drilled, progress) if answer.drilled else {}
     has_members = any(inner.header.kind is Kind.MEMBERS for inner in messages)
     reply = _deliver(relay, message, may_change_roster=has_members)
@@ -165,7 +182,7 @@ def import_answer(
     if reply.outcome is not Outcome.TAKEN:
         raise bundle_error(reply, relay.roster, is_import=True)
     if not any(inner.header.kind in _KEYGEN_KINDS for inner in messages):
-        return ImportedAnswer(signer, drill, None)
+        return ImportedAnswer(signer, drill, None, has_members and _is_changing_nodes(relay.board, messages))
     faults = [inner.body.code for inner in messages if isinstance(inner.body, KeygenFault)]
     if faults and not reply.nodes:
         raise Refused(
@@ -194,7 +211,7 @@ def next_keygen_bundle(relay: Relay, signer: bytes) -> ExportedBundle:
 
 
 def _identity(name: str, roster: Roster) -> bytes:
-    identities = {node.name: node.identity for node in roster.nodes}
+    identities = {known: key for key, known in signer_names(roster).items()}
     if name not in identities:
         raise UsageError(
             f"no node is named {name[:40]}; the nodes are {', '.join(identities)}", code="unknown-node"
@@ -216,6 +233,8 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, board: Board) -> Ex
     if reply.bundle is None:
         raise bundle_error(reply, roster, is_import=False)
     with rejecting_bad_messages():
+        follow_links(reply.bundle, board, board.apply)  # they may add the signer
+        roster = board.roster
         header, bundle, messages = read_bundle(reply.bundle, roster, next(iter(request.nodes), None))
         accept(board, BundledMembers.of(messages).offer, bundle.made_at_ms, board.apply)
     if (
@@ -225,25 +244,36 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, board: Board) -> Ex
         raise Misbehaviour(
             "the coordinator sent a different bundle than the one requested", code="wrong-bundle"
         )
+    signer, has_statements = header.addressee, not request.request or board.hears(board.me)
+    changes = _unsigned_changes(board, signer)
+    dealings = tuple(awaited_dealings(board, signer)) if has_statements else ()
+    acknowledgements = tuple(awaited_acknowledgements(board, signer))
     return ExportedBundle(
         wrap(BundleEnvelope(reply.bundle)),
-        roster.name_of(header.addressee),
+        signer_names(roster)[signer],
         header.expires_at_ms,
         header.request_id if request.request else None,
         names(reply, roster),
         tuple(reply.open),
-        tuple(_unsigned_changes(board, header.addressee)),
+        tuple(summary(change, board) for change in changes),
+        dealings,
+        acknowledgements,
+        bool(dealings or acknowledgements or any(change.body.edits.wallets for change in changes)),
     )
 
 
-def _unsigned_changes(board: Board, signer: bytes) -> Iterator[str]:
-    for change in board.open.values():
+def _unsigned_changes(board: Board, signer: bytes) -> list[Change]:
+    def has_signed(change: Change) -> bool:
         vote = board.votes(change.id).get(signer)
-        has_signed = signer in board.history.signers(change.id) or (
-            vote is not None and vote.body.endorsement
-        )
-        if not has_signed:
-            yield summary(change, board)
+        return signer in board.history.signers(change.id) or bool(vote and vote.body.endorsement)
+
+    return [c for c in board.open.values() if not has_signed(c) and needs_approval(board, c, signer)]
+
+
+def _is_changing_nodes(board: Board, answer: Sequence[Message]) -> bool:
+    links = tuple(link for inner in answer if isinstance(inner.body, Members) for link in inner.body.links)
+    accept(board, Offer(links), 0, board.apply)
+    return bool(board.dealings.attempts) or any(map(is_share_link, links))
 
 
 def _deliver(relay: Relay, answer: SignedMessage, *, may_change_roster: bool) -> BundleReply:

@@ -1,4 +1,4 @@
-"""Roster links, proposals and votes inside a bundle for an air-gapped signer.
+"""Links, proposals, votes and dealings inside a bundle for an air-gapped signer.
 
 They travel as `MEMBERS` messages, each wrapped in a `POLICY_RELAY`. A signer of an older release skips a relayed
 message that it cannot read, so the coordinator need not know which release the signer runs.
@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from cluster.machine.turn import Topic, Turn
 from cluster.members.board import Board
 from cluster.members.exchange import Item, Offer, Store, accept, catalogue
+from cluster.members.share_chain import ShareChain, is_share_link
 from cluster.messages.codec import Message, encode, open_inner
 from cluster.messages.kinds import Kind
 from cluster.messages.members import MAX_SENT_LINKS, MAX_SENT_STATEMENTS, Held, Link, Members, Statement
@@ -23,12 +24,12 @@ ALL_LINKS_BYTES = 16 * 1024
 """Up to this size a bundle has every link, so that a signer that was restored from an old backup catches up too."""
 
 MAX_BYTES = 128 * 1024
-"""The most bytes of links, proposals and votes in one bundle or answer. Links come first."""
+"""The most bytes of links and statements in one bundle or answer. Links come first, and copies of wallets last."""
 
 
 @dataclass(frozen=True, slots=True)
 class BundledMembers:
-    """The unverified items in a bundle. `omitted` lists the links that the coordinator has but left out.
+    """The unverified items in a bundle. `omitted` lists the items that the coordinator has but left out.
 
     `wants_reply` is False if the coordinator or the carrying device could not read such items in the answer.
     """
@@ -52,8 +53,10 @@ class BundledMembers:
         """Verify and store the links that are new, and return why any was left out."""
         final, links = board.history.final.number, self.offer.links
         # Acknowledgements come last. A final epoch would shut out a rival that lost, whose removals still count.
-        new = (replace(link, acknowledgements=()) for link in links if link.number > final)
-        faults = accept(board, Offer(tuple(new)), wall_ms, store)
+        new = (link for link in links if is_share_link(link) or link.number > final)
+        faults = accept(
+            board, Offer(tuple(replace(link, acknowledgements=()) for link in new)), wall_ms, store
+        )
         accept(board, Offer(links), wall_ms, store)
         return faults
 
@@ -76,9 +79,8 @@ def is_wrapper(message: Message) -> bool:
 
 def brief(board: Board, node: bytes, turn: Turn, *, with_statements: bool, wants_reply: bool) -> None:
     """Queue the messages that bring the air-gapped signer `node` up to date, or none if nothing was ever proposed."""
-    items, entered = catalogue(board, with_statements=with_statements), _entered(board, node)
-    is_large = sum(len(encode(link)) for link in board.history.links.values()) > ALL_LINKS_BYTES
-    omitted = tuple(held for held, item in items.items() if is_large and item in entered)
+    items, needless = catalogue(board, with_statements=with_statements), set(_needless(board, node))
+    omitted = tuple(held for held, item in items.items() if item in needless)
     for held in omitted:
         del items[held]
     for part in _in_messages(items.values()):
@@ -87,13 +89,33 @@ def brief(board: Board, node: bytes, turn: Turn, *, with_statements: bool, wants
         turn.send(Kind.POLICY_RELAY, node, PolicyRelay(Kind.MEMBERS, inner))
 
 
-def _entered(board: Board, node: bytes) -> set[Link]:
-    """Return the links before the newest epoch that a node has acknowledged."""
-    links = [board.history.links[epoch.id] for epoch in board.history.current.line() if epoch.parent]
-    for position, link in enumerate(links):
+def _needless(board: Board, node: bytes) -> Iterator[Item]:
+    """Yield the copies of wallets that a node has, and if all links are too large, those that it has."""
+    history = board.history
+    if sum(len(encode(link)) for link in history.all_links()) > ALL_LINKS_BYTES:
+        yield from _entered([history.links[e.id] for e in history.current.line() if e.parent], node)
+        for chain in history.shares.values():
+            yield from _entered([chain.links[e.id] for e in chain.current.line() if e.parent], node)
+    copies = {
+        copy
+        for key_id, chain in history.shares.items()
+        if not _lacks_wallet(chain, node)
+        for _, copy in board.dealings.copies(key_id)
+    }
+    yield from (said.statement for said in board.dealings.live() if said.body in copies)
+
+
+def _entered(newest_first: list[Link], node: bytes) -> list[Link]:
+    """Return the links before the newest one that a node has acknowledged."""
+    for position, link in enumerate(newest_first):
         if any(signed.node == node for signed in link.acknowledgements):
-            return set(links[position + 1 :])
-    return set()
+            return newest_first[position + 1 :]
+    return []
+
+
+def _lacks_wallet(chain: ShareChain, node: bytes) -> bool:
+    has_confirmed = any(node in chain.acknowledgers(epoch) for epoch in chain.epochs.values())
+    return node not in chain.origin.members and not has_confirmed
 
 
 def _in_messages(items: Iterable[Item]) -> Iterator[Members]:

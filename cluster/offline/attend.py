@@ -14,11 +14,13 @@ from cluster.messages.states import Stage
 from cluster.node.owner_commands import Answer, BackupShown, PolicyProposed, QuarantineEnded
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.offline import changes
-from cluster.offline.members import advance_members
+from cluster.offline.members import advance_members, obey_links
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun, rejecting_bad_messages
-from cluster.offline.signing import sign
+from cluster.offline.shares import report_shares
+from cluster.offline.signing import check_shares, sign
 from cluster.records.drills import DrillPassed, DrillSigned
+from cluster.requests.bundles import share_epoch
 from cluster.requests.drills import alone, round_id
 from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
@@ -48,8 +50,11 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
     with rejecting_bad_messages():
         if not run.begin():
             _resolve_rollback(run, owner)
-        if run.node.next_roster is not None:
+        sender_role = run.node.roster.role_of(run.maker)
+        obey_links(run, owner)
+        if run.node.roster.role_of(run.maker) != sender_role:
             raise StateError("the members have just changed; run this command again", code="roster-changed")
+        check_shares(run)
         _receive(run, owner)
         _advance_keygen(run, owner)
         if run.brought.header.request_id == NO_ID:
@@ -58,15 +63,23 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
             sign(run, owner)
         if options.policy is not None:
             changes.propose(run, options.policy, owner)
-        for wallet in [held for held in run.node.keygen.wallets.values() if held.may_sign]:
-            if run.brought.bundle.drill is not None:
+        if run.brought.bundle.drill is not None:
+            for wallet in _signing_wallets(run):
                 run.drilled.append(run.do(partial(_drill, run, wallet, run.brought.bundle.drill)))
                 owner.tell(f"wallet {wallet.charter.name}: signed the drill, which moves no money")
-            if options.pool:
-                run.do(partial(_new_pool, run, wallet, options.pool))
         if run.brought.header.request_id == NO_ID:
-            advance_members(run, owner)  # last, since the handlers do not obey a link that this completes
+            advance_members(run, owner)  # after all else in the bundle, since a link may remove its sender
+        for wallet in _signing_wallets(run) if options.pool else ():
+            run.do(partial(_new_pool, run, wallet, options.pool))
+        report_shares(run, owner)
         return run.answer()
+
+
+def _signing_wallets(run: OfflineRun) -> list[Wallet]:
+    node = run.node
+    return [
+        w for w in node.keygen.wallets.values() if w.may_sign and node.roster.counts_in(node.me, w.wallet_id)
+    ]
 
 
 def _resolve_rollback(run: OfflineRun, owner: Owner) -> None:
@@ -139,4 +152,5 @@ def _drill(run: OfflineRun, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled
 
 
 def _new_pool(run: OfflineRun, wallet: Wallet, size: int, turn: Turn) -> None:
-    turn.send(Kind.POOL, run.maker, run.pools.make(wallet, size, turn), wallet_id=wallet.wallet_id)
+    pool = run.pools.make(wallet, size, turn)
+    turn.send(Kind.POOL, run.maker, pool, wallet_id=wallet.wallet_id, session_id=share_epoch(wallet))

@@ -14,7 +14,8 @@ _ERRORS: dict[Outcome, tuple[Callable[[str], ClusterError], str]] = {
     Outcome.ENDED: (NoQuorum, "this request has expired or was refused; make a new request and export that"),
     Outcome.NONCES_LOST: (
         NonceError,
-        "the online nodes lost their nonces for this bundle after a restart or sleep; export it again",
+        "the online nodes lost their nonces for this bundle after a restart, a sleep or a change of members; "
+        "export it again",
     ),
     Outcome.POOL_SHORT: (
         partial(NonceError, code="pool-missing"),
@@ -52,4 +53,14 @@ def bundle_error(reply: BundleReply, roster: Roster, *, is_import: bool) -> Clus
 
 def names(reply: BundleReply, roster: Roster) -> str:
     """Return the comma-separated names of the nodes that the reply lists."""
-    return ", ".join(node.name for node in roster.nodes if node.identity in reply.nodes)
+    return ", ".join(name for key, name in signer_names(roster).items() if key in reply.nodes)
+
+
+def signer_names(roster: Roster) -> dict[bytes, str]:
+    """Return the name of each node that can get a bundle. One whose successor has its name is called `NAME.old`."""
+    named: dict[bytes, str] = {}
+    for node in (*roster.nodes, *roster.leaving):
+        named[node.identity] = node.name
+        while list(named.values()).count(named[node.identity]) > 1:
+            named[node.identity] += ".old"
+    return named

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from cluster.machine.bundled_members import BundledMembers
 from cluster.machine.turn import Turn
-from cluster.members.board import Board
+from cluster.members.board import Board, Change
 from cluster.members.exchange import Offer, Store, accept
+from cluster.members.statements import Answer
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind, SignedMessage
 from cluster.messages.offline import LATEST_MS, Bundle
 from cluster.node.owner_commands import MembersAnswered, NothingToAnswer
 from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun, RunContext, SignerRun, rejecting_bad_messages
+from cluster.offline.shares import report_shares
+from cluster.offline.waiting import needs_approval
 from cluster.records.members import ProposalSeen
 from cluster.requests.approvals import check_cluster
 from cluster.requests.bundles import BUNDLE_KINDS
@@ -31,18 +34,29 @@ def follow_links(signed: SignedMessage, board: Board, store: Store) -> tuple[str
 
 
 def advance_members(run: OfflineRun, owner: Owner) -> None:
-    """Store a bundle's proposals and votes, and ask the owner about each open change."""
+    """Store a bundle's statements, do the steps of resharing that are due, and ask the owner about each open change."""
     offer = Offer((), run.brought.members.offer.statements)
     run.do(lambda turn: accept(run.node.members.board, offer, turn.now.wall_ms, turn.store))
+    obey_links(run, owner)
     if run.brought.members.wants_reply:
         ask_about_changes(run, owner)
 
 
+def obey_links(run: SignerRun, owner: Owner) -> None:
+    """Rebuild the node if this run has completed a link, and destroy the nonce pools of shares that have ended."""
+    run.obey_links()
+    for wallet in run.pools.burn_outdated(run.node.heads.lineage):
+        owner.tell(
+            f"wallet {wallet.charter.name}: its nonce pool does not fit its present shares, and was destroyed; "
+            "create another with `assent offline sign --pool 256`"
+        )
+
+
 def ask_about_changes(run: SignerRun, owner: Owner) -> None:
     """Show each open change, and store the owner's answer. An approval after the delay also signs it."""
-    handler = run.node.members
-    for change in handler.waiting():
-        if change.id not in handler.board.open:  # an earlier answer has made it needless
+    for change in run.node.members.waiting():
+        board = run.node.members.board  # an earlier answer may have made the question needless
+        if change.id not in board.open or not needs_approval(board, change, board.me):
             continue
         approved = owner.votes(change, run.now)
         if approved is None:
@@ -52,13 +66,29 @@ def ask_about_changes(run: SignerRun, owner: Owner) -> None:
         except NothingToAnswer as why:
             owner.tell(str(why))
             continue
-        name, standing = f"change {change.id.hex()[:16]}", handler.standing(change, run.now)
-        if handler.board.linked(change.id):
-            owner.tell(f"{name} is made; this device is in epoch {handler.board.history.current.number}")
-        elif approved and standing.wait_ms:
-            owner.tell(f"{name} is approved, but not signed; approve it again once its delay has passed")
-        elif standing.is_signed:
-            owner.tell(f"{name} is signed here, and waits for the signatures of other nodes")
+        _report_answer(run, change, owner)
+        obey_links(run, owner)
+
+
+def _report_answer(run: SignerRun, change: Change, owner: Owner) -> None:
+    handler = run.node.members
+    name, standing = f"change {change.id.hex()[:16]}", handler.standing(change, run.now)
+    if handler.board.linked(change.id):
+        made = "has its signatures" if change.body.edits.wallets else "is made"
+        owner.tell(f"{name} {made}; this device is in epoch {handler.board.history.current.number}")
+    if standing.answer is Answer.YES and standing.wait_ms and change.id in handler.board.open:
+        owner.tell(f"{name} is approved, but not signed; approve it again once its delay has passed")
+    elif standing.is_signed and not handler.board.linked(change.id):
+        owner.tell(f"{name} is signed here, and waits for the signatures of other nodes")
+
+
+def answer_without_bundle(premises: RunContext, owner: Owner) -> SignerRun:
+    """Ask about the stored changes, do the steps of resharing that are due, and return the run."""
+    run = without_bundle(premises)
+    obey_links(run, owner)
+    ask_about_changes(run, owner)
+    report_shares(run, owner)
+    return run
 
 
 def without_bundle(premises: RunContext) -> SignerRun:

@@ -4,11 +4,12 @@ A lone air-gapped signer signs last, with fresh nonces. With two, the nonces mus
 
 Reusing a nonce leaks the share, and restoring an old disk image could cause reuse. Each nonce is therefore
 erased from disk before it signs, and the pool is destroyed unless its file matches both the record log and the
-code that the owner wrote down.
+code that the owner wrote down. A pool also ends with the share for which it was made.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Protocol
 
 from msgspec import Struct
@@ -16,12 +17,13 @@ from msgspec.structs import replace
 
 from cluster.machine.turn import Turn
 from cluster.messages.codec import decode, encode
+from cluster.messages.kinds import NO_ID
 from cluster.messages.offline import Pool
 from cluster.messages.types import Bytes32, Count
 from cluster.node.vault import Vault
 from cluster.records.offline import PoolMoved
 from cluster.records.past import RecordLog
-from cluster.requests.bundles import pool_digest
+from cluster.requests.bundles import pool_digest, share_epoch
 from cluster.requests.match_words import request_words
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
@@ -65,8 +67,11 @@ class StoredPool(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
 class Pools:
     """An air-gapped signer's pregenerated nonces, by wallet. They are discarded if the disk seems to be restored."""
 
-    def __init__(self, vault: Vault, drawer: PoolStorage, chain: RecordLog) -> None:
+    def __init__(
+        self, vault: Vault, drawer: PoolStorage, chain: RecordLog, wallets: Mapping[bytes, Wallet]
+    ) -> None:
         self._vault = vault
+        self._wallets = wallets
         self._storage = drawer
         moves = (record for record, _ in chain.standing() if record.kind == "pool-moved")
         self._marks = {record.wallet_id: decode(record.body, PoolMoved).mark for record in moves}
@@ -74,7 +79,7 @@ class Pools:
         """The pools that were created or used in this run, by wallet id."""
 
     def find(self, wallet_id: bytes, lineage: int) -> StoredPool | None:
-        """Return the wallet's nonce pool, or None. A pool that may have been rolled back is destroyed.
+        """Return the wallet's nonce pool, or None. A pool that may be rolled back, or is an old share's, is destroyed.
 
         `lineage` is the record log's generation number, which rises whenever the owner accepts a rollback.
         """
@@ -83,10 +88,22 @@ class Pools:
             pool = decode(data, StoredPool)
         except ValueError:
             return None
-        if (pool.mark, pool.lineage) != (self._marks.get(wallet_id), lineage):
+        if (self._mark(wallet_id, pool), pool.lineage) != (self._marks.get(wallet_id), lineage):
             self.burn(wallet_id)
             return None
         return pool
+
+    def burn_outdated(self, lineage: int) -> list[Wallet]:
+        """Destroy the pools of reshared wallets that cannot be used any more, and return those wallets."""
+        pooled = [
+            w for w in self._wallets.values() if w.holders is not None and self._storage.read(w.wallet_id)
+        ]
+        return [wallet for wallet in pooled if self.find(wallet.wallet_id, lineage) is None]
+
+    def _mark(self, wallet_id: bytes, pool: StoredPool) -> bytes:
+        """Return what the record log holds of a pool. It fits the file only in one share epoch."""
+        epoch = share_epoch(self._wallets[wallet_id]) if wallet_id in self._wallets else NO_ID
+        return pool.mark if epoch == NO_ID else tagged_hash("assent/pool/epoch", pool.mark, epoch)
 
     def burn(self, wallet_id: bytes) -> None:
         """Destroy the wallet's pool, so that none of its nonces can be used."""
@@ -116,5 +133,6 @@ class Pools:
 
     def _store(self, wallet: Wallet, pool: StoredPool, turn: Turn) -> None:
         self._storage.write(wallet.wallet_id, encode(pool))
-        turn.store(PoolMoved(turn.now.wall_ms, pool.mark), wallet.wallet_id)
-        self._marks[wallet.wallet_id], self.moved[wallet.wallet_id] = pool.mark, pool
+        mark = self._mark(wallet.wallet_id, pool)
+        turn.store(PoolMoved(turn.now.wall_ms, mark), wallet.wallet_id)
+        self._marks[wallet.wallet_id], self.moved[wallet.wallet_id] = mark, pool

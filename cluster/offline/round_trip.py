@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import TypeVar
 
 from cluster.errors import UsageError
@@ -59,13 +59,15 @@ class VerifiedBundle:
         """Parse a coordinator's file for the air-gapped signer `me`. Raise UsageError if invalid or not for `me`."""
         with rejecting_bad_messages():
             header, bundle, messages = read_bundle(signed, roster, me)
-            reserved = dict(read_reserved(item, roster, me, header.request_id) for item in bundle.reserved)
+            # A wallet may keep a removed node that this device, which lacks the wallet, does not count.
+            reports = [item for item in bundle.reserved if not roster.has_left(header_of(item.letter).sender)]
+            reserved = dict(read_reserved(item, roster, me, header.request_id) for item in reports)
             asked = (
                 header_of(item.body.request.letter) for item in messages if isinstance(item.body, Propose)
             )
             proposed = [(item.wallet_id, item.request_id) for item in asked]
             wanted = [] if header.request_id == NO_ID else [(header.wallet_id, header.request_id)]
-            if proposed != wanted or len(reserved) != len(bundle.reserved):
+            if proposed != wanted or len(reserved) != len(reports):
                 raise BadMessage("bundle-mixed", "it mixes parts of several bundles")
             if not wanted and roster.coordinator(header.sender) is None:
                 raise BadMessage(
@@ -75,11 +77,12 @@ class VerifiedBundle:
         return cls(header, bundle, [item for item in messages if not is_wrapper(item)], reserved, members)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class RunContext:
     """The node, keys and storage with which an air-gapped signer runs.
 
-    `commit` returns once the given records are safely on disk. `entropy` returns 32 random bytes.
+    `commit` returns once the given records are safely on disk. `entropy` returns 32 random bytes. `load`
+    returns another context, whose node is built from the records as they are then.
     """
 
     node: Node
@@ -89,6 +92,14 @@ class RunContext:
     drawer: PoolStorage
     commit: Callable[[Sequence[Record]], object]
     entropy: Callable[[], bytes]
+    load: Callable[[], RunContext]
+
+    def reload(self) -> None:
+        """Replace the node with one that obeys the stored links, for all who hold this context."""
+        loaded = self.load()
+        loaded.node.take_over(self.node)
+        for item in fields(self):
+            setattr(self, item.name, getattr(loaded, item.name))
 
 
 class SignerRun:
@@ -96,9 +107,11 @@ class SignerRun:
 
     def __init__(self, premises: RunContext, brought: VerifiedBundle | None = None) -> None:
         """Run at the date of the bundle `brought`, or else at that of the last bundle."""
-        self.premises, self.node = premises, premises.node
-        self.node.policies.own.is_offline = self.node.members.is_offline = True
-        self.node.members.counts_delays = False
+        self.premises = premises
+        self._take_node()
+        history = self.node.members.board.history
+        self.share_links = {key: chain.links.get(chain.current.id) for key, chain in history.shares.items()}
+        """The link of each key's current shares, with its acknowledgements, before this run's first step."""
         self.sent: list[Outgoing] = []
         self.notices: list[Notice] = []
         self._earlier_runs = [
@@ -109,7 +122,22 @@ class SignerRun:
         last_ms = self._earlier_runs[-1].at_ms if self._earlier_runs else 0
         self.now = Now(last_ms if brought is None else brought.bundle.made_at_ms, 0)
         self._reserved = {} if brought is None else brought.reserved
-        self.pools = Pools(premises.vault, premises.drawer, premises.chain)
+
+    def _take_node(self) -> None:
+        premises = self.premises
+        self.node = premises.node
+        self.node.policies.own.is_offline = self.node.members.is_offline = True
+        self.node.members.counts_delays = False
+        self.pools = Pools(premises.vault, premises.drawer, premises.chain, self.node.keygen.wallets)
+
+    def obey_links(self) -> None:
+        """Rebuild the node after each link that this run has completed, as an online node's process does."""
+        while self.node.next_roster is not None:
+            moved = self.pools.moved
+            self.premises.reload()
+            self._take_node()
+            self.pools.moved = moved
+            self._apply_step(self.node.start(self.now, self.premises.entropy()))
 
     def begin(self) -> bool:
         """Start the node. Return False if its data directory may have been restored from an older backup.
@@ -212,7 +240,10 @@ class OfflineRun(SignerRun):
         }
         body = BundleAnswer(tuple(unique.values()), self.verdict, tuple(self.signed), tuple(self.drilled))
         topic, life_ms = Topic(header.wallet_id, header.request_id), header.expires_at_ms - self.now.wall_ms
-        return self.do(lambda turn: turn.write(topic, Kind.BUNDLE_ANSWER, self.maker, body, life_ms=life_ms))
+        kind, epoch = Kind.BUNDLE_ANSWER, header.session_id
+        return self.do(
+            lambda turn: turn.write(topic, kind, self.maker, body, session_id=epoch, life_ms=life_ms)
+        )
 
     def _send_members(self, turn: Turn) -> None:
         # A vote in a payment's answer could complete a link, and the online nodes would then lose their nonces.

@@ -18,7 +18,7 @@ from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun
 from cluster.offline.verified_quorum import VerifiedQuorum, verify_quorums
 from cluster.records.journal import SignedRecord
-from cluster.requests.bundles import seat_of
+from cluster.requests.bundles import seat_of, share_epoch
 from cluster.wallets.scheme import Signer
 from policy.profile.wording import duration, elapsed
 from policy.quorum import RoleWait
@@ -53,6 +53,25 @@ def sign(run: OfflineRun, owner: Owner) -> None:
         for reason in ticket.judgement.reasons or ticket.judgement.codes:
             owner.tell(f"  {one_line(reason)}")
     run.verdict = run.do(lambda turn: turn.write(ticket, Kind.VERDICT, run.maker, ticket.verdict(turn)))
+
+
+def check_shares(run: OfflineRun) -> None:
+    """Raise unless this device still signs for the wallet of the bundle's payment, with the shares that it names."""
+    header, node = run.brought.header, run.node
+    wallet = node.keygen.wallets.get(header.wallet_id)
+    if wallet is None:
+        return  # the node refuses the request
+    if not node.roster.counts_in(node.me, wallet.wallet_id):
+        raise Refused(
+            f"this device is no longer a member of wallet {wallet.charter.name}, and signs none of its payments",
+            code="signer-removed",
+        )
+    if header.session_id != share_epoch(wallet):
+        raise NonceError(
+            f"this bundle is for other shares of wallet {wallet.charter.name} than those that count here, so nothing "
+            "was signed; make a round trip without an ID, and then export the payment again",
+            code="other-shares",
+        )
 
 
 def _age_text(wait: RoleWait) -> str:

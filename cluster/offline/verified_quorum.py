@@ -9,7 +9,7 @@ from cluster.messages.codec import BadMessage, encode, open_inner
 from cluster.messages.kinds import NO_ID, Kind
 from cluster.messages.offline import Bundle, Pool, Quorum, Reserved
 from cluster.requests.approvals import Approval, check_cluster, read_approval
-from cluster.requests.bundles import max_quorums, seat_of
+from cluster.requests.bundles import max_quorums, seat_of, share_epoch
 from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
 from cluster.wallets.routes import Route
@@ -120,5 +120,7 @@ def _pools(bundle: Bundle, subject: Subject, roster: Roster) -> dict[int, tuple[
         participant = subject.wallet.charter.participant(message.header.sender)
         if participant is None or message.header.wallet_id != subject.wallet.wallet_id:
             raise BadMessage("bundle-mixed", "a nonce pool in the bundle belongs to another wallet")
+        if message.header.session_id != share_epoch(subject.wallet):
+            raise BadMessage("bundle-mixed", "a nonce pool in the bundle was made for other shares")
         pools[participant] = message.body.pubnonces
     return pools

@@ -54,11 +54,20 @@ def premises(party: Party, keys: Keys, rescuers: Iterable[bytes] = ()) -> Iterat
         )
     check_backend()
     blind(os.urandom(32))
-    anchor, vault = anchor_of(party, keys), Vault(keys.secrets, keys.sealing_key())
-    with closing(Archive(party.store)) as archive:
+    anchor, pools, rescuers = anchor_of(party, keys), _Files(party.datadir.path), tuple(rescuers)
+
+    def load() -> RunContext:
+        vault = Vault(keys.secrets, keys.sealing_key())
         judge = OfflineJudge(party.need_roster(), party.part.identity, profile_of_texts, archive)
         node = node_of(party, keys, judge, rescuers, anchor, archive, vault)
         memory = CommitPipeline(party.store, lambda records: None, anchored=anchor_updater(anchor, node))
-        yield RunContext(
-            node, vault, judge, archive, _Files(party.datadir.path), memory.append, partial(os.urandom, 32)
+        return RunContext(
+            node, vault, judge, archive, pools, memory.append, partial(os.urandom, 32), load_again
         )
+
+    def load_again() -> RunContext:
+        party.load_roster()
+        return load()
+
+    with closing(Archive(party.store)) as archive:
+        yield load()

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import Header, Kind, SignedMessage
+from cluster.messages.kinds import NO_ID, Header, Kind, SignedMessage
 from cluster.messages.offline import MAX_QUORUMS, Bundle, BundleAnswer, Reserved
 from cluster.messages.statements import read_statement
 from cluster.requests.approvals import check_cluster, check_peer
 from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 from policy.quorum import Seat
 
@@ -36,6 +37,11 @@ def max_quorums(inputs: int) -> int:
     return min(MAX_QUORUMS, _MAX_PSIGS // inputs)
 
 
+def share_epoch(wallet: Wallet) -> bytes:
+    """Return the session id of a wallet's bundles, answers and pools: its share epoch, or zeros for the first."""
+    return NO_ID if wallet.holders is None else wallet.holders.id
+
+
 def read_bundle(
     signed: SignedMessage, roster: Roster, node: bytes | None
 ) -> tuple[Header, Bundle, list[Message]]:
@@ -47,7 +53,7 @@ def read_bundle(
     # a node or client can coordinate a rescue
     if roster.role_of(header.sender) not in {"coordinator", "node", "client"}:
         raise BadMessage("bundle-stranger", "the bundle's sender is not in the roster")
-    if roster.node(header.addressee) is None:
+    if header.addressee not in {entry.identity for entry in (*roster.nodes, *roster.leaving)}:
         raise BadMessage("bundle-addressee", "the bundle is not addressed to a node of this cluster")
     if node not in {None, header.addressee}:
         raise BadMessage("bundle-addressee", f"the bundle is addressed to {roster.name_of(header.addressee)}")
@@ -55,12 +61,15 @@ def read_bundle(
 
 
 def read_answer(signed: SignedMessage, roster: Roster) -> tuple[Header, BundleAnswer, list[Message]]:
-    """Verify and unpack the file that an air-gapped signer returned. Raises BadMessage if it is invalid."""
+    """Verify and unpack the file that an air-gapped signer returned. Raises BadMessage if it is invalid.
+
+    Its sender may have been removed since. The caller must then use only the changes of members in it.
+    """
     message = open_inner(signed, Kind.BUNDLE_ANSWER)
     header, body = message.header, message.body
     assert isinstance(body, BundleAnswer)
     check_cluster(message, roster)
-    if roster.node(header.sender) is None:
+    if roster.node_ever(header.sender) is None:
         raise BadMessage("answer-stranger", "the answer is not from a node of this cluster")
     for verdict in _open_contents(header, [] if body.verdict is None else [body.verdict], (Kind.VERDICT,)):
         if verdict.header.request_id != header.request_id:

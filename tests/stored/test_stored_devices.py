@@ -143,7 +143,7 @@ def test_the_offline_pool_gives_the_nonces_that_the_coordinator_has(stored):
     seed = parties.unseal_seed(place, (devices.root / "offline.passphrase").read_bytes().strip())
     with parties.opened(place, "node") as party, premises(party, party.keys(seed)) as offline:
         [wallet] = offline.node.keygen.wallets.values()
-        pool = Pools(offline.vault, offline.drawer, offline.chain).find(
+        pool = Pools(offline.vault, offline.drawer, offline.chain, offline.node.keygen.wallets).find(
             wallet.wallet_id, offline.node.heads.lineage
         )
         next_seed = offline.vault.unseal(wallet.wallet_id, pool.sealed)

@@ -136,7 +136,7 @@ class SafeWorld(PolicedWorld):
             board.apply(entry)
 
         keeper.screen += follow_links(unwrap(bundle).bundle, board, store)
-        brought = VerifiedBundle.read(unwrap(bundle).bundle, board.roster, self.key(name))
+        brought = VerifiedBundle.read(unwrap(bundle).bundle, self.board_on_disk(name).roster, self.key(name))
         keeper.visit = OfflineRun(self.premises(name, brought.header.sender), brought)
         self.visits += 1
         answer = process_bundle(keeper.visit, keeper, RunOptions(**wishes))
@@ -162,7 +162,9 @@ class SafeWorld(PolicedWorld):
                     met = self.watch.sessions_of_nonce.setdefault((name, nonce), kept.session_id)
                     assert met == kept.session_id, "a nonce met two sessions"
 
-        return RunContext(node, vault, judge, chain, keeper, commit, self.entropy)
+        return RunContext(
+            node, vault, judge, chain, keeper, commit, self.entropy, lambda: self.premises(name, *rescuers)
+        )
 
     def round_trip(self, view=None, *names, **wishes):
         answer = self.visit(self.export(view, *names), *names[:1], **wishes)

@@ -30,7 +30,7 @@ from cluster.process.party import Party, opened
 from cluster.records.log import Body
 from cluster.storage.datadir import DataDir
 from cluster.wallets.charter import Charter
-from cluster.wallets.wallet import Wallet
+from cluster.wallets.wallet import Wallet, finished
 from policy.linting.offline import offline
 from taproot import RECEIVE, WalletPath
 
@@ -138,15 +138,15 @@ def answer_bundle(
         _follow_links(party, bundle, progress)
         verified = VerifiedBundle.read(bundle, party.need_roster(), party.part.identity)
         with premises(party, party.keys(unlock(party.datadir)), [verified.header.sender]) as loaded:
-            run, keygen = OfflineRun(loaded, verified), loaded.node.keygen
-            incomplete = [wallet.wallet_id for wallet in keygen.wallets.values() if not wallet.may_receive]
-            signer = AirGappedSigner(party, loaded)
+            complete = finished(loaded.node.keygen.wallets)
+            run, signer = OfflineRun(loaded, verified), AirGappedSigner(party, loaded)
             try:
                 answer = process_bundle(run, owner_for(signer, _paired_charters(party)), wishes)
             finally:
                 _report_changes(run, progress)
             signer.refresh_backups(progress)
-            addresses = _finish_pairing(party.datadir, map(keygen.wallets.__getitem__, incomplete), progress)
+            new = (wallet for key, wallet in run.node.keygen.wallets.items() if key not in complete)
+            addresses = _finish_pairing(party.datadir, new, progress)
     state: State = "signed" if run.signed else "refused" if run.verdict else "answered" if answer else "done"
     return BundleResult(
         state, answer, party.config.name, verified.header.request_id, len(run.signed), addresses

@@ -14,7 +14,7 @@ from cluster.errors import UsageError
 from cluster.machine.step import Now
 from cluster.members.board import Change
 from cluster.node.owner_commands import Suspend
-from cluster.offline.members import ask_about_changes, without_bundle
+from cluster.offline.members import answer_without_bundle, without_bundle
 from cluster.offline.owner import Owner
 
 __all__ = ["answer_changes", "reviewed", "suspend_members"]
@@ -30,8 +30,7 @@ def reviewed(signer: AirGappedSigner, change: Change, now: Now) -> tuple[MemberC
 
 def answer_changes(signer: AirGappedSigner, owner: Owner, progress: Progress) -> MembersShown:
     """Ask the owner about the open changes that are stored here, and return the members."""
-    run = without_bundle(signer.premises)
-    ask_about_changes(run, owner)
+    run = answer_without_bundle(signer.premises, owner)
     signer.refresh_backups(progress)
     return members_at(run.node, signer.premises.judge, run.now)
 

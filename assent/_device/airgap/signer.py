@@ -146,7 +146,12 @@ class AirGappedSigner:
         """
         node, pools = (
             self.premises.node,
-            Pools(self.premises.vault, self.premises.drawer, self.premises.chain),
+            Pools(
+                self.premises.vault,
+                self.premises.drawer,
+                self.premises.chain,
+                self.premises.node.keygen.wallets,
+            ),
         )
         wallets = tuple(
             WalletStatus(

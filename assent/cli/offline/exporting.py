@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterator
 
 import click
 
@@ -13,6 +14,7 @@ from assent.cli.offline import pairing_relay
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
 from cluster.errors import UsageError, one_line
+from cluster.members.holders import LIMIT
 from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
 
@@ -55,7 +57,7 @@ def export(
     enough.
 
     Without ID, the command lists the ids of the open requests. The bundle then carries any pairing steps, key
-    generation steps, policy changes and changes of members that wait for the signer.
+    generation steps, policy changes, changes of members and new shares that wait for the signer.
 
     \b
     Examples:
@@ -110,16 +112,27 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen
             talk(
                 f"  it includes no payment; to export an open request, run: assent offline export {open_id.hex()[:16]}"
             )
-    for change in bundle.member_changes:
-        talk(f"  a change of members waits for {signer}: {one_line(change)}")
+    for line in _member_lines(bundle):
+        talk(line)
     if bundle.member_changes:
         facts["member_changes"] = bundle.member_changes
-        talk(
-            "  this bundle asks about that; one round trip after the delay is enough (`assent member list`)"
-            if request_id is None
-            else f"  to ask about that after this payment, run: assent offline export --to {signer}"
-        )
+    if bundle.dealings or bundle.acknowledgements:
+        facts["awaited_steps"] = (*bundle.dealings, *bundle.acknowledgements)
     command = "join" if request_id is None and (is_keygen or bundle.keygen_waits_for) else "sign"
     talk(f"Next, take the bundle to {signer} and run: assent offline {command}")
     suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
     call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")
+
+
+def _member_lines(bundle: ExportedBundle) -> Iterator[str]:
+    signer = bundle.signer
+    for change in bundle.member_changes:
+        yield f"  a change of members waits for {signer}: {one_line(change)}"
+    yield from (f"  the nodes wait for {signer} to {step}" for step in bundle.dealings)
+    if bundle.request_id is not None and (bundle.member_changes or bundle.dealings):
+        yield f"  to bring it that after this payment, run: assent offline export --to {signer}"
+    elif bundle.member_changes:
+        yield "  this bundle asks about that; one round trip after the delay is enough (`assent member list`)"
+    yield from (f"  with this bundle, {signer} will {step}" for step in bundle.acknowledgements)
+    if bundle.concerns_nodes:
+        yield LIMIT

@@ -11,6 +11,7 @@ from assent.cli.offline.exporting import check_request_wanted, give_bundle
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, Taking, giving_options, take, taking_options
 from cluster.errors import UsageError
+from cluster.members.holders import LIMIT
 from cluster.messages.kinds import SignedMessage
 from cluster.offline.envelope import AnswerEnvelope, ParticipantEnvelope, unwrap
 
@@ -63,6 +64,10 @@ def _import(call: Call, giving: Giving, answer: SignedMessage) -> None:
 
         finish_payment(call, result.signed, was_broadcast=was_broadcast)
     else:
+        if result.concerns_nodes:
+            call.output.talk(
+                f"`assent member list` says whether the change is done, or whom it waits for.\n{LIMIT}"
+            )
         facts = {"state": "taken", "from": result.signer, "drill": result.drill}
         call.output.give(facts, f"the answer of {result.signer} is taken")
     result.check_drill()

@@ -30,6 +30,8 @@ def show_change(output: Output, change: MemberChange, review: ChangeReview) -> N
     for row in () if change.delay is None else _delay_rows(change.delay, review):
         output.talk(f"  {row}")
     show_review(output, Review(change.lines, review.wallets, ()))
+    for note in () if review.nodes is None else review.nodes.notes():
+        output.talk(one_line(note), Level.WARNING)
     if review.harm:
         output.talk(one_line(review.harm), Level.WARNING)
     elif review.words:
@@ -46,7 +48,8 @@ def _delay_rows(delay: MemberDelay, review: ChangeReview) -> Iterator[str]:
     length = duration(delay.long_ms if delay.reasons else delay.short_ms)
     yield f"its delay here is {length}{', because:' if delay.reasons else ''}"
     yield from (f"  {reason}" for reason in delay.reasons)
+    deals = "" if review.nodes is None else " and deals this device's share"
     if delay.wait_ms:
         yield f"{remaining(delay.wait_ms)} of it remain; this device signs only if you approve after that"
     else:
-        yield "it has passed, if that age is true; approving signs the change, which cannot be taken back"
+        yield f"it has passed, if that age is true; approving signs the change{deals}, which cannot be taken back"

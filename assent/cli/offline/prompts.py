@@ -172,9 +172,12 @@ class OwnerPrompts:
             return None
         if review.harm:
             return _decision("It cannot be approved. Answer no to refuse it", "no")
-        if review.words:
-            return _decision("Does the newcomer's screen show these words, and do you approve", "yes", "no")
-        return _decision("Do you approve", "yes", "no")
+        question = "Does the newcomer's screen show these words, and do" if review.words else "Do"
+        approved = _decision(f"{question} you approve", "yes", "no")
+        if approved and review.nodes is not None and review.nodes.unreviewed:
+            self.tell(review.nodes.unreviewed, Level.WARNING)
+            return confirmed_by_user("Do you accept that risk? Type yes") or None
+        return approved
 
     def _print_question(self, question: ApprovalPrompt) -> None:
         self.tell("\n" + "\n  ".join(map(one_line, question.lines)))

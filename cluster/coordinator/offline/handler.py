@@ -5,7 +5,7 @@ For each export or import it asks the online nodes for nonces, waits briefly for
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 from msgspec.structs import replace
@@ -19,10 +19,19 @@ from cluster.coordinator.signing import SigningHandler
 from cluster.machine.turn import Topic, Turn
 from cluster.members.exchange import Offer, accept
 from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import NO_ID, Final, Kind, SignedMessage
+from cluster.messages.kinds import NO_ID, Final, Header, Kind, SignedMessage
 from cluster.messages.members import Members
-from cluster.messages.offline import MAX_LISTED, BundleAsk, BundleReply, Outcome, Pool, Reserve, Reserved
-from cluster.requests.bundles import read_answer, read_reserved
+from cluster.messages.offline import (
+    MAX_LISTED,
+    BundleAnswer,
+    BundleAsk,
+    BundleReply,
+    Outcome,
+    Pool,
+    Reserve,
+    Reserved,
+)
+from cluster.requests.bundles import read_answer, read_reserved, share_epoch
 from cluster.requests.request_store import max_sessions
 from cluster.roster.roster import Roster
 
@@ -71,7 +80,8 @@ class OfflineHandler:
     # Export.
 
     def _export(self, message: Message, ask: BundleAsk, turn: Turn) -> BundleReply | None:
-        job, members = None, tuple(node.identity for node in self._roster.nodes)
+        roster, known = self._roster, self._packer.known.nodes
+        job, members = None, tuple(node.identity for node in (*roster.nodes, *roster.leaving))
         if ask.request:
             matches = [
                 candidate
@@ -80,15 +90,11 @@ class OfflineHandler:
             ]
             if len(matches) != 1:
                 return BundleReply(Outcome.UNKNOWN, open=self._listed(message))
-            job, members = matches[0], matches[0].nodes
+            job, members = matches[0], tuple(filter(roster.node, matches[0].nodes))
         offline = tuple(
             candidate for candidate in members if not self._presence.online(candidate, turn.now.monotonic_ms)
         )
-        nodes = (
-            ask.nodes
-            or tuple(candidate for candidate in offline if candidate in self._packer.known.nodes)
-            or offline
-        )
+        nodes = ask.nodes or tuple(candidate for candidate in offline if candidate in known) or offline
         if len(set(nodes).intersection(members)) != len(nodes) or len(nodes) != max(1, len(ask.nodes)):
             return BundleReply(Outcome.WHICH_NODE, offline or members)
         self._begin(message, ask, nodes, None if job is None else self._round_trip(job), turn)
@@ -112,10 +118,12 @@ class OfflineHandler:
         nodes: tuple[bytes, ...],
         round_trip: RoundTrip | None,
         turn: Turn,
-    ) -> None:
+    ) -> BundleJob:
         bundle_job = BundleJob(message, ask, nodes, round_trip, turn.now.monotonic_ms + PATIENCE_MS)
-        bundle_job.asked = self._ask(nodes, round_trip, message.header.session_id, turn)
+        if self._roster.node(nodes[0]) is not None:  # the nodes keep nothing about one that is leaving
+            bundle_job.asked = self._ask(nodes, round_trip, message.header.session_id, turn)
         self._bundle_jobs[message.header.sender] = bundle_job
+        return bundle_job
 
     def _ask(
         self, nodes: tuple[bytes, ...], round_trip: RoundTrip | None, bundle_job_id: bytes, turn: Turn
@@ -163,13 +171,28 @@ class OfflineHandler:
     def _import(self, message: Message, ask: BundleAsk, turn: Turn) -> BundleReply | None:
         assert ask.answer is not None
         header, answer, messages = read_answer(ask.answer, self._roster)
-        node = header.sender
+        node, changes = header.sender, [item for item in messages if isinstance(item.body, Members)]
+        if self._roster.node(node) is None:  # it has been removed
+            self._pass_on(changes, turn)
+            return BundleReply(Outcome.TAKEN if answer.verdict is None else Outcome.NONCES_LOST)
         self._packer.known.heard(node, turn)
-        for item in messages:
-            self._pass_on(item, turn)
+        # The last acknowledgement drops the leaving nodes, which rebuilds every machine and wipes its nonces.
+        deferred = changes if answer.signed and self._roster.leaving else []
+        self._pass_on((item for item in messages if item not in deferred), turn)
         if answer.verdict is None:
             return BundleReply(Outcome.TAKEN, self._packer.awaited(node))
-        job = self._signing.jobs.whole.get(header.request_id)
+        result = self._import_payment(message, ask, header, answer, turn)
+        if isinstance(result, BundleJob):
+            result.deferred = deferred
+            return None
+        self._pass_on(deferred, turn)
+        return result
+
+    def _import_payment(
+        self, message: Message, ask: BundleAsk, header: Header, answer: BundleAnswer, turn: Turn
+    ) -> BundleReply | BundleJob:
+        assert answer.verdict is not None
+        node, job = header.sender, self._signing.jobs.whole.get(header.request_id)
         if job is None or job.state != State.OPEN or header.expires_at_ms < turn.now.wall_ms:
             ended = job or self._signing.jobs.trace(header.request_id)
             is_known = ended is not None and _client_or_node(ended, message, self._roster)
@@ -178,15 +201,24 @@ class OfflineHandler:
             return BundleReply(Outcome.UNKNOWN)
         if not answer.signed:
             return self._refusal(answer.verdict, node, turn)
+        if header.session_id != share_epoch(job.subject.wallet):
+            return BundleReply(Outcome.NONCES_LOST)  # its signers' indexes and shares are another epoch's
         round_trip = self._round_trip(job)
+        members = enumerate(job.subject.wallet.charter.members)
+        removed = {index for index, member in members if self._roster.node(member.identity) is None}
         for part in answer.signed:
-            round_trip.take(node, answer.verdict, part, turn.now)
+            if removed.isdisjoint(part.signers):
+                round_trip.take(node, answer.verdict, part, turn.now)
         job.verdicts.pop(node, None)  # discard any earlier rejection by its owner
-        self._begin(message, ask, (node,), round_trip, turn)
+        bundle_job = self._begin(message, ask, (node,), round_trip, turn)
         self._advance(round_trip, turn)
-        return None
+        return bundle_job
 
-    def _pass_on(self, message: Message, turn: Turn) -> None:
+    def _pass_on(self, messages: Iterable[Message], turn: Turn) -> None:
+        for message in messages:
+            self._take(message, turn)
+
+    def _take(self, message: Message, turn: Turn) -> None:
         if isinstance(message.body, Members):
             offer = Offer(message.body.links, message.body.statements)
             accept(self._packer.members.board, offer, turn.now.wall_ms, turn.store)
@@ -222,6 +254,8 @@ class OfflineHandler:
             if reply is not None:
                 turn.reply(bundle_job.letter, Kind.BUNDLE_TOLD, reply)
                 del self._bundle_jobs[asker]
+                if reply.outcome is not Outcome.AWAITED:  # else the signer's next answer repeats them
+                    self._pass_on(bundle_job.deferred, turn)
         self._round_trips = {
             name: round_trip
             for name, round_trip in self._round_trips.items()

@@ -5,11 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, stored_message
+from cluster.messages.codec import BadMessage, Message, header_of, stored_message
 from cluster.messages.kinds import SignedMessage
 from cluster.messages.offline import Pool
 from cluster.records.log import Body
 from cluster.records.offline import OfflineAnswerReceived, PoolDrawn, PoolRecord
+from cluster.requests.bundles import share_epoch
+from cluster.wallets.wallet import Wallet
 
 MAX_A_DAY = 8
 """The maximum number of nonce pools accepted per node and wallet in 24 hours, since each stays in the record log."""
@@ -60,6 +62,12 @@ class OfflineSigners:
                 self.stocks[wallet_id, node].drawn = drawn
             case _:
                 pass
+
+    def stock(self, wallet: Wallet, node: bytes) -> KnownPool | None:
+        """Return a signer's pool for a wallet, or None if it has none that it made with its present share."""
+        stock = self.stocks.get((wallet.wallet_id, node))
+        is_current = stock is not None and header_of(stock.signed.letter).session_id == share_epoch(wallet)
+        return stock if is_current else None
 
     def heard(self, node: bytes, turn: Turn) -> None:
         """Record that a node is air-gapped, after one of its answers was imported."""

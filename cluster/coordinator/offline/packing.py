@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from cluster.coordinator.job import Job
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.offline.known import OfflineSigners
 from cluster.coordinator.offline.quorums import from_pools, possible
@@ -29,7 +30,7 @@ from cluster.messages.offline import (
     Outcome,
     Reserved,
 )
-from cluster.requests.bundles import pool_digest
+from cluster.requests.bundles import pool_digest, share_epoch
 from cluster.roster.roster import Roster
 
 _MAX_MESSAGES_BYTES = 800 * 1024
@@ -50,6 +51,8 @@ class BundleJob:
     until_ms: int
     asked: frozenset[bytes] = frozenset()
     reserved: dict[bytes, Message] = field(default_factory=dict)
+    deferred: Sequence[Message] = ()
+    """The answer's messages that are passed on only when its payment no longer needs the reserved nonces."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +71,8 @@ class Packer:
         node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
         # Write the messages in the bundle's order: a signer takes a lower sequence number for a replay.
         members = turn.packed(lambda: self._brief_members(bundle_job, turn))
+        if self.roster.node(node) is None:  # it is leaving, and only deals and acknowledges
+            return _signed_bundle(Bundle(turn.now.wall_ms, members, ()), node, None, (), turn)
         messages = turn.packed(lambda: self._brief(node, round_trip, turn))
         bundle = Bundle(
             turn.now.wall_ms,
@@ -76,15 +81,16 @@ class Packer:
             drill=bundle_job.ask.drill,
         )
         if round_trip is None:
-            return _signed_bundle(bundle, node, Topic(), ROUND_TRIP_MS, self.awaited(node), turn)
+            return _signed_bundle(bundle, node, None, self.awaited(node), turn)
         job, quorums = round_trip.job, possible(round_trip, bundle_job.nodes, self.roster)
         if not quorums:
             willing = {item.approval.identity for item in round_trip.reserved.values()}.union(
                 bundle_job.nodes
             )
-            return BundleReply(Outcome.AWAITED, tuple(item for item in job.nodes if item not in willing))
+            missing = (item for item in job.nodes if item not in willing and self.roster.node(item))
+            return BundleReply(Outcome.AWAITED, tuple(missing))
         if len(bundle_job.nodes) > 1:
-            stocks = [self.known.stocks.get((job.wallet_id, item)) for item in bundle_job.nodes]
+            stocks = [self.known.stock(job.subject.wallet, item) for item in bundle_job.nodes]
             pools = [stock for stock in stocks if stock is not None]
             have_pools = len(pools) == len(stocks) and not job.subject.route.name
             quorums = (
@@ -96,9 +102,7 @@ class Packer:
                 return BundleReply(Outcome.POOL_SHORT, tuple(short))
             own = pool_digest(pools[0].pool.pubnonces)
             bundle = replace(bundle, pools=tuple(item.signed for item in pools[1:]), pool=own)
-        life_ms = min(job.expires_at_ms, job.made_at_ms + ROUND_TRIP_MS) - turn.now.wall_ms
-        topic = Topic(job.wallet_id, job.request_id)
-        return _signed_bundle(replace(bundle, quorums=tuple(quorums)), node, topic, life_ms, (), turn)
+        return _signed_bundle(replace(bundle, quorums=tuple(quorums)), node, job, (), turn)
 
     def awaited(self, node: bytes) -> tuple[bytes, ...]:
         """Return the members that have yet to reply in this node's unfinished key generations."""
@@ -158,11 +162,14 @@ def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
 
 
 def _signed_bundle(
-    bundle: Bundle, node: bytes, topic: Topic, life_ms: int, awaited: tuple[bytes, ...], turn: Turn
+    bundle: Bundle, node: bytes, job: Job | None, awaited: tuple[bytes, ...], turn: Turn
 ) -> BundleReply:
+    topic, epoch, life_ms = Topic(), NO_ID, ROUND_TRIP_MS
+    if job is not None:
+        topic, epoch = Topic(job.wallet_id, job.request_id), share_epoch(job.subject.wallet)
+        life_ms = min(job.expires_at_ms, job.made_at_ms + ROUND_TRIP_MS) - turn.now.wall_ms
     try:
-        return BundleReply(
-            Outcome.READY, awaited, turn.write(topic, Kind.BUNDLE, node, bundle, life_ms=life_ms)
-        )
+        signed = turn.write(topic, Kind.BUNDLE, node, bundle, session_id=epoch, life_ms=life_ms)
     except ValueError:
         return BundleReply(Outcome.TOO_LARGE)
+    return BundleReply(Outcome.READY, awaited, signed)
