@@ -41,7 +41,7 @@ class QuorumSelector:
         """Yield lists of nodes to pick signers from, best first. The first list has the responsive nodes that
         approved the request, and later lists add approving nodes that failed in earlier sessions.
         """
-        approving = [node for node in job.approving(now) if not self._presence.mismatched(node)]
+        approving = [node for node in job.approving(now) if self._may_sign(job, node)]
         responsive = [
             node for node in approving if not job.owes(node) and not _nonces_overdue(job, node, now)
         ]
@@ -51,6 +51,11 @@ class QuorumSelector:
         others = [node for node in approving if node not in responsive and job.rested(node, now)]
         for max_losses in sorted({job.losses.get(node, 0) for node in others}):
             yield responsive + [node for node in others if job.losses.get(node, 0) <= max_losses]
+
+    def _may_sign(self, job: Job, node: bytes) -> bool:
+        """Return False for a node that could not read an order, or that the wallet's other nodes have removed."""
+        is_unable = self._presence.mismatched(node) or self._presence.is_behind(node, job.wallet_id)
+        return not is_unable and self._roster.counts_in(node, job.wallet_id)
 
     def quorum(self, job: Job, nodes: list[bytes], now: Now) -> frozenset[int] | None:
         """Return the participant indexes of the most preferred quorum among `nodes`, or None if there is none."""

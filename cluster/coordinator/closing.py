@@ -124,7 +124,10 @@ class ClosingHandler:
     def _send(self, closings: dict[bytes, _Closing], node: bytes, turn: Turn) -> None:
         now_ms = turn.now.monotonic_ms
         unconfirmed = [closing for closing in reversed(closings.values()) if node not in closing.confirmed]
-        due = (c for c in unconfirmed if node not in c.sent_at_ms or now_ms - c.sent_at_ms[node] >= REPEAT_MS)
+        readable = (
+            c for c in unconfirmed if c.proof.close or not self._presence.is_behind(node, c.topic.wallet_id)
+        )
+        due = (c for c in readable if node not in c.sent_at_ms or now_ms - c.sent_at_ms[node] >= REPEAT_MS)
         for closing in islice(due, PER_ROUND):
             closing.sent_at_ms[node] = now_ms
             turn.send_about(closing.topic, Kind.CLOSE_RELAY, node, closing.proof)

@@ -99,7 +99,9 @@ class Coordinator:
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
         coordinators = [entry.identity for entry in roster.coordinators]
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, coordinators, _LATE)
-        self._presence = Presence(SCHEMES)
+        self.board = Board(roster.first, identity.public)
+        self.members = MemberSync(self.board, with_statements=self.board.hears)
+        self._presence = Presence(SCHEMES, roster, self.members)
         self.keygen = KeygenHandler(roster, self._presence)
         self.signing = SigningHandler(roster, self._presence, self.keygen.wallets, records)
         self._known = OfflineSigners()
@@ -120,8 +122,6 @@ class Coordinator:
         self._drills = DrillHolder(roster, self._presence, self.keygen.wallets)
         self.people = PeopleHandler(roster, self._presence, self.signing.jobs, self.keygen.kept, mailbox)
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
-        self.board = Board(roster.first, identity.public)
-        self.members = MemberSync(self.board, with_statements=self.board.hears)
         self._dealers = DealerChooser(self.board, identity)
         packer = Packer(roster, self._known, self.keygen, self.people, self.policies, self.members)
         self._offline = OfflineHandler(packer, self._presence, self.signing, self._receive_offline)
@@ -160,7 +160,7 @@ class Coordinator:
         try:
             self._receive(sender, message, signature, turn)
         except BadMessage as bad:
-            self.complaints.add(sender, bad.code, turn)
+            self.complaints.reject(sender, bad, turn)
         return self._end(turn)
 
     def submit(self, message: bytes, signature: bytes, sender: bytes, now: Now, entropy: bytes) -> Step:
@@ -281,6 +281,8 @@ class Coordinator:
         self._closing.observe(opened)
         self._activity.observe(opened, turn)
         self._handle(opened, role, turn)
+        if opened.header.kind is Kind.MEMBERS and self.roster.shares:
+            self.signing.look_again()  # the sender may have caught up, and so complete a quorum
 
     def _receive_leaving(self, message: Message, turn: Turn) -> None:
         """Exchange links and statements with a removed node that a resharing still needs, and ignore all else."""

@@ -73,6 +73,8 @@ class HeldRequests:
         if job is None:
             return None
         if job.subject.wallet.charter.participant(node) is None:
+            if self._roster.has_changed_nodes:
+                return None  # it may be a member in another share epoch
             raise BadMessage("request-stranger", "the sender is not a member of the request's wallet")
         job.told[node] = job.told.get(node, 0) + 1
         if job.told[node] > MAX_RESTORE_MESSAGES:

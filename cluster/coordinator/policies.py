@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, stored_message
+from cluster.messages.codec import BadMessage, Message, WrongParty, stored_message
 from cluster.messages.kinds import (
     ChangeList,
     Kind,
@@ -111,6 +111,10 @@ class PolicyForwarder:
             case PolicyConsent() if body.node in self._nodes:
                 addressees = [body.node]
                 self._store_reply(message, turn)
+            case PolicyConsent():
+                raise WrongParty(
+                    "change-node", "the consent is for a node that is not in the roster", body.node
+                )
             case _:
                 raise BadMessage(
                     "change-node", "the message is not about the policy of a node in this cluster"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from cluster.machine.member_sync import MemberSync
 from cluster.machine.turn import MESSAGE_LIFE_MS
 from cluster.messages.codec import Message
 from cluster.messages.hello import RESTART_EVERY_MS, is_revised
@@ -29,8 +30,10 @@ class _Seen:
 class Presence:
     """The liveness and versions of the coordinator's peers, in memory only. Times are monotonic."""
 
-    def __init__(self, schemes: tuple[str, ...]) -> None:
+    def __init__(self, schemes: tuple[str, ...], roster: Roster, members: MemberSync) -> None:
         self._schemes = schemes
+        self._roster = roster
+        self._members = members
         self._seen: dict[bytes, _Seen] = {}
         self._wrong_clocks: dict[bytes, SignedMessage] = {}
         self._revised: dict[bytes, bool] = {}
@@ -96,6 +99,14 @@ class Presence:
         return any(
             hello is None or any(state.wallet_id == wallet_id for state in hello.wallets) for hello in hellos
         )
+
+    def is_behind(self, node: bytes, wallet_id: bytes) -> bool:
+        """Return True unless a node is known to have the wallet's share epoch.
+
+        A node without it would take a valid order or proof of refusal for a false one.
+        """
+        epochs = (holders.id for holders in self._roster.shares if holders.wallet_id == wallet_id)
+        return not all(self._members.has_link(node, epoch) for epoch in epochs)
 
     def mismatched(self, who: bytes) -> bool:
         """Return True if the peer's protocol or scheme versions differ from ours."""

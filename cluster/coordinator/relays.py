@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message
+from cluster.messages.codec import BadMessage, Message, WrongParty
 from cluster.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
 from cluster.messages.heads import BEATS_AT_ONCE
 from cluster.messages.kinds import (
@@ -43,12 +43,13 @@ class FreezeForwarder:
         body = message.body
         if isinstance(body, FreezeRequest):
             self._receive_freeze(message, body, turn)
-        elif isinstance(body, FreezeReceipt) and self._roster.role_of(body.issuer) in {"node", "person"}:
-            self._receive_receipt(message, body, turn)
-        else:
-            raise BadMessage(
-                "freeze-stranger", "the receipt's issuer is not a node or approver in the roster"
+            return
+        assert isinstance(body, FreezeReceipt)
+        if self._roster.role_of(body.issuer) not in {"node", "person"}:
+            raise WrongParty(
+                "freeze-stranger", "the receipt's issuer is not a node or approver in the roster", body.issuer
             )
+        self._receive_receipt(message, body, turn)
 
     def greeted(self, node: bytes, turn: Turn) -> None:
         """Send every unexpired freeze to a node that restarted or reconnected."""
@@ -154,13 +155,18 @@ class HeadForwarder:
             return
         if isinstance(body, HeadAsk):
             addressees = [node for node in self._nodes if node != message.header.sender]
-        elif isinstance(body, HeadReply) and body.asker in self._nodes:
-            addressees = [body.asker]
         else:
-            raise BadMessage("head-stranger", "the reply is addressed to a node that is not in the roster")
+            assert isinstance(body, HeadReply)
+            addressees = [_asker(body, self._nodes, "head-stranger")]
         relay = HeadRelay(int(message.header.kind), message.signed)
         for node in addressees:
             turn.send(Kind.HEAD_RELAY, node, relay)
+
+
+def _asker(reply: HeadReply | ClockReply, nodes: tuple[bytes, ...], code: str) -> bytes:
+    if reply.asker not in nodes:
+        raise WrongParty(code, "the reply is addressed to a node that is not in the roster", reply.asker)
+    return reply.asker
 
 
 class ClockForwarder:
@@ -174,12 +180,9 @@ class ClockForwarder:
         body = message.body
         if isinstance(body, ClockAsk):
             addressees = [node for node in self._nodes if node != message.header.sender]
-        elif isinstance(body, ClockReply) and body.asker in self._nodes:
-            addressees = [body.asker]
         else:
-            raise BadMessage(
-                "clock-stranger", "the clock reply is addressed to a node that is not in the roster"
-            )
+            assert isinstance(body, ClockReply)
+            addressees = [_asker(body, self._nodes, "clock-stranger")]
         relay = ClockRelay(int(message.header.kind), message.signed)
         for node in addressees:
             turn.send(Kind.CLOCK_RELAY, node, relay)

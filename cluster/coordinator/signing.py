@@ -204,6 +204,8 @@ class SigningHandler:
         if job is None:
             raise BadMessage("request-unknown", "unknown request")
         if job.subject.wallet.charter.participant(node) is None:
+            if self._roster.has_changed_nodes:
+                return  # it may be a member in another share epoch
             raise BadMessage("request-stranger", "the sender is not a member of the request's wallet")
         if message.header.wallet_id != job.subject.wallet.wallet_id:
             raise BadMessage("letter-wallet", "the message's wallet id differs from that of its request")
@@ -366,7 +368,11 @@ class SigningHandler:
         """Note that a node sent a message, so that it may be chosen again if it was skipped for being silent."""
         for job in self.jobs.open():
             job.stalled.discard(node)
-        self._checked_at_ms = None  # this node may complete a quorum, so check at once
+        self.look_again()  # this node may complete a quorum
+
+    def look_again(self) -> None:
+        """Check the open requests at the next tick, however recently that was done."""
+        self._checked_at_ms = None
 
     def greeted(self, node: bytes, turn: Turn) -> None:
         """Propose the open requests again to a node that restarted or reconnected, and discard its old nonces."""

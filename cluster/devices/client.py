@@ -137,7 +137,7 @@ class Client(Device):
         """
         turn = self._turn(now, entropy)
         nonce = turn.random()
-        subject = read.asked_with(nonce)
+        subject = read.as_in(self.roster).asked_with(nonce)
         intent = None if subject.intent is None else subject.intent.signed
         outgoing = turn.send(
             Kind.REQUEST,
@@ -202,7 +202,7 @@ class Client(Device):
         """Start a dry run, which asks each node how it would judge a payment without storing or signing anything."""
         turn = self._turn(now, entropy)
         nonce = turn.random()
-        subject = read.asked_with(nonce)
+        subject = read.as_in(self.roster).asked_with(nonce)
         turn.send(
             Kind.TRIAL,
             self.coordinator,
@@ -287,6 +287,8 @@ class Client(Device):
 
     def _follow_shares(self) -> None:
         self.book.follow(self.roster)
+        for view in self.signing.values():
+            view.asked.subject = view.subject.as_in(self.roster)
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         self.book.apply(entry, wallet_id)

@@ -241,9 +241,11 @@ def receive_nodes(
     nodes: dict[bytes, NodeView], status: Status, charter: Charter, request_id: bytes, wall_ms: int
 ) -> None:
     """Copy each node's state from a coordinator's report into `nodes`. Raise BadMessage if an entry is forged."""
+    for former in [key for key in nodes if charter.participant(key) is None]:
+        del nodes[former]
     for node in status.nodes:
         if charter.participant(node.node) is None:
-            raise BadMessage("status-stranger", "the status lists a node that is not a member of the wallet")
+            continue  # the coordinator may be in another share epoch
         shown = nodes.setdefault(node.node, NodeView(node.reach))
         shown.reach = node.reach
         shown.beat = None if node.beat is None else read_beat(node.beat, node.node, charter.cluster_id)

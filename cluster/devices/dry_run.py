@@ -27,12 +27,11 @@ class DryRunVerdicts:
         inner: Message = open_inner(relay.letter, Kind.TRIAL_SAID)
         header, reply = inner.header, inner.body
         assert isinstance(reply, DryRunReply)
-        if header.sender not in self.nodes or (header.cluster_id, header.request_id, reply.client) != (
+        if (header.cluster_id, header.request_id, reply.client) != (
             cluster_id,
             self.subject.request_id,
             self.subject.client,
         ):
-            raise BadMessage(
-                "trial-stranger", "the reply is for another dry run, or from a node that was not asked"
-            )
-        self.said[header.sender] = reply
+            raise BadMessage("trial-stranger", "the reply is for another dry run")
+        if header.sender in self.nodes:  # any other may be a member in another share epoch
+            self.said[header.sender] = reply

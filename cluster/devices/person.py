@@ -78,7 +78,6 @@ class Person(Device):
         self.book = book
         self._identity = enrolled["identity"]
         self.wallets = dict(book.wallets)  # updated with the used indexes that a coordinator reports
-        self._follow_shares()
         self._asked_ms: dict[tuple[str, bytes, bytes], int] = {}
         self.listed: tuple[OpenRequest, ...] | None = None
         self.has_listed = False
@@ -91,6 +90,7 @@ class Person(Device):
             self.roster, self._message_signer.public, self._turning, read_texts, book.answers
         )
         self.freezes = FreezeRequests(self.roster, self._message_signer.public, self._turning)
+        self._follow_shares()
 
     def look(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
         """Refresh the list of open requests and fetch those with ids in `wanted`, or all if it is None."""
@@ -203,6 +203,10 @@ class Person(Device):
     def _follow_shares(self) -> None:
         self.book.follow(self.roster)
         self.wallets.update({key: as_in(self.roster, wallet) for key, wallet in self.wallets.items()})
+        for view in self.views.values():
+            view.subject = view.subject.as_in(self.roster)
+        for freeze in self.freezes.views.values():
+            freeze.wallet = as_in(self.roster, freeze.wallet)
 
     def _apply(self, entry: Body, wallet_id: bytes) -> None:
         self.book.apply(entry, wallet_id)

@@ -24,7 +24,8 @@ class FreezeView:
     @property
     def holding(self) -> tuple[bytes, ...]:
         """The identity keys of the nodes that confirm that they currently keep the wallet frozen for this approver."""
-        return tuple(node for node, receipt in self.receipts.items() if receipt.left_ms)
+        members = {member.identity for member in self.wallet.charter.members}
+        return tuple(node for node, receipt in self.receipts.items() if receipt.left_ms and node in members)
 
     @property
     def liars(self) -> int:

@@ -57,12 +57,14 @@ class RequestView:
         return len(self.faults.keys() | self.ended_at) >= self.told
 
     def acknowledged_nodes(self) -> tuple[bytes, ...]:
-        """Return the nodes that have acknowledged the latest reply."""
+        """Return the wallet's present members that have acknowledged the latest reply."""
         body = self.body
         return tuple(
             node
             for node, receipt in self.receipts.items()
-            if body is not None and (receipt.said_at_ms, receipt.yes) == (body.said_at_ms, body.yes)
+            if body is not None
+            and (receipt.said_at_ms, receipt.yes) == (body.said_at_ms, body.yes)
+            and self.subject.wallet.charter.participant(node) is not None
         )
 
     @property

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, open_message
+from cluster.messages.codec import BadMessage, WrongParty, open_message
 from cluster.messages.kinds import NO_ID, Kind, SignedMessage
 from cluster.records.journal import ComplaintRecord
 from cluster.roster.roster import Roster
@@ -41,17 +41,31 @@ class Complaints:
         A roster member's first offence with each error code is also logged, with the signed messages in
         `proof`.
         """
-        known = bool(self._roster.role_of(about))
-        key = (about if known else NO_ID, code)
-        counts = self.dropped if code in HARMLESS else self.counts
-        if key not in counts and len(counts) >= MAX_KINDS:
-            return
-        counts[key] = counts.get(key, 0) + 1
         if code in HARMLESS:
+            self._count(self.dropped, about, code)
             return
+        is_first = self._count(self.counts, about, code) == 1
         written = sum(1 for who, _ in self.counts if who == about)
-        if known and self.counts[key] == 1 and written <= MAX_STORED:
+        if is_first and self._roster.role_of(about) and written <= MAX_STORED:
             turn.store(ComplaintRecord(turn.now.wall_ms, about, code, proof))
+
+    def reject(
+        self, about: bytes, bad: BadMessage, turn: Turn, proof: tuple[SignedMessage, ...] = ()
+    ) -> None:
+        """Count a rejected message like `add`, but accuse nobody if it concerns a party that is not in the roster.
+
+        That party may have joined or left in an epoch that only one of the two machines knows.
+        """
+        if isinstance(bad, WrongParty) and not self._roster.role_of(bad.party):
+            self._count(self.dropped, about, bad.code)
+        else:
+            self.add(about, bad.code, turn, proof)
+
+    def _count(self, counts: dict[tuple[bytes, str], int], about: bytes, code: str) -> int:
+        key = (about if self._roster.role_of(about) else NO_ID, code)
+        if key in counts or len(counts) < MAX_KINDS:
+            counts[key] = counts.get(key, 0) + 1
+        return counts.get(key, 0)
 
 
 def proof_in(sender: bytes, message: bytes, signature: bytes, code: str) -> tuple[SignedMessage, ...]:

@@ -129,6 +129,11 @@ class MemberSync:
         peer = self._peers.get(key)
         return peer is not None and (peer.inventory or frozenset()) == self._catalogue(key)[1]
 
+    def has_link(self, key: bytes, epoch_id: bytes) -> bool:
+        """Return True if a peer has listed the link that begins this epoch."""
+        peer = self._peers.get(key)
+        return peer is not None and any(epoch_id.startswith(held.key) for held in peer.inventory or ())
+
     def has_left(self, proposal_id: bytes) -> bool:
         """Return True unless this machine has a vote on the proposal that no peer is known to have stored."""
         vote = self.board.votes(proposal_id).get(self.board.me)

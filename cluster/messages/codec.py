@@ -46,6 +46,14 @@ class BadMessage(Exception):
         self.code = code
 
 
+class WrongParty(BadMessage):
+    """A message is from or for the key `party`, which does not have the role that this needs."""
+
+    def __init__(self, code: str, text: str, party: bytes) -> None:
+        super().__init__(code, text)
+        self.party = party
+
+
 class Identity(Protocol):
     """An Ed25519 identity key that signs messages without exposing its secret key."""
 

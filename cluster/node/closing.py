@@ -52,12 +52,15 @@ def _is_refused(refusals: tuple[SignedMessage, ...], ticket: Ticket) -> bool:
     Expired ones count, since this node may have been offline.
     """
     charter, refused = ticket.wallet.charter, dict[bytes, bytes]()
+    is_reshared = ticket.wallet.holders is not None  # the refusals may have sufficed in another share epoch
     for signed in refusals:
+        if is_reshared and charter.participant(open_inner(signed, Kind.VERDICT).header.sender) is None:
+            continue
         message = check_verdict_about(signed, charter, ticket.request_id)
         assert isinstance(message.body, Verdict)
         if message.body.decision is Decision.REFUSE:
             refused[message.header.sender] = message.body.spend_id
-    if ticket.subject.possible_without(charter.participants(refused)):
+    if not is_reshared and ticket.subject.possible_without(charter.participants(refused)):
         raise BadMessage("close-unproven", "the refusals leave a quorum that could still sign")
     # A node also refuses another member's invalid request that only claims this id. That verdict names no spend.
     judges = (node for node, spend_id in refused.items() if spend_id == ticket.subject.spend_id)

@@ -16,7 +16,7 @@ from cluster.judge.frozen import ONCE_IN_MS, Hold
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message
+from cluster.messages.codec import BadMessage, Message, WrongParty
 from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRequest
 from cluster.messages.kinds import Kind
 from cluster.node.owner_commands import Freeze, Thaw
@@ -116,11 +116,13 @@ class FreezeHandler:
         if self._roster.has_left(issuer):
             return False  # the coordinator may not know that yet
         if issuer == self._me or self._roster.role_of(issuer) not in {"node", "person"}:
-            raise BadMessage(
-                "freeze-stranger", "the freeze is not from another node or an approver in the roster"
+            raise WrongParty(
+                "freeze-stranger", "the freeze is not from another node or an approver in the roster", issuer
             )
         if header.expires_at_ms > turn.now.wall_ms + FREEZE_LIFE_MS + CLOCK_SKEW_MS:
             raise BadMessage("freeze-life", "the freeze message is valid for more than an hour")
+        if header.wallet_id not in self._wallets and self._roster.first.node(self._me) is None:
+            return False  # a receipt would end the resending before this newcomer has got the wallet
         code, hold, is_new = self._accept(inner, freeze, turn)
         left_ms = 0 if hold is None else hold.left_ms(self._judge.budget_time(turn.now))
         receipt = FreezeReceipt(freeze.freeze_id, issuer, code, left_ms)
@@ -168,7 +170,9 @@ class FreezeHandler:
         """Keep a peer's acknowledgement of this node's latest wallet freeze. Ignore one for any other freeze."""
         issued = self.issued.get(inner.header.wallet_id)
         if self._roster.node(inner.header.sender) is None:
-            raise BadMessage("freeze-stranger", "the receipt is not from a node in the roster")
+            raise WrongParty(
+                "freeze-stranger", "the receipt is not from a node in the roster", inner.header.sender
+            )
         if issued is not None and (receipt.issuer, receipt.freeze_id) == (self._me, issued.freeze_id):
             issued.receipts[inner.header.sender] = receipt
 

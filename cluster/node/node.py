@@ -76,7 +76,7 @@ class Node(Handlers):
         try:
             self.handle(sender, message, signature, turn)
         except BadMessage as bad:
-            self.complaints.add(sender, bad.code, turn, proof_in(sender, message, signature, bad.code))
+            self.complaints.reject(sender, bad, turn, proof_in(sender, message, signature, bad.code))
         return self._step(turn)
 
     def answer(self, answer: OwnerCommand, now: Now, entropy: bytes) -> Step:

@@ -42,6 +42,11 @@ from policy.quorum import Seat
 SIGNER_DOUBTED = "signer-doubted"
 """The refusal code for a signing session that includes a cloned, rolled-back or suspended node."""
 
+ORDER_EPOCH = "order-epoch"
+"""The refusal code for an order that was not made for the share epoch of this node."""
+
+_WRONG_MEMBERS = frozenset({"approval-stranger", "order-signers"})
+
 
 class Orders:
     """Handles coordinators' orders to sign a request, and the final transactions that they report."""
@@ -80,9 +85,14 @@ class Orders:
             signers = _signers(subject, approvals, order)
             holder = _holder(subject, approvals, signers, message.header.sender, turn.now.wall_ms)
         except BadMessage as bad:
-            if bad.code not in {"approval-expired", "order-nonces-expired"}:
+            is_other_epoch = subject.wallet.holders is not None and bad.code in _WRONG_MEMBERS
+            if not is_other_epoch and bad.code not in {"approval-expired", "order-nonces-expired"}:
                 raise
-            reply_gone(message, bad.code, turn)  # lateness is not misbehaviour, and others wait for a reply
+            # Lateness is not misbehaviour, and others wait for a reply.
+            reply_gone(message, ORDER_EPOCH if is_other_epoch else bad.code, turn)
+            return
+        if subject.wallet.holders is not None and subject.session_id(signers) != message.header.session_id:
+            reply_gone(message, ORDER_EPOCH, turn)
             return
         fault = self._nonce_fault(ticket, approvals, message.header.sender, holder, turn)
         stored = self._stored_signatures(ticket, approvals, signers)

@@ -13,7 +13,7 @@ from cluster.judge.judgement import Judge
 from cluster.judge.profiles import Texts
 from cluster.machine.step import ApprovalPrompt, Notice
 from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, stored_message
+from cluster.messages.codec import BadMessage, Message, WrongParty, stored_message
 from cluster.messages.kinds import Kind, PolicyChange, PolicyConsent, PolicyEnded
 from cluster.messages.offline import ROUND_TRIP_MS
 from cluster.messages.states import ChangeState
@@ -203,7 +203,9 @@ class PeerChanges:
         if message.header.cluster_id != self._roster.cluster_id:
             raise BadMessage("letter-cluster", "the message belongs to another cluster")
         if self._roster.node(sender) is None or sender == self._me:
-            raise BadMessage("change-stranger", "the policy change is not from another node in the roster")
+            raise WrongParty(
+                "change-stranger", "the policy change is not from another node in the roster", sender
+            )
         return message.body
 
     # Owner commands.

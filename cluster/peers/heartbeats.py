@@ -13,7 +13,7 @@ from cluster.judge.judgement import Judge
 from cluster.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import MESSAGE_LIFE_MS, Turn
-from cluster.messages.codec import BadMessage, Message, open_inner
+from cluster.messages.codec import BadMessage, Message, WrongParty, open_inner
 from cluster.messages.heads import MAX_WALLETS, TAG_BYTES
 from cluster.messages.kinds import Beats, Heartbeat, Kind, SignedMessage, WalletBeat
 from cluster.messages.statements import Statement, read_statement, statement_of
@@ -220,14 +220,20 @@ class BeatHandler:
 
     def receive(self, beats: Beats, turn: Turn) -> None:
         """Handle relayed heartbeats of other nodes. Raises BadMessage if one is invalid."""
+        strangers = []
         for signed in beats.beats:
             message = open_inner(signed, Kind.HEARTBEAT)
             if message.header.cluster_id != self._roster.cluster_id:
                 raise BadMessage("letter-cluster", "the heartbeat belongs to another cluster")
             peer = self.peers.get(message.header.sender)
-            if peer is None:
-                raise BadMessage("beat-stranger", "the heartbeat is not from another node in the roster")
-            self._beat(peer, message, turn)
+            if peer is None:  # it may be a node of another roster epoch, which must not hide the others
+                strangers.append(message.header.sender)
+            else:
+                self._beat(peer, message, turn)
+        if strangers:
+            raise WrongParty(
+                "beat-stranger", "the heartbeat is not from another node in the roster", strangers[0]
+            )
 
     def _beat(self, peer: Peer, message: Message, turn: Turn) -> None:
         header, body = message.header, message.body
@@ -250,9 +256,8 @@ class BeatHandler:
 
     def _echoed(self, beat: Heartbeat) -> tuple[int, int]:
         """Find which of this node's heartbeats a peer's `beat` acknowledges. Return (number, send time) or (0, 0)."""
-        mine = [i for i, entry in enumerate(self._roster.nodes) if entry.identity == self._me]
-        tag = beat.echoes[mine[0]] if mine and mine[0] < len(beat.echoes) else b""
-        return self._sent.get(tag, (0, 0))
+        # The echoes are in the order of the peer's roster, which can differ from this node's.
+        return max((self._sent[tag] for tag in beat.echoes if tag in self._sent), default=(0, 0))
 
     def approved(self, messages: Iterable[Message], turn: Turn, offline: Container[bytes] = ()) -> bytes:
         """Return the identity key of the first co-signer that may be cloned or rolled back, or b"" if there is

@@ -6,7 +6,7 @@ from collections.abc import Set
 
 from msgspec import Struct
 
-from cluster.messages.codec import BadMessage, Message, open_inner
+from cluster.messages.codec import BadMessage, Message, WrongParty, open_inner
 from cluster.messages.kinds import (
     NO_ID,
     ApproverReply,
@@ -215,7 +215,7 @@ def check_peer(inner: Message, me: bytes, roster: Roster, code: str) -> None:
     """Raise BadMessage unless another node of this cluster sent `inner`. `code` is the error code for a bad sender."""
     sender = inner.header.sender
     if sender == me or roster.node(sender) is None:
-        raise BadMessage(code, "the message is not from another node in the roster")
+        raise WrongParty(code, "the message is not from another node in the roster", sender)
     check_cluster(inner, roster)
 
 

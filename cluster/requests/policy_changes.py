@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 
-from cluster.messages.codec import BadMessage, Message
+from cluster.messages.codec import BadMessage, Message, WrongParty
 from cluster.messages.policies import PolicyChange, PolicyConsent
 from cluster.roster.roster import Roster
 from curve import tagged_hash
@@ -123,7 +123,9 @@ def consent_in(message: Message, roster: Roster, node: bytes) -> Consent:
     if body.node != node:
         raise BadMessage("change-node", "the consent is for another node's policy")
     if roster.role_of(header.sender) not in {"node", "person"}:
-        raise BadMessage("change-stranger", "only a node or an approver can consent to a policy change")
+        raise WrongParty(
+            "change-stranger", "only a node or an approver can consent to a policy change", header.sender
+        )
     return Consent(header.sender, body.change_id, body.yes)
 
 

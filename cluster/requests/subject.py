@@ -23,6 +23,8 @@ from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import SignedIntent, read_intent
 from cluster.requests.offers import Offers, read_offers
 from cluster.requests.psbt_id import psbt_id
+from cluster.roster.roster import Roster
+from cluster.wallets.origin import as_in, resharing_obstacle
 from cluster.wallets.routes import Route
 from cluster.wallets.scheme import Signer
 from cluster.wallets.wallet import Wallet
@@ -138,10 +140,8 @@ class Subject:
         verify.
         """
         signers = frozenset(signed.signers)
-        if self.wallet.holders is not None and self.route.quorums is None:
-            signers = (
-                self.route.nodes
-            )  # the list may be of an earlier share epoch, and FROST's tasks ignore it
+        if self.route.quorums is None and not resharing_obstacle(self.wallet.first_charter):
+            signers = self.route.nodes  # the list may be of another share epoch, and FROST's tasks ignore it
         if not self.route.admits(signers):
             raise BadRequest("final-signers", "the listed signers do not form a quorum")
         return self.tasks(signers)
@@ -151,6 +151,15 @@ class Subject:
         tasks = self._tasks_of(signed)
         with _as_bad_request():
             return finish(self.psbt, self.spend, tasks, signed.signatures)
+
+    def as_in(self, roster: Roster) -> Subject:
+        """Return this request with the members and threshold that its wallet has in a roster."""
+        wallet = as_in(roster, self.wallet)
+        return (
+            self
+            if wallet is self.wallet
+            else replace(self, wallet=wallet, route=wallet.routes[self.route.name])
+        )
 
     def asked_with(self, client_nonce: bytes) -> Subject:
         """Return a copy of this request whose id is recomputed from `client_nonce`. The PSBT is not reparsed."""

@@ -181,6 +181,11 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         return frozenset(node.role for node in self.nodes).difference(node.role for node in self.first.nodes)
 
     @property
+    def has_changed_nodes(self) -> bool:
+        """True if honest machines can disagree about a wallet's members, because nodes or shares have changed."""
+        return bool(self.shares) or self.nodes != self.first.nodes
+
+    @property
     def has_had_several_clients(self) -> bool:
         """True if a client can meet another's payments. Those of a removed client can still be mined."""
         former = (entry for entry in self.former if isinstance(entry, ClientEntry))

@@ -114,4 +114,4 @@ def holders_in(roster: Roster, wallet: Wallet) -> Holders | None:
 
 def as_in(roster: Roster, wallet: Wallet) -> Wallet:
     """Return a wallet with the members and threshold that it has in this roster."""
-    return with_holders(wallet, holders_in(roster, wallet))
+    return wallet if wallet.holders in roster.shares else with_holders(wallet, holders_in(roster, wallet))
