@@ -90,11 +90,11 @@ class Verdicts:
             return
         check_asker(self._roster, inner)
         wallet = self._wallets.get(inner.header.wallet_id)
-        if wallet is None:
+        if wallet is None and self._roster.first.node(self._me):
             self._send_refusal(inner, coordinator, ("request-wallet",), turn)
             return
-        if not wallet.may_sign:
-            # other nodes may learn first that the wallet is ready
+        if wallet is None or not wallet.may_sign:
+            # others may learn first that the wallet is ready, or that this newcomer holds a share of it
             self._busy(inner, coordinator, 2_000, turn)
             return
         known = self._tickets.whole.get(inner.header.request_id)

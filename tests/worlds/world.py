@@ -374,9 +374,7 @@ class World:
         if board.history.links:
             connected = [entry.identity for entry in board.roster.coordinators]
         if name in self.node_names:
-            seat.vault = Vault(
-                lambda index: self._secrets(name, index), tagged_hash("test/seal", name.encode())
-            )
+            seat.vault = self.new_vault(name)
             watched = self.watch.judges[name] = WatchedJudge(self.judge(name))
             seat.machine = Node(
                 vault=seat.vault, judge=watched, records=seat.chain, anchored=seat.anchor, **common
@@ -401,6 +399,10 @@ class World:
         if isinstance(previous, Node):
             seat.machine.take_over(previous)
         self.perform(name, seat.machine.start(self.clock(name), self.entropy()))
+
+    def new_vault(self, name: str) -> Vault:
+        """Return an empty vault with a node's keys."""
+        return Vault(lambda index: self._secrets(name, index), tagged_hash("test/seal", name.encode()))
 
     def board_on_disk(self, name: str) -> Board:
         """Return the roster changes in a machine's records."""

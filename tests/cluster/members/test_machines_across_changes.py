@@ -105,6 +105,14 @@ def test_a_node_without_the_share_link_gets_no_order_until_it_has_it(start):
     assert world.is_signed(view) and len(world.signatures("node0", view)) == 1
 
 
+def test_a_newcomer_without_the_wallet_does_not_refuse_a_request(start):
+    world = start()
+    without_share_link(world, "shop", world.node_edits("node0", world.new_node("shop"), t=4))
+    view = world.ask()
+    del world.deliver
+    assert world.is_signed(view)
+
+
 def test_a_node_without_the_share_link_gets_no_proof_of_refusals_that_it_would_reject(start):
     world = start(2, 3, OPEN.replace("then: approve", "then: {ask: {owner: true}}"))
     without_share_link(world, "node0", world.node_edits("node0", t=3))

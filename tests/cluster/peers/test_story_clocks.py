@@ -168,7 +168,7 @@ def test_one_voice_repeated_or_a_stranger_s_is_no_second_peer(second: str) -> No
     liar.said(second)
     assert in_doubt(world)
     complaints = world.node("node0").complaints.counts
-    assert bool(complaints) is (second != "node1")
+    assert bool(complaints) is (second not in {"node1", "nobody"})  # an unknown key may be a newcomer's
 
 
 def test_answers_to_another_life_node_or_cluster_say_nothing() -> None:
