@@ -1,4 +1,4 @@
-"""Runs a newcomer's state machine on a phone that joins a running cluster as an approver."""
+"""Runs a newcomer's state machine on a phone that joins a running cluster as an approver or a node."""
 
 from __future__ import annotations
 
@@ -7,22 +7,24 @@ from contextlib import suppress
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.admin.node_changes import check_acknowledged
 from cluster.errors import PeerError, StateError, UsageError
-from cluster.joining.admission.messages import SeatKeys, Welcome, read_welcome, showable
+from cluster.joining.admission.messages import Welcome, read_welcome, seat_keys, showable
 from cluster.joining.admission.newcomer import Done, Newcomer
-from cluster.joining.admission.plan import Pending
-from cluster.joining.admission.steps import Compare
+from cluster.joining.admission.plan import NodePending, Pending
+from cluster.joining.admission.steps import Compare, Review
 from cluster.joining.gateway_links import membership_proof
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing import Abort, Send, check_network
 from cluster.joining.participant import OwnIdentity
-from cluster.members.describing import lines
+from cluster.judge.first_policies import adopt_first
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32
 from cluster.phone.device import ADMISSION, COORDINATOR
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.members import fetch_links
 from cluster.phone.pairing import JOINING, NOTIFY_ATTEMPTS, POLL_MS, ask_table
+from cluster.phone.terms import change_shown, terms_shown
 
 __all__ = ["PhoneAdmission", "check_admitted", "offer_in", "offer_shown"]
 
@@ -40,13 +42,17 @@ class _Waiting(Struct, array_like=True, frozen=True):
     pending: Pending
 
 
+class _NodeWaiting(_Waiting, frozen=True):
+    pending: NodePending
+
+
 def offer_in(reply: bytes) -> Welcome:
     """Return what an inviter offers. Raise ClusterError if the invitation has ended, or is not for a phone."""
     welcome = read_welcome(reply)
     check_network(welcome.network)
-    if [seat.kind for seat in welcome.seats] != ["person"]:
+    if [seat.kind for seat in welcome.seats] not in (["person"], ["node"]):
         raise UsageError(
-            "this invitation is for a computer, since a phone can join only as an approver; use `assent join` there",
+            "this invitation is for a computer, since a phone runs only an approver or a node; use `assent join` there",
             code="wrong-role",
         )
     return welcome
@@ -55,8 +61,9 @@ def offer_in(reply: bytes) -> Welcome:
 def offer_shown(welcome: Welcome) -> Facts:
     """Return an offer for the page. It is unverified, so no name in it may look like a confirmation code."""
     seat = welcome.seats[0]
-    roles = [showable(role, "approver") for role in seat.roles]
-    offer = {"name": showable(seat.name, "approver"), "roles": roles}
+    stand_in = "node" if seat.kind == "node" else "approver"
+    roles = [showable(role, stand_in) for role in seat.roles if seat.kind != "node" or role != seat.name]
+    offer = {"name": showable(seat.name, stand_in), "roles": roles, "kind": seat.kind}
     return {"network": welcome.network, "host": showable(welcome.inviter, "the inviter"), "offer": offer}
 
 
@@ -67,8 +74,9 @@ class PhoneAdmission:
         self, world: PhoneHost, journal: Journal, me: OwnIdentity, invitation: Invitation, welcome: Welcome
     ) -> None:
         self._world, self._journal, self._me, self._invitation = world, journal, me, invitation
-        keys = (SeatKeys(me.part.identity, me.part.transport),)
-        self._machine = Newcomer(welcome, keys, me.identity, invitation.meeting, world.random(32))
+        keys, opening = (seat_keys(me.part),), world.random(32)
+        self._machine = Newcomer(welcome, keys, me.identity, invitation.meeting, opening, adopt_first)
+        self._shown: Review | None = None
 
     async def begin(self) -> Facts:
         """Agree on the plan with the inviter, and return the confirmation codes to compare."""
@@ -76,24 +84,40 @@ class PhoneAdmission:
         assert isinstance(action, Compare)  # no code has been typed yet
         return {"common": list(action.common_words), "own": list(action.own_code), "other": action.other}
 
-    async def confirm(self, typed: str) -> bool:
-        """Return False if the inviter's code is mistyped, and else True once the change is proposed.
+    async def confirm(self, typed: str) -> Facts:
+        """Check the inviter's code. Return whether it is `wrong`, and a node's `terms`, or else wait for the proposal.
 
         Raises:
             ClusterError: the code was wrong twice, or the inviter has given up.
         """
         self._machine.enter_code(typed)
+        return await self._go_on()
+
+    async def accept(self, *, accepts_unreviewed: bool) -> Facts:
+        """Accept the terms that `confirm` returned, and return once the change is proposed. Raises like `confirm`."""
+        if self._shown is None:
+            raise StateError("there are no terms to accept; compare the codes first", code="not-pairing")
+        plan = self._shown.plan
+        board = plan.board(self._me.part.identity)
+        check_acknowledged(board, plan.proposal.edits, is_accepted=accepts_unreviewed)
+        self._machine.accept()
+        return await self._go_on()
+
+    async def _go_on(self) -> Facts:
         action = await self._run()
+        if isinstance(action, Review):
+            self._shown = action
+            return {"wrong": False, "terms": terms_shown(action.plan, self._me.part.identity)}
         if isinstance(action, Done):
             await self._notify(action.message)
-        return isinstance(action, Done)
+        return {"wrong": isinstance(action, Compare)}
 
     async def reject(self) -> None:
         """End the admission on both devices."""
         self._machine.reject()
         await self._notify(self._machine.message)
 
-    async def _run(self) -> Compare | Done:
+    async def _run(self) -> Compare | Review | Done:
         silent = 0
         while True:
             step = self._machine.step()
@@ -111,7 +135,7 @@ class PhoneAdmission:
                 case Abort(error):
                     await self._notify(self._machine.message)
                     raise error
-                case Compare() | Done() as action:
+                case action:
                     return action
 
     async def _store(self, pending: Pending) -> None:
@@ -130,19 +154,23 @@ class PhoneAdmission:
             await self._world.pause(POLL_MS)
 
 
+def _waiting_in(journal: Journal) -> _Waiting:
+    for kind in (_NodeWaiting, _Waiting):
+        with suppress(ValueError):
+            return decode(journal.things.get(ADMISSION, b""), kind)
+    raise StateError("this phone waits for no change of members", code="not-pairing")
+
+
 async def check_admitted(world: PhoneHost, journal: Journal, where: str) -> Facts:
     """Store the roster if the change that adds this phone has been made. Otherwise return what the phone waits for."""
-    try:
-        waiting = decode(journal.things.get(ADMISSION, b""), _Waiting)
-    except ValueError:
-        raise StateError("this phone waits for no change of members", code="not-pairing") from None
+    waiting = _waiting_in(journal)
     pending, trouble = waiting.pending, ""
     try:
         shown = await fetch_links(world, where, waiting.proof)
     except PeerError as error:
         trouble = str(error) if error.code == "first-device-unreachable" else ""
     else:
-        entries = pending.records(waiting.me, shown.links, world.now().wall_ms)
+        entries = pending.records(waiting.me, shown.links, world.now().wall_ms, adopt_first)
         if entries and journal.things.get(ADMISSION):  # another call may have finished meanwhile
             journal.things[ADMISSION] = b""
             done = {ADMISSION: b"", JOINING: b"", COORDINATOR: shown.coordinator}
@@ -152,7 +180,7 @@ async def check_admitted(world: PhoneHost, journal: Journal, where: str) -> Fact
     return {
         "admitted": False,
         "id": pending.plan.proposal_id.hex(),
-        "lines": list(lines(pending.plan.proposal.edits, pending.plan.board(waiting.me))),
+        **change_shown(pending.plan, waiting.me),
         "words": list(pending.fingerprint()),
         "trouble": trouble,
     }

@@ -159,6 +159,9 @@ class BrowserPhone:
             "agree": lambda: phone.agree(arguments.get("typed", {}), proof),
             "admit": lambda: phone.admit(arguments["link"], proof),
             "admit-code": lambda: phone.admit_code(arguments["typed"], proof),
+            "admit-terms": lambda: phone.admit_terms(
+                accept_unreviewed=arguments.get("accept_unreviewed") is True
+            ),
             "admitted": phone.admitted,
             "follow": phone.follow,
             "differ": phone.differ,

@@ -13,20 +13,23 @@ from cluster.admin.member_files import board_copy, read_members_file
 from cluster.admin.member_requests import AnswerMembers, ExportMembers, ImportMembers, ListMembers
 from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
 from cluster.admin.member_views import members_shown
+from cluster.admin.node_changes import check_acknowledged
 from cluster.admin.request_fields import text_of
 from cluster.admin.requests import by_verb
 from cluster.errors import AuthenticationError, PeerError, Refused, StateError, UsageError
 from cluster.joining.gateway_links import LINKS_PATH, GatewayLinks, membership_proof, read_links
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
+from cluster.members.board import Board, Change
 from cluster.members.exchange import Offer
+from cluster.members.nodes import Exit
 from cluster.messages.codec import encode
 from cluster.node.owner_commands import MembersImported
 from cluster.phone.host import PhoneHost, called
 from cluster.phone.node import PhoneNode
 from cluster.phone.person import PhonePerson
 
-__all__ = ["ask_about_members", "fetch_links", "follow", "gateway_coordinator"]
+__all__ = ["ask_about_members", "fetch_links", "follow", "gateway_coordinator", "suspended_by"]
 
 _APPROVER_VERBS = by_verb(ListMembers, AnswerMembers, ExportMembers, ImportMembers)
 
@@ -38,7 +41,8 @@ async def ask_about_members(
     verb = request.get("do")
     try:
         if verb == "review-members":
-            return dict(to_builtins(_reviewed(running, request, now)))
+            suspends = suspended_by(_change(running.board, request), running.board)
+            return {**to_builtins(_reviewed(running, request, now)), "suspends": suspends}
         if (
             verb == "answer-members"
             and request.get("yes")
@@ -53,15 +57,30 @@ async def ask_about_members(
     finally:
         if seed is not None:
             seed.wipe()
-    return {**reply, "cut_off": not running.running.coordinator} if verb == "members" else reply
+    if verb != "members":
+        return reply
+    has_forgotten = isinstance(running, PhoneNode) and running.node.dealing.book.has_forgotten
+    return {**reply, "cut_off": not running.running.coordinator, "needs_new_words": has_forgotten}
+
+
+def suspended_by(change: Change, board: Board) -> list[str]:
+    """Return the names of those whom an approval suspends at once. A node that still works is not one of them."""
+    edits, roster = change.body.edits, board.roster
+    gone = (key for key in edits.removed if not roster.node(key) or Exit.in_edits(edits, key) >= Exit.LOST)
+    return sorted(roster.name_of(key) for key in gone if roster.role_of(key) and key != board.me)
+
+
+def _change(board: Board, request: Mapping[str, object]) -> Change:
+    wanted = text_of(request, "id")
+    change = next((change for key, change in board.open.items() if key.hex() == wanted), None)
+    if change is None:
+        raise StateError("this change of members is no longer open", code="unknown-id")
+    return change
 
 
 def _reviewed(running: PhoneNode | PhonePerson, request: Mapping[str, object], now: Now) -> ChangeReview:
     """Return the details of the open change with the request's `id`. Raise StateError if there is none."""
-    board, wanted = running.board, text_of(request, "id")
-    change = next((change for key, change in board.open.items() if key.hex() == wanted), None)
-    if change is None:
-        raise StateError("this change of members is no longer open", code="unknown-id")
+    board, change = running.board, _change(running.board, request)
     known: KnownPolicies = {}
     if isinstance(running, PhoneNode):
         known, ages_ms = own_policies(board, running.judge), running.node.members.reported_ages_ms(change)
@@ -81,9 +100,12 @@ async def _ask_approver(
             reply = board_copy(running.board)
         case ImportMembers(file):
             await _store(running, read_members_file(file, running.board))
-        case AnswerMembers(proposal_id, yes):
+        case AnswerMembers(proposal_id, yes, is_accepted):
             if yes and not is_proven:
                 raise AuthenticationError("approving requires this phone's passkey", code="passkey-required")
+            if yes:
+                edits = _change(running.board, request).body.edits
+                check_acknowledged(running.board, edits, is_accepted=is_accepted)
 
             def vote(now: Now, entropy: bytes) -> Step:
                 try:

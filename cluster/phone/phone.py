@@ -230,7 +230,7 @@ class Phone:
         await self.keep()
 
     async def admit(self, link: str, secret: bytes) -> Facts:
-        """Answer an invitation to join a running cluster as an approver. Return the confirmation codes to compare."""
+        """Answer an invitation to join a running cluster. Return the confirmation codes to compare."""
         from cluster.phone.admission import PhoneAdmission, offer_in
 
         if self._roster_exact():
@@ -239,8 +239,10 @@ class Phone:
         welcome = offer_in(await ask_table(self._world, invitation, b""))
         if warning := mainnet_warning(self.journal, welcome.network):
             return warning
-        name, network = welcome.seats[0].name, welcome.network
-        device = replace(self._device(), role="person", name=name, network=network, door=invitation.where)
+        seat, network = welcome.seats[0], welcome.network
+        device = replace(
+            self._device(), role=seat.kind, name=seat.name, network=network, door=invitation.where
+        )
         seed = unsealed(device, secret)
         try:
             me = me_of(device, seed)
@@ -251,11 +253,19 @@ class Phone:
         return await admission.begin()
 
     async def admit_code(self, typed: str, secret: bytes) -> Facts:
-        """Check the inviter's confirmation code, and return once the inviter has proposed to add this phone."""
+        """Check the inviter's confirmation code. Return a node's terms, or else once the change is proposed."""
+        admission = self._admission()
+        self._unsealed(secret).wipe()
+        return await admission.confirm(typed)
+
+    async def admit_terms(self, *, accept_unreviewed: bool) -> Facts:
+        """Accept a new node's terms, and return once the inviter has proposed to add this phone."""
+        return await self._admission().accept(accepts_unreviewed=accept_unreviewed)
+
+    def _admission(self) -> PhoneAdmission:
         if self._pairing is None or isinstance(self._pairing, PhonePairing):
             raise StateError("this phone is not answering an invitation; open its link", code="not-pairing")
-        self._unsealed(secret).wipe()
-        return {"wrong": not await self._pairing.confirm(typed)}
+        return self._pairing
 
     async def admitted(self) -> Facts:
         """Become a member if the change that adds this phone has been made, or else return its fingerprint."""

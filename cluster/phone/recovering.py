@@ -21,6 +21,7 @@ from cluster.node.recovering import recovery_records
 from cluster.phone.backup import Papers
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord, sealed
 from cluster.phone.host import PhoneHost
+from cluster.records.clocks import RecoveredRecord
 from cluster.records.journal import UsedRecord, note
 from cluster.records.log import Record
 from cluster.roster.roster import Roster
@@ -65,6 +66,8 @@ def again(
         records += [
             note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
         ]
+    elif node is not None:  # it may have certified a share of a wallet that it had not stored yet
+        records.append(note(RecoveredRecord(at_ms, confirmed=False), NO_ID))
     profiles = Profiles(profile_of_texts, roster.network)
     # restore all policies or none; without one, the node refuses until it gets one
     with suppress(ValueError):

@@ -25,13 +25,14 @@ import { cancel, progress } from "./views/progress.mjs";
 import { proposal } from "./views/proposal.mjs";
 import { receive } from "./views/receive.mjs";
 import { recover } from "./views/recover.mjs";
+import { shares } from "./views/shares.mjs";
 import { signed } from "./views/signed.mjs";
 import { tab } from "./views/tab.mjs";
 
 const VIEWS = {
   admission, backup, bring, cancel, carried, change, codes, devices, frozen, home, join, limits, locked, members,
-  membership, money, moved, outcome, pay, payment, policy, progress, proposal, receive, recover, review, safety, signed,
-  suspend, whither,
+  membership, money, moved, outcome, pay, payment, policy, progress, proposal, receive, recover, review, safety, shares,
+  signed, suspend, whither,
 };
 
 // The views in which the passkey also confirms the date. The node ignores a date that is two minutes old.

@@ -15,6 +15,8 @@ export const plain = (line) =>
     .replace(/\b([\d.]+)btc\b/g, "$1\u00a0BTC")
     .replaceAll("`", "");
 
+export const sentence = (line) => plain(line[0].toUpperCase() + line.slice(1));
+
 export function length(ms) {
   const minutes = Math.max(0, Math.ceil(ms / 60_000));
   const [days, hours] = [Math.floor(minutes / 1440), Math.floor((minutes % 1440) / 60)];

@@ -17,12 +17,13 @@ from queue import Empty, SimpleQueue
 from urllib.parse import urlsplit
 
 from msgspec.json import encode as encode_json
-from worlds.members import MemberWorld
+from worlds.nodes import NodeWorld
 
 from cluster.admin.member_reviews import own_policies, review_of
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
 from cluster.messages.codec import encode
+from cluster.phone.members import suspended_by
 
 HERE = Path(__file__).parent
 PAGE = HERE.parents[1] / "phone" / "page"
@@ -40,10 +41,14 @@ INSTEAD = {"/worker.mjs": HERE / "standin_worker.mjs", "/sw.js": HERE / "standin
 Said = dict[str, object]
 
 
-class Home(MemberWorld):
+class Home(NodeWorld):
     """One owner's three devices, at the current time."""
 
-    node_names = property(lambda _: ("home", "phone", "offline"), lambda _, names: None)
+    node_names = property(
+        lambda self: ("home", "phone", "offline", *self._joined),
+        lambda self, names: setattr(self, "_joined", tuple(n for n in names[3:] if not n.startswith("node"))),
+    )
+    _joined: tuple[str, ...] = ()
 
     def __init__(self, policy: str, **more: object) -> None:
         self.start_ms = time.time_ns() // 1_000_000
@@ -95,9 +100,8 @@ class Worker:
                 members, judge = world.node("phone").members, world.watch.judges["phone"].inner
                 change = members.board.open[bytes.fromhex(request["id"])]
                 known, ages = own_policies(members.board, judge), members.reported_ages_ms(change)
-                return json.loads(
-                    encode_json(review_of(change, members.board, known, ages, now_ms=world.now.wall_ms))
-                )
+                review = review_of(change, members.board, known, ages, now_ms=world.now.wall_ms)
+                return {**json.loads(encode_json(review)), "suspends": suspended_by(change, members.board)}
             handler = NodeHandler(
                 world.node("phone"),
                 encode(world.roster),

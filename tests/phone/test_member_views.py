@@ -10,9 +10,11 @@ from e2e.terminals import Terminal
 from e2e.test_newcomers import NODES, TREASURERS, Office, invitation_on
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
+from handset.viewer import SOLO
 from worlds.members import DAY_MS
 
 from assent.demo.local_cluster import COORDINATOR
+from cluster.members.nodes import Exit
 from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
@@ -53,6 +55,43 @@ def test_a_change_is_approved_twice_and_a_member_is_suspended(handler, looked):
     phone.press("Suspend it")
     phone.reads("suspended here")
     looked(phone, "members")
+
+
+def test_a_change_of_nodes_shows_the_holders_and_is_done_only_when_final(handler, looked, monkeypatch):
+    monkeypatch.setattr("cluster.admin.node_changes.needs_acknowledgement", lambda board, edits: True)
+    at = handler()
+    world, phone = at.world, at.phone
+    world.node("phone").members.counts_delays = False
+    edits = world.node_edits("home", world.new_node("spare", replaces="offline"), offline=Exit.LOST)
+    at.worker.goes_on(lambda: (world.stop("offline"), world.propose_members("home", edits)))
+    at.worker.goes_on(lambda: world.wait(15 * DAY_MS))
+    phone.press("home wants to change who holds the key")
+    phone.reads("Any 2 of these 3 can spend everything")
+    phone.reads("Old seed phrases and an old backup give the old shares for ever")
+    looked(phone, "nodes-change")
+    phone.press("Approve with face")
+    phone.reads("Tick the box")
+    phone.tick("I accept that this protocol is unreviewed")
+
+    # The stub worker has an ordinary node, which is made to wait for an unlock here.
+    monkeypatch.setattr("cluster.node.vault.Vault.is_open", False)
+    phone.press("Approve with face")
+    phone.sees("The new shares wait for this phone")
+    looked(phone, "nodes-locked")
+    phone.run("document.querySelector('#back').click()")
+    phone.sees("This waits for you")
+    looked(phone, "nodes-prompt")
+    phone.press("The new shares wait for this phone")
+    phone.sees("The new shares wait for this phone")
+    monkeypatch.setattr("cluster.node.vault.Vault.is_open", True)
+    at.worker.goes_on(lambda: world.settle(6_000))
+    phone.reads("waits for offline to receive")
+    phone.sees("New shares are not final yet")
+    looked(phone, "nodes-progress")
+    at.worker.goes_on(lambda: (world.admit_node("spare", SOLO), world.settle(12_000)))
+    phone.sees("The change is done")
+    phone.reads("Old shares keep their worth")
+    looked(phone, "nodes-done")
 
 
 @pytest.mark.patient

@@ -8,14 +8,18 @@ from types import SimpleNamespace
 from worlds.members import MemberWorld
 from worlds.phone_owner import READY
 from worlds.spends import STRANGER, payment
+from worlds.world import Seat
 
 from cluster.coordinator.awaited import awaited
 from cluster.errors import ClusterError, PeerError, WrongPassphrase
-from cluster.joining.gateway import DONE, NOT_DONE
+from cluster.joining.admission.inviter import Inviter, Propose
+from cluster.joining.gateway import DONE, NOT_DONE, PairingSeal
 from cluster.joining.gateway_links import LINKS_PATH, links_answerer
+from cluster.joining.invitation import Invitation
 from cluster.machine.step import Outgoing, Step
 from cluster.messages.codec import encode, header_of
-from cluster.phone.device import DEVICE_VERSION, DeviceRecord, keep_device
+from cluster.phone.device import DEVICE_VERSION, DeviceRecord, device_of, keep_device, unsealed
+from cluster.phone.host import Journal
 from cluster.phone.phone import Phone
 from cluster.records.journal import RosterRecord, note, read
 from cluster.requests.subject import request_number
@@ -36,13 +40,17 @@ class MemoryHost:
 
     def __init__(self, world: MemberWorld) -> None:
         self.world, self.where, self.said = world, "", []
-        self.records, self.things = [], {}
+        self.records, self.things, self.parcel = [], {}, b""
 
     async def commit(self, records, things) -> None:
         self.records += records
         self.things |= things
 
     async def call(self, where, path, message, *, greets) -> bytes:
+        if path == "/keep":
+            self.parcel = message
+        if path in {"/keep", "/kept"}:
+            return DONE + self.parcel
         seat = where.partition(":")[0]
         coordinator = self.world.seats[seat].machine
         if coordinator is None or path != LINKS_PATH:
@@ -70,6 +78,27 @@ class MemoryHost:
 
     async def pause(self, ms) -> None:
         pass
+
+
+class InvitedHost(MemoryHost):
+    """A newcomer's browser, whose pairing messages reach an inviter at node0."""
+
+    invitation = Invitation("coord:1", bytes(16))
+
+    def __init__(self, world, vacancy):
+        super().__init__(world)
+        self.inviter = Inviter(
+            world.board_on_disk("node0"), vacancy, self.invitation.meeting, bytes(32), world.now.wall_ms
+        )
+        self.change = b""
+
+    async def ask_table(self, where, message):
+        seal = PairingSeal(self.invitation.secret)
+        self.inviter.receive(seal.read_question(message))
+        if isinstance(action := self.inviter.step(self.world.now.wall_ms), Propose):
+            self.change = self.world.propose_members("node0", action.edits)
+            self.inviter.proposed(self.world.board("node0").open[self.change].statement)
+        return seal.answer(self.inviter.message, bytes(24))
 
 
 class SeatedPhone:
@@ -153,3 +182,19 @@ class SeatedPhone:
         assert all(header_of(message[64:]).addressee in {self._gateway(), bytes(32)} for message in said)
         send = tuple(Outgoing(self._gateway(), message[64:], message[:64]) for message in said)
         return Step((), send, wake_at_ms=self.world.now.monotonic_ms + 500)
+
+
+def take_seat(host: MemoryHost, seat: str) -> None:
+    """Give the phone with the storage in `host`, and a real seed, a seat that is switched off."""
+    world, seed = host.world, unsealed(device_of(Journal(host, [], host.things)), SECRET)
+    world.seats[seat] = Seat(seat, seed.keys("regtest").identity())
+    world.seats[seat].disk = host.records
+    world._by_key[world.key(seat)] = seat
+
+
+class JoinedPhone(SeatedPhone):
+    """A phone that has joined or was recovered with the storage in `host`."""
+
+    def __init__(self, host: MemoryHost, seat: str) -> None:
+        self.world, self.seat, self.host, self._loop = host.world, seat, host, asyncio.new_event_loop()
+        take_seat(host, seat)

@@ -1,8 +1,9 @@
-// Joining a running cluster as an approver: the offer, the codes, and the wait for the others' approval.
-import { button, card, el, facts, field, notice, show } from "../dom.mjs";
+// Joining a running cluster as an approver or a node: the offer, the codes, a node's terms, and the wait for the others' approval.
+import { address, button, card, el, facts, field, notice, show } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
-import { MONEY, names, plain, short } from "../words.mjs";
+import { MONEY, names, plain, sentence, short } from "../words.mjs";
 import { paper } from "./paper.mjs";
+import { accepted, edits, terms, unreviewed } from "./shares.mjs";
 
 const busy = (title, lead) => show({ name: "admitting", title, lead, body: [el("progress", { "aria-label": title })] });
 
@@ -17,7 +18,7 @@ export function offered(app, link, { network, host, offer }) {
   const key = async () => {
     if (app.state.stage !== "new") return unlock(app.state.passkey);
     const { passkey, secret } = await make(offer.name);
-    const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: offer.name, role: "person" });
+    const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: offer.name, role: offer.kind });
     await app.known();
     await paper(words);
     return secret;
@@ -29,10 +30,47 @@ export function offered(app, link, { network, host, offer }) {
   };
   return {
     title: `${host} invites this phone`,
-    lead: `To approve payments on ${network}, which is ${MONEY[network]}. This phone will hold no share.`,
+    lead: offer.kind === "node"
+      ? `To hold a share of a key on ${network}, which is ${MONEY[network]}. It gets a new seed phrase, and the wallet keeps its addresses.`
+      : `To approve payments on ${network}, which is ${MONEY[network]}. This phone will hold no share.`,
     body: [card(facts([["Name", offer.name], ["Roles", names(offer.roles)]]))],
     acts: [button("Begin with face or finger", begin)],
   };
+}
+
+// Send the owner's answer, and show what follows from it.
+async function agree(app, found, act, answer) {
+  busy(`Waiting for ${found.other}`, `Its owner must type this phone's code: ${found.own.join(" ")}`);
+  const reply = await app.phone.act(act, answer).catch((error) => ({ error }));
+  if (reply.error) return ended(reply.error.message);
+  if (reply.wrong) return compare(app, found, true);
+  if (reply.terms) return review(app, found, reply.terms);
+  history.replaceState(history.state, "", location.pathname);
+  await app.known();
+  return app.go("admission", {}, { replace: true });
+}
+
+const prose = (lines, kind = "") => el("ul", { class: `prose ${kind}` }, lines.map((line) => el("li", {}, line)));
+
+const policy = ({ wallet, lines, rescue, text }) =>
+  card(el("h2", {}, wallet ? `This phone's policy for “${wallet}”` : "This phone's policy"),
+    prose(lines.map(sentence)),
+    el("p", { class: "soft" }, "A phone also asks you about each payment that its policy allows."),
+    rescue.map((to) => [el("p", {}, "A rescue sends all coins to:"), address(to)]),
+    el("details", {}, el("summary", {}, "The whole policy"), prose(text.split("\n").filter((line) => line.trim()), "foreign")));
+
+function review(app, found, { lines, nodes, policies }) {
+  const no = async () => {
+    await app.phone.act("differ");
+    ended("You did not accept the change, so nothing was proposed.");
+  };
+  show({
+    name: "terms",
+    title: "Hold a share on these terms?",
+    lead: `If ${found.other} still asks for this phone's code, it is: ${found.own.join(" ")}`,
+    body: [card(prose(edits(lines, nodes).map(sentence))), terms(nodes), policies.map(policy), unreviewed(nodes)],
+    acts: [button("Accept", () => agree(app, found, "admit-terms", accepted()), "yes"), button("Decline", no, "no")],
+  });
 }
 
 function compare(app, found, isWrong = false) {
@@ -41,15 +79,7 @@ function compare(app, found, isWrong = false) {
     const typed = form.querySelector("input").value.trim().toLowerCase();
     if (typed.split(/[\s,-]+/).length !== 2) throw new Error(`Type the confirmation code that ${found.other} shows on its own screen.`);
     const secret = await unlock(app.state.passkey);
-    busy(`Waiting for ${found.other}`, `Its owner must type this phone's code: ${found.own.join(" ")}`);
-    try {
-      if ((await app.phone.act("admit-code", { typed, secret })).wrong) return compare(app, found, true);
-    } catch (error) {
-      return ended(error.message);
-    }
-    history.replaceState(history.state, "", location.pathname);
-    await app.known();
-    return app.go("admission", {}, { replace: true });
+    return agree(app, found, "admit-code", { typed, secret });
   };
   const no = async () => {
     await app.phone.act("differ");
@@ -76,11 +106,12 @@ export async function admission(app, _, isOld) {
   }
   return {
     title: "Waiting for the others' approval",
-    lead: "This can take days. You may close this page, and open it again later.",
+    lead: `This can take days. You may close this page, and open it again later.${found.nodes ? " It is not notified, and gets its share only once you open it." : ""}`,
     body: [
-      card(found.lines.map((line) => el("p", {}, plain(line))), facts([["Id", el("code", {}, short(found.id))]])),
+      card(edits(found.lines, found.nodes).map((line) => el("p", {}, sentence(line))), facts([["Id", el("code", {}, short(found.id))]])),
       card(el("h2", {}, "The fingerprint"), el("p", { class: "words" }, found.words.map((word, at) => `${at + 1}.\u00a0${word}`).join(" ")),
         el("p", { class: "soft" }, "Show or read these words to everybody who approves the change.")),
+      found.nodes && terms(found.nodes),
       found.trouble && notice("wait", plain(found.trouble)),
     ],
     acts: [button("Use a new invitation", () => app.go("join", { anew: true }), "quiet")],

@@ -5,6 +5,7 @@ import { MONEY, asker, length, names, plain, sats } from "../words.mjs";
 import { resume, stands } from "./carry.mjs";
 import { memberNews } from "./members.mjs";
 import { balance, heard } from "./money.mjs";
+import { keepCopy, needsUnlock } from "./shares.mjs";
 
 const row = (label, value, act) =>
   el("button", { type: "button", class: "row", onclick: act }, el("span", {}, label), value && el("span", { class: "soft" }, value), icon("next"));
@@ -68,8 +69,8 @@ function troubles(app, status) {
 }
 
 // Tasks that run after every start, and the warnings to show if they fail.
-function upkeep(app) {
-  const unkept = app.chores.every(60_000, "keep", () => app.phone.act("keep"));
+function upkeep(app, members) {
+  const unkept = keepCopy(app, members);
   // A gateway that refuses this phone may belong to a coordinator that joined while the phone was away.
   if (unkept) app.chores.every(60_000, "follow", () => app.phone.act("follow"));
   const unrung = app.chores.every(3_600_000, "ring", () => subscribe(app.phone));
@@ -81,7 +82,7 @@ function upkeep(app) {
 
 export async function home(app) {
   const [status, { pending }, members] = await Promise.all(["status", "pending", "members"].map((verb) => app.ask({ do: verb })));
-  const count = pending.length + members.changes.filter((one) => one.needs_answer).length;
+  const count = pending.length + members.changes.filter((one) => one.needs_answer).length + Number(needsUnlock(members));
   const open = status.policy_changes?.filter((one) => one.can?.length && !pending.some((known) => known.id === one.id)) ?? [];
   const hidden = status.heads?.peers.filter((one) => one.hidden || one.heard_s === null) ?? [];
   const underWay = (await app.ask({ do: "open" })).open.filter((one) => !pending.some((known) => known.id === one.id));
@@ -94,7 +95,7 @@ export async function home(app) {
       underWay.length > 0 && el("div", { class: "rows card" }, underWay.map((one) => row("Under way", sats(one.sent_sats), () => app.go("payment", { id: one.id })))),
       app.state.trips?.length > 0 && el("div", { class: "rows card" }, await Promise.all(app.state.trips.map((id) => trip(app, id)))),
       status.heads && troubles(app, status),
-      upkeep(app),
+      upkeep(app, members),
       Object.keys(status.unread ?? {}).length > 0 && notice("bad", "A request cannot be read here. Approve nothing that this phone does not show."),
       status.trouble && notice("wait", status.trouble),
       app.newer && card(el("h2", {}, "A new release of this app"), el("code", { class: "hash" }, app.newer.hash.match(/.{8}/g).join(" ")),

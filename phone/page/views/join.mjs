@@ -35,7 +35,7 @@ export async function join(app, { anew }) {
 }
 
 function uninvited(app) {
-  const form = field("link", "The invitation", "“assent start --phone” or “assent member add --phone” on the first device shows it, as a link and as a QR code.", { inputmode: "url" });
+  const form = field("link", "The invitation", "“assent start”, “assent member add” or “assent member replace” with --phone on the first device shows it, as a link and as a QR code.", { inputmode: "url" });
   const take = async () => {
     history.replaceState(history.state, "", linkOf(form.querySelector("input").value));
     await app.go("join", {}, { replace: true });

@@ -1,27 +1,30 @@
 // The members of the cluster, and the changes to them that wait for an answer.
 import { button, card, el, facts, icon, notice } from "../dom.mjs";
-import { length, names, plain, short } from "../words.mjs";
+import { length, names, plain, sentence, short } from "../words.mjs";
 import { save } from "./backup.mjs";
+import { accepted, edits, newWords, shareNews, shares, terms, unfinished, unreviewed } from "./shares.mjs";
 
 const KINDS = { node: "holds a share", person: "approves", client: "asks to pay", viewer: "only looks", coordinator: "passes messages on" };
 
-const sentence = (line) => plain(line[0].toUpperCase() + line.slice(1));
 const age = (ms) => (ms < 60_000 ? "under a minute" : length(ms - (ms % 60_000)));
 
 const banner = (app, one) =>
   el("button", { type: "button", class: "ask", onclick: () => app.go("membership", { id: one.id }) },
-    el("b", {}, `${one.proposer} wants to change the members`), el("span", {}, sentence(one.lines[0])),
+    el("b", {}, `${one.proposer} wants to change ${one.nodes ? "who holds the key" : "the members"}`), el("span", {}, sentence(one.lines[0])),
     el("span", { class: "soft" }, !one.needs_answer ? "Under way" : one.answer ? "Approve it once more" : "Waits for you"), icon("next"));
 
 // What the home view says about the members.
 export function memberNews(app, shown) {
   const coordinators = shown.members.filter((one) => one.kind === "coordinator").map((one) => one.name);
-  if (shown.removed) return notice("bad", "This phone has been removed from the members, and has no say any more.");
+  const dealing = unfinished(shown).flatMap((one) => one.changes);
+  if (shown.removed && !dealing.length) return notice("bad", "This phone has been removed from the members, and has no say any more.");
+  const asks = [shareNews(app, shown), ...shown.changes.filter((one) => one.needs_answer || !dealing.includes(one.id)).map((one) => banner(app, one))];
   return [
+    shown.removed && notice("wait", "This phone has been removed, but the change may still need it. Keep it until “assent member list” on another device says that the change is done."),
     shown.cut_off && notice("bad",
       el("p", {}, `The first device was replaced, so this phone hears nothing. Run “assent phone link” on ${coordinators.join(" or ")}, and use its link here.`),
       button("Enter the link", () => app.go("moved"), "no")),
-    shown.changes.length > 0 && el("div", { class: "asks" }, shown.changes.map((one) => banner(app, one))),
+    asks.some(Boolean) && el("div", { class: "asks" }, asks),
   ];
 }
 
@@ -63,6 +66,8 @@ export async function members(app) {
     back: app.home,
     body: [
       memberNews(app, shown),
+      shown.needs_new_words && notice("wait", newWords(shown.me)),
+      !unfinished(shown).length && shown.resharings.some((one) => one.stage === "done") && button("See the last change of nodes", () => app.go("shares"), "quiet"),
       shown.unacknowledged.length > 0 && notice("wait", `Not yet confirmed by ${names(shown.unacknowledged)}, which may still obey removed members.`),
       [...shown.members, ...shown.former.filter((one) => one.kept_in.length)].map((one) => member(app, shown, one)),
       gone.length > 0 && card(facts([["Removed", names(gone)]])),
@@ -110,6 +115,7 @@ function effect({ wallet, before, after, warnings }) {
 function advice(one, isSigned) {
   if (isSigned) return "This phone has signed it.";
   if (!one.delay) return one.answer ? `You ${one.answer} it.` : "The devices that hold a share count your answer.";
+  if (!one.delay.wait_ms && one.nodes) return "Approving signs it and lets this phone deal its share, which cannot be taken back.";
   if (!one.delay.wait_ms) return "Approving signs it, which cannot be taken back.";
   return one.answer === "approved" ? "You approved it. Approve it once more when the delay is over." : "This phone signs it only if you approve it again when the delay is over.";
 }
@@ -117,30 +123,34 @@ function advice(one, isSigned) {
 export async function membership(app, { id }) {
   const shown = await app.ask({ do: "members" });
   const one = shown.changes.find((known) => known.id === id);
+  const isDealt = shown.resharings.some((known) => known.changes.includes(id) && known.stage !== "approving");
+  if (isDealt && (!one || (one.answer === "approved" && !one.needs_answer))) return shares(app);
   if (!one) return { title: "This has ended", lead: "The change was made or withdrawn.", acts: [button("See the members", () => app.go("members", {}, { replace: true }))] };
   const review = await app.ask({ do: "review-members", id });
   const isSigned = one.signed.includes(shown.me);
   const answer = (yes) => async () => {
-    const said = { do: "answer-members", id, yes };
+    const said = { do: "answer-members", id, yes, ...(yes && accepted()) };
     await (yes ? app.proven(said) : app.ask(said));
     await app.again();
   };
   const mayApprove = !one.void && !review.harm && (one.needs_answer || one.answer === "refused");
   return {
-    title: "Change the members?",
+    title: one.nodes ? "Change who holds the key?" : "Change the members?",
     lead: `${one.proposer} proposes it. ${advice(one, isSigned)}`,
     back: app.home,
     body: [
-      card(el("ul", { class: "prose" }, one.lines.map((line) => el("li", {}, sentence(line)))),
+      card(el("ul", { class: "prose" }, edits(one.lines, one.nodes).map((line) => el("li", {}, sentence(line)))),
         facts([["Id", el("code", {}, short(id))], ["Approved by", names(one.approved) || "nobody"], ["Signed by", names(one.signed)], ["No receipt from", names(one.no_receipt)]])),
       one.refused.length > 0 && notice("bad", `Refused by ${names(one.refused)}. Ask why before you approve.`),
       one.void && notice("bad", `This phone will not sign it, because ${one.void}.`),
       review.harm && notice("bad", sentence(review.harm)),
+      review.nodes && terms(review.nodes),
       review.words.length > 0 && card(el("h2", {}, "The fingerprint"), el("p", { class: "words" }, review.words.join(" ")),
         el("p", { class: "soft" }, "Approve only if the newcomer's own screen shows the same words.")),
       timing(one, review),
       review.wallets.map(effect),
-      mayApprove && one.delay && !one.answer && one.removes.length > 0 && el("p", { class: "soft" }, `Approving suspends ${names(one.removes)} on this phone at once.`),
+      mayApprove && one.delay && !one.answer && review.suspends.length > 0 && el("p", { class: "soft" }, `Approving suspends ${names(review.suspends)} on this phone at once.`),
+      mayApprove && unreviewed(review.nodes),
     ],
     acts: [
       mayApprove && button("Approve with face or finger", answer(true), "yes"),

@@ -1,6 +1,7 @@
 // Restores a lost phone's share on a new phone, or on this one after its storage was cleared.
 import { button, card, el, notice } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
+import { newWords } from "./shares.mjs";
 
 const alone = () => notice("wait", "Only one phone may use this share. It cannot know what it signed before, so its limits count as used up for a while.");
 
@@ -18,7 +19,7 @@ export async function recover(app, { byWords }) {
   return {
     title: `Bring “${kept.name}” back`,
     lead: "The first device kept a sealed copy. Its passkey opens it: on the same phone, or on a new one with the same account.",
-    body: [alone()],
+    body: [alone(), el("p", { class: "soft" }, newWords(kept.name))],
     acts: [
       button("Bring it back with face or finger", async () => bring({ passkey: kept.passkey, secret: await unlock(kept.passkey) })),
       button("Use the seed phrase instead", () => app.go("recover", { byWords: true }), "quiet"),
@@ -47,6 +48,7 @@ function fromWords(app, kept, bring) {
       card(!kept && el("div", { class: "field" }, el("label", { for: "file" }, "The backup of the wallet"), file),
         el("div", { class: "field" }, el("label", { for: "words" }, "Seed phrase"), words)),
       alone(),
+      el("p", { class: "soft" }, newWords(kept.name ?? "NAME")),
     ],
     acts: [button("Bring it back with face or finger", go)],
   };

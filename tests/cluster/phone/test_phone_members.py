@@ -7,14 +7,12 @@ from worlds.members import DAY_MS, MemberWorld
 from worlds.pairings import raises_code
 from worlds.phone_owner import READY
 from worlds.policed import FRIENDS
-from worlds.seated_phone import SECRET, MemoryHost, SeatedPhone, rings
+from worlds.seated_phone import SECRET, InvitedHost, SeatedPhone, rings
 from worlds.spends import STRANGER, payment
 
 from cluster.errors import AuthenticationError, ClusterError, PeerError, Refused, UsageError
-from cluster.joining.admission.inviter import Inviter, Propose, Vacancy
+from cluster.joining.admission.inviter import Vacancy
 from cluster.joining.admission.messages import Seat
-from cluster.joining.gateway import PairingSeal
-from cluster.joining.invitation import Invitation
 from cluster.members.describing import fingerprint
 from cluster.phone.phone import Phone
 from cluster.requests.subject import request_number
@@ -129,33 +127,19 @@ def test_a_phone_reaches_a_new_coordinator_by_its_link(seated, seat, was_away):
     assert phone.asks("members")["delivered"]
 
 
-class InvitedHost(MemoryHost):
-    """A newcomer's browser, whose pairing messages reach an inviter at node0."""
-
-    invitation = Invitation("coord:1", bytes(16))
-
-    def __init__(self, world, *seats):
-        super().__init__(world)
-        self.inviter = Inviter(
-            world.board_on_disk("node0"), Vacancy(seats), self.invitation.meeting, bytes(32), 0
-        )
-        self.change = b""
-
-    async def ask_table(self, where, message):
-        seal = PairingSeal(self.invitation.secret)
-        self.inviter.receive(seal.read_question(message))
-        if isinstance(action := self.inviter.step(0), Propose):
-            self.change = self.world.propose_members("node0", action.edits)
-            self.inviter.proposed(self.world.board("node0").open[self.change].statement)
-        return seal.answer(self.inviter.message, bytes(24))
-
-
 def test_a_newcomers_phone_joins_as_an_approver_once_the_change_is_made():
     world = MemberWorld(POLICY)
     world.settle()
-    host, link = InvitedHost(world, Seat("person", "cara", TREASURER)), f"#j={InvitedHost.invitation}"
+    host, link = (
+        InvitedHost(world, Vacancy((Seat("person", "cara", TREASURER),))),
+        f"#j={InvitedHost.invitation}",
+    )
     phone = Phone(host, [], {}, READY)
-    assert asyncio.run(phone.look(link))["offer"] == {"name": "cara", "roles": ["treasurer"]}
+    assert asyncio.run(phone.look(link))["offer"] == {
+        "name": "cara",
+        "roles": ["treasurer"],
+        "kind": "person",
+    }
     asyncio.run(phone.create(SECRET, b"passkey", "cara", "person"))
     codes = asyncio.run(phone.admit(link, SECRET))
     inviter_code = " ".join(host.inviter.step(0).own_code)
@@ -182,6 +166,6 @@ def test_a_newcomers_phone_joins_as_an_approver_once_the_change_is_made():
 
 
 def test_a_phone_does_not_take_a_computers_invitation():
-    host = InvitedHost(MemberWorld(POLICY), Seat("client", "dora"))
+    host = InvitedHost(MemberWorld(POLICY), Vacancy((Seat("client", "dora"),)))
     with raises_code(ClusterError, "wrong-role"):
         asyncio.run(Phone(host, [], {}, READY).look(f"#j={host.invitation}"))

@@ -3,8 +3,10 @@
 import pytest
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, NodeWorld
+from worlds.pairings import raises_code
 from worlds.seated_phone import SeatedPhone, rings
 
+from cluster.errors import Refused
 from cluster.members.nodes import Exit
 from cluster.phone.node import LENT_MS
 
@@ -72,8 +74,11 @@ def test_a_phone_that_was_away_is_notified_and_receives_its_share_when_unlocked(
     phone.open()
     world.settle(6_000)
     assert world.key("node1") not in attempt_at(world).certificates() and not phone.is_unlocked
+    [shown] = phone.asks("members")["resharings"]
+    assert (shown["stage"], shown["hold"], shown["not_certified"]) == ("receiving", "locked", ("node1",))
     phone.asks("deal", proven=True)
     world.settle(6_000)
+    assert phone.asks("members")["resharings"][0]["stage"] == "done"
     assert world.is_final("node0", world.wallet) and not rings(world, "node1")
     assert not set(before) & set(world.current(world.wallet).key.threshold_key.pubshares)
     assert phone.signs_with(world.wallet, "node0") == {"node1", "node2"}
@@ -129,3 +134,34 @@ def test_a_retiring_phone_deals_and_acknowledges(seated):
     phone.open()
     world.settle(6_000)
     assert world.is_final("node0", world.wallet)
+
+
+@pytest.mark.parametrize("seat", ["node1", "ann"])
+def test_a_phone_shows_the_holders_and_needs_the_acknowledgement_that_mainnet_demands(
+    seated, monkeypatch, seat
+):
+    world, phone = seated(seat, people={"ann": ("treasurer",)})
+    edits = world.node_edits("node0", world.new_node("new2", replaces="node2"), node2=Exit.RETIRED)
+    change = world.propose_members("node0", edits)
+    monkeypatch.setattr("cluster.admin.node_changes.needs_acknowledgement", lambda board, edits: True)
+    review = phone.asks("review-members", id=change.hex())
+    [key] = review["nodes"]["keys"]
+    assert (key["t_after"], key["after"], review["suspends"]) == (2, ("node0", "node1", "node2"), [])
+    assert review["words"] and review["nodes"]["limit"] and review["nodes"]["unreviewed"]
+    with raises_code(Refused, "unreviewed-protocol"):
+        approves(phone, change)
+    shown = phone.asks("answer-members", id=change.hex(), yes=True, accept_unreviewed=True, proven=True)
+    assert shown["changes"][0]["answer"] == "approved"
+
+
+def test_an_approvers_phone_names_who_is_missing_until_the_change_is_final(seated):
+    world, phone = seated("ann", people={"ann": ("treasurer",)})
+    world.stop("node1")
+    world.change_nodes(world.node_edits("node0"), OPEN, "node0", "node2")
+    phone.open()
+    world.settle(6_000)
+    [shown] = phone.asks("members")["resharings"]
+    assert (shown["stage"], shown["not_certified"]) == ("receiving", ("node1",))
+    world.restart("node1")
+    world.settle(12_000)
+    assert [shown["stage"] for shown in phone.asks("members")["resharings"]] == ["done"]

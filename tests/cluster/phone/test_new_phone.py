@@ -1,0 +1,144 @@
+"""A new phone takes a lost node's place, and is recovered from its words and its parcel afterwards."""
+
+import asyncio
+from contextlib import closing
+
+import pytest
+from worlds.members import DAY_MS
+from worlds.nodes import OPEN, NodeWorld
+from worlds.pairings import raises_code
+from worlds.phone_owner import READY
+from worlds.seated_phone import SECRET, InvitedHost, JoinedPhone, MemoryHost, take_seat
+
+from cluster.errors import Refused, StateError
+from cluster.joining.admission.messages import Seat
+from cluster.joining.admission.vacancies import NodeVacancy, Place
+from cluster.joining.gateway import GatewayLink
+from cluster.judge.first_policies import starting_policy
+from cluster.judge.profiles import Texts
+from cluster.members.nodes import Exit
+from cluster.phone.phone import Phone
+from cluster.wallets.origin import origin_of
+
+LINK = f"#j={InvitedHost.invitation}"
+
+
+class Newcomer:
+    """The phone that is invited to replace node1, up to the comparison of codes."""
+
+    def __init__(self):
+        world = self.world = NodeWorld(OPEN)
+        self.wallet = world.make_wallet()
+        world.settle()
+        world.stop("node1")
+        seat = Seat("node", "node1", ("role1",), replaces=world.key("node1"))
+        place = Place((seat,), (starting_policy(Texts(OPEN), "regtest"),))
+        vacancy = NodeVacancy((place,), (origin_of(self.wallet),), {world.key("node1"): Exit.LOST})
+        self.host = InvitedHost(world, vacancy)
+        self.phone = Phone(self.host, [], {}, READY)
+        assert asyncio.run(self.phone.look(LINK))["offer"]["kind"] == "node"
+        self.words = " ".join(asyncio.run(self.phone.create(SECRET, b"passkey", "node1", "node"))["words"])
+        self.codes = asyncio.run(self.phone.admit(LINK, SECRET))
+        take_seat(self.host, "new1")
+
+    def compares(self):
+        """Type both codes, and return the terms."""
+        code = " ".join(self.host.inviter.step(0).own_code)
+        assert self.host.inviter.enter_code(" ".join(self.codes["own"]))
+        return asyncio.run(self.phone.admit_code(code, SECRET))["terms"]
+
+    def waits(self):
+        """Accept the terms, close the page for three days, and become a member."""
+        asyncio.run(self.phone.admit_terms(accept_unreviewed=False))
+        self.phone = Phone(self.host, self.host.records, self.host.things, READY)
+        waiting = asyncio.run(self.phone.admitted())
+        assert not waiting["admitted"] and waiting["nodes"]["limit"]
+        self.world.vote(self.host.change, "node2")
+        self.world.wait(3 * DAY_MS)
+        assert asyncio.run(self.phone.admitted())["admitted"]
+
+    def opens(self, host=None):
+        phone = JoinedPhone(host or self.host, "new1")
+        phone.open()
+        self.world.settle(12_000)
+        return closing(phone)
+
+    def recovered(self):
+        """Return the storage of another phone, after a recovery from the words and the parcel."""
+        self.world.stop("new1")
+        host = MemoryHost(self.world)
+        host.parcel, link = (
+            self.host.parcel,
+            str(GatewayLink("http://localhost/", "coord:1", None, bytes(16))),
+        )
+        asyncio.run(Phone(host, [], {}, READY).recover(link, "", self.words, b"other", SECRET))
+        return host
+
+
+@pytest.fixture
+def new():
+    return Newcomer()
+
+
+def test_a_new_phone_joins_as_a_node_and_signs_for_the_same_wallet(new):
+    terms = new.compares()
+    [key], [policy] = terms["nodes"]["keys"], terms["policies"]
+    assert (key["t_after"], key["after"]) == (2, ("node0", "node1", "node2")) and terms["nodes"]["limit"]
+    assert policy["text"] == OPEN.strip() and policy["lines"] and not new.host.change
+    new.waits()
+    with new.opens() as phone:
+        assert new.world.is_final("node0", new.wallet) and not phone.is_unlocked
+        assert [wallet["stage"] for wallet in phone.asks("status")["wallets"]] == ["complete"]
+        assert not phone.asks("members")["needs_new_words"]
+        assert phone.signs_with(new.wallet, "node2") == {"node0", "new1"}
+
+
+def test_terms_cannot_be_accepted_unseen_or_without_the_acknowledgement_of_mainnet(new, monkeypatch):
+    with raises_code(StateError, "not-pairing"):
+        asyncio.run(new.phone.admit_terms(accept_unreviewed=True))
+    monkeypatch.setattr("cluster.admin.node_changes.needs_acknowledgement", lambda board, edits: True)
+    assert new.compares()["nodes"]["unreviewed"]
+    with raises_code(Refused, "unreviewed-protocol"):
+        asyncio.run(new.phone.admit_terms(accept_unreviewed=False))
+    assert not new.host.change
+    asyncio.run(new.phone.admit_terms(accept_unreviewed=True))
+    assert new.host.change
+
+
+def test_declined_terms_propose_nothing(new):
+    new.compares()
+    asyncio.run(new.phone.differ())
+    assert new.host.inviter.step(0).error.code == "admission-rejected" and not new.host.change
+
+
+@pytest.mark.parametrize("is_parcel_old", [False, True])
+def test_a_recovered_phone_has_its_current_share_and_needs_new_words_for_another(new, is_parcel_old):
+    world = new.world
+    new.compares()
+    new.waits()
+    with new.opens() as phone:
+        phone.does(phone.phone.keep())
+        world.change_nodes(world.node_edits("node0"), OPEN, "node0", "node2")
+        phone.open()
+        world.settle(6_000)
+        phone.asks("deal", proven=True)
+        assert world.is_final("node0", new.wallet)
+        if not is_parcel_old:
+            phone.does(phone.phone.keep())
+    with new.opens(new.recovered()) as phone:
+        shown = phone.asks("members")
+        assert shown["needs_new_words"] and shown["resharings"][0]["share_epoch"] == 3
+        assert phone.signs_with(new.wallet, "node2") == {"node0", "new1"}
+
+
+def test_a_phone_that_is_recovered_before_it_had_a_wallet_certifies_nothing(new):
+    new.compares()
+    new.waits()
+    new.world.stop("coord")
+    with new.opens() as phone:
+        phone.does(phone.phone.keep())
+    host = new.recovered()
+    new.world.restart("coord")
+    with new.opens(host) as phone:
+        [shown] = phone.asks("members")["resharings"]
+        assert (shown["hold"], shown["not_certified"]) == ("forgot", ("node1",))
