@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from assent._client.boards import catch_up
+from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import Event
 from cluster.devices.charter_text import Shape, Template
@@ -35,6 +37,8 @@ __all__ = [
     "make_wallet",
     "new_charter",
     "prepare_proposal",
+    "present_nodes",
+    "with_newest_roster",
 ]
 
 _STATES = {
@@ -90,6 +94,11 @@ class Proposal:
         return None if self.earlier is None else self.earlier.wallet
 
     @property
+    def present(self) -> Charter:
+        """The charter with the present holders, who differ from the first if the wallet has been reshared."""
+        return self.charter if self.existing is None else self.existing.charter
+
+    @property
     def encoded(self) -> bytes:
         """The charter's exact bytes, from which its id and fingerprint are computed."""
         return encode(self.charter) if self.earlier is None else self.earlier.exact
@@ -102,6 +111,22 @@ def check_wallet_name(name: str) -> None:
             "--name must have 1 to 31 characters from a-z, 0-9 and -, and must not start with -",
             code="invalid-name",
         )
+
+
+def with_newest_roster(client: ClientSession) -> ClientSession:
+    """Fetch the changes of members that this client lacks, and return it with its directory locked again.
+
+    A client hears of a change only when it connects, and must not offer a key to a node that has been removed.
+    """
+    catch_up(client)
+    client.party.enter()
+    client.party.load_roster()
+    return replace(client, book=wallets_of_client(client.party))
+
+
+def present_nodes(roster: Roster) -> dict[str, NodeEntry]:
+    """Return the nodes that may hold a new wallet, by name. A removed node that an old wallet keeps is left out."""
+    return {node.name: node for node in roster.nodes if node not in roster.former}
 
 
 def prepare_proposal(
@@ -193,7 +218,7 @@ def make_wallet(
 
 
 def _select_nodes(roster: Roster, names: Sequence[str]) -> tuple[NodeEntry, ...]:
-    nodes = {node.name: node for node in roster.nodes}
+    nodes = present_nodes(roster)
     for name in names:
         if name not in nodes:
             raise UsageError(

@@ -6,7 +6,13 @@ from collections.abc import Mapping
 
 import click
 
-from assent._client.keygen import Proposal, check_wallet_name, make_wallet, prepare_proposal
+from assent._client.keygen import (
+    Proposal,
+    check_wallet_name,
+    make_wallet,
+    prepare_proposal,
+    with_newest_roster,
+)
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
@@ -81,7 +87,10 @@ def propose_wallet(
     check_wallet_name(name)
     timeout_s, life_s = duration_s(timeout, "--timeout"), duration_s(expires, "--expires")
     nodes = [member.strip() for member in members.split(",")] if members else []
-    with as_client(call) as client:
+    with as_client(call) as unlocked:
+        # A repeat resumes what was proposed, and needs no coordinator if that wallet is finished.
+        is_repeat = any(p.charter.name == name and not p.failed for p in unlocked.book.proposed.values())
+        client = unlocked if is_repeat else with_newest_roster(unlocked)
         proposal, thresholds = prepare_proposal(client, name, nodes, template, index), client.book.thresholds
         wallet = proposal.existing
         if wallet is not None:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from assent._client.coordinator import require_coordinator
+from assent._client.keygen import with_newest_roster
 from assent._client.moving.move import MoveResult, make_successor, move_coins
 from assent._client.moving.shape import Wishes
 from assent._client.moving.successor import Move, plan_move
 from assent._client.moving.sweep import SweepOptions
-from assent._client.records import wallets_of_client
 from assent.cli.call import Call
 from assent.cli.client import as_client
 from assent.cli.keygen import print_fingerprint, print_proposal
@@ -15,7 +15,6 @@ from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import UsageError
 from cluster.inputs.amounts import amount_sats
-from cluster.process.party import Party
 from cluster.roster.roster import Roster
 from cluster.wallets.charter import Charter
 from cluster.wallets.charter_summary import participant_names
@@ -43,20 +42,16 @@ def run_move(
     accept_policies: bool,
     leave_rest: bool,
 ) -> None:
-    """Show the move, ask for the passphrase, and carry it out. `keygen_times_s` has `--timeout` and `--expires`."""
+    """Show the move and carry it out. `keygen_times_s` has `--timeout` and `--expires`."""
     output = call.output
-
-    def show(party: Party) -> None:
-        move = plan_move(party.need_board(), wallets_of_client(party), wallet, wishes)
+    with as_client(call, before_unlock=require_coordinator) as unlocked:
+        client = with_newest_roster(unlocked)
+        move = plan_move(client.party.need_board(), client.book, wallet, wishes)
         if options.leaf not in ("", *(leaf.name for leaf in move.old.charter.leaves)):
             raise UsageError(
                 f"wallet {move.old.charter.name} has no recovery leaf {options.leaf}", code="unknown-leaf"
             )
-        require_coordinator(party)
-        _print_plan(output, move, party.need_roster())
-
-    with as_client(call, before_unlock=show) as client:
-        move = plan_move(client.party.need_board(), client.book, wallet, wishes)
+        _print_plan(output, move, client.party.need_roster())
         is_new = move.successor.existing is None
         if is_new:
             print_proposal(output, move.successor, client.party.need_roster(), client.book.thresholds)
@@ -68,7 +63,7 @@ def run_move(
 
 
 def _print_plan(output: Output, move: Move, roster: Roster) -> None:
-    old, new = move.old.charter, move.successor.charter
+    old, new = move.charters
     output.talk(f"{'continuing the' if move.is_recorded else 'new'} move of all coins")
     output.talk(f"  from {_title(old, roster)}")
     output.talk(f"  to   {_title(new, roster)}")
@@ -87,7 +82,8 @@ def _print_plan(output: Output, move: Move, roster: Roster) -> None:
 
 def _title(charter: Charter, roster: Roster) -> str:
     names = participant_names(charter, roster)
-    signers = ", ".join(names[index] for index in charter.cosigners)
+    removed = charter.participants(entry.identity for entry in roster.former)
+    signers = ", ".join(f"the removed {names[i]}" if i in removed else names[i] for i in charter.cosigners)
     return f"wallet {charter.name}: {charter.t} of {len(charter.cosigners)} ({signers}), {charter.scheme}"
 
 

@@ -11,11 +11,12 @@ from typing import Any
 
 import pytest
 from worlds.homely import PASS
-from worlds.members import MemberWorld
+from worlds.nodes import NodeWorld
 from worlds.paper_money import PaperNode
 from worlds.started import NODES, StartedWorld
 
 from assent.cli.commands import run
+from cluster.admin.node_queries import backup_file_of
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets
 from cluster.joining.plan import client_name
@@ -28,11 +29,12 @@ from cluster.records.journal import RosterRecord
 from cluster.requests.subject import request_number
 from cluster.roster.public_part import PublicPart
 from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import read_backup
 from cluster.wallets.wallet import Wallet
 from taproot import WalletPath
 
 
-class MovingWorld(StartedWorld, MemberWorld):
+class MovingWorld(StartedWorld, NodeWorld):
     """A ready set-up whose first client has a data directory. Call it to run a command there and get the JSON.
 
     Attributes:
@@ -134,7 +136,10 @@ class MovingWorld(StartedWorld, MemberWorld):
                 if plan is not None and plan.stage == "proposed" and plan.expires_at_ms > self.now.wall_ms:
                     self.answer(name, Answer(subject, True))
                 elif plan is not None and plan.stage == "made":
-                    wallet = self.node(name).keygen.wallets[plan.charter.wallet_id]
+                    file = backup_file_of(
+                        self.node(name), self.watch.judges[name].inner, encode(self.roster), plan
+                    )
+                    wallet = read_backup(file.file.encode())[1]
                     self.answer(name, BackupShown(wallet.wallet_id, wallet.acknowledgement))
         for request_id, view in list(self.client.signing.items()):
             if self.approving and view.open and view.nodes and request_id not in self._answered:

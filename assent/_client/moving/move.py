@@ -94,7 +94,7 @@ def move_coins(
         Refused: the nodes or their owners do not allow it.
         ConfigError: see `check_policies`.
     """
-    old, new = move.old.charter, move.successor.charter
+    old, new = move.charters
     with open_wallet(client.progress, client.party.datadir, KnownWallet.of(move.old), client.party) as wallet:
         if not any(part.status is Status.CONFIRMED for part in parts_of(wallet, new.wallet_id)):
             check_policies(client, old, new, are_accepted=accept_policies)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from assent._client.keygen import new_charter
+from assent._client.keygen import new_charter, present_nodes
 from cluster.devices.charter_text import Parts, Shape
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import UsageError
@@ -15,7 +15,7 @@ from cluster.members.board import Board
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.charter import MUSIG2_SCHEME, Charter, LeafPlan, Outsider
 
-__all__ = ["Wishes", "seat_holder", "successor_charter", "successor_nodes"]
+__all__ = ["Wishes", "successor_charter", "successor_nodes"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,19 +39,16 @@ class Wishes:
     start_over: bool = False
 
 
-def seat_holder(board: Board, identity: bytes) -> NodeEntry | None:
+def _seat_holder(board: Board, identity: bytes) -> NodeEntry | None:
     """Return this node if it is still in the roster, or else its latest successor, or None."""
-    epoch = board.history.current
-    successors = {member.replaces: key for key, member in {**epoch.former, **epoch.members}.items()}
-    while identity in successors:
-        identity = successors[identity]
-    return None if identity in board.history.removed else board.roster.node(identity)
+    heir = board.history.current.nodes.heir_of(identity)
+    return None if heir is None or heir.identity in board.history.removed else heir
 
 
 def successor_nodes(board: Board, model: Charter, wishes: Wishes) -> tuple[NodeEntry, ...]:
     """Return the nodes that hold the successor of the wallet `model`, in that wallet's order."""
-    seats = [seat_holder(board, member.identity) for member in model.members]
-    added = [node for node in board.roster.nodes if node.name in wishes.include]
+    seats = [_seat_holder(board, member.identity) for member in model.members]
+    added = [present_nodes(board.roster)[name] for name in wishes.include]
     nodes = (node for node in (*seats, *added) if node is not None and node.name not in wishes.exclude)
     return tuple({node.identity: node for node in nodes}.values())
 
@@ -63,7 +60,7 @@ def successor_charter(
     scheme, threshold = wishes.scheme or model.scheme, wishes.threshold or model.t
     leaves = [leaf for leaf in model.leaves if leaf.name not in wishes.drop_leaves]
     outsiders = _outsiders(model, leaves, scheme, wishes)
-    seats = {i: seat_holder(board, member.identity) for i, member in enumerate(model.members)}
+    seats = {i: _seat_holder(board, member.identity) for i, member in enumerate(model.members)}
     places = {i: nodes.index(node) for i, node in seats.items() if node is not None and node in nodes}
     places |= {i: len(nodes) + place for place, i in enumerate(outsiders)}
     signers = len(nodes) + sum(outsider.cosigns for outsider in outsiders.values())

@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from assent._client.keygen import Proposal, check_wallet_name
+from assent._client.keygen import Proposal, check_wallet_name, present_nodes
 from assent._client.moving.shape import Wishes, successor_charter, successor_nodes
 from assent._client.records import wallet_of
 from assent._client.wallets import require_complete
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ConfigError, UsageError
 from cluster.members.board import Board
+from cluster.members.nodes import Exit
 from cluster.roster.roster import Roster
 from cluster.wallets.charter import Charter
 from cluster.wallets.charter_summary import participant_names
@@ -30,6 +31,11 @@ class Move:
     successor: Proposal
     is_recorded: bool
 
+    @property
+    def charters(self) -> tuple[Charter, Charter]:
+        """The charters of the old wallet and of the successor, with their present holders."""
+        return _present(self.old), self.successor.present
+
 
 def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> Move:
     """Return the move of the wallet `name`, without storing anything. An earlier run's successor is kept.
@@ -40,9 +46,11 @@ def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> M
     """
     old = _old_wallet(book, name, wishes)
     earlier = _earlier_successor(book, old)
-    _check_names(board.roster, old.charter, wishes)
+    _check_names(board.roster, _present(old), wishes)
     if earlier is not None and not earlier.failed:
-        obstacle = _obstacle(board.roster, book, earlier, wishes)
+        obstacle = _removed_holder(board, earlier, Exit.STOLEN) or _obstacle(
+            board.roster, book, earlier, wishes
+        )
         if not obstacle:
             return Move(old, Proposal(earlier.charter, earlier), is_recorded=True)
         if not wishes.start_over:
@@ -51,13 +59,17 @@ def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> M
                 code="move-differs",
             )
     if wishes.to:
-        chosen = _existing(board.roster, book, old, wishes)
+        chosen = _existing(board, book, old, wishes)
         return Move(old, Proposal(chosen.charter, chosen), is_recorded=False)
     # A failed or abandoned successor is the model, so that a node which was excluded once stays out.
     model = old if earlier is None else earlier
-    nodes = successor_nodes(board, model.charter, wishes)
-    charter = successor_charter(board, book, model.charter, _new_name(book, model, wishes), nodes, wishes)
+    nodes = successor_nodes(board, _present(model), wishes)
+    charter = successor_charter(board, book, _present(model), _new_name(book, model, wishes), nodes, wishes)
     return Move(old, Proposal(charter, None), is_recorded=False)
+
+
+def _present(entry: Proposed) -> Charter:
+    return Proposal(entry.charter, entry).present
 
 
 def _old_wallet(book: ClientWallets, name: str, wishes: Wishes) -> Proposed:
@@ -80,7 +92,7 @@ def _earlier_successor(book: ClientWallets, old: Proposed) -> Proposed | None:
 
 
 def _check_names(roster: Roster, old: Charter, wishes: Wishes) -> None:
-    nodes = [node.name for node in roster.nodes]
+    nodes = present_nodes(roster)
     holders = {*nodes, *participant_names(old, roster)}
     if unknown := [name for name in wishes.include if name not in nodes] + sorted(wishes.exclude - holders):
         raise UsageError(
@@ -92,15 +104,26 @@ def _check_names(roster: Roster, old: Charter, wishes: Wishes) -> None:
         raise UsageError(f"wallet {old.name} has no recovery leaf {unknown[0]}", code="unknown-leaf")
 
 
+def _removed_holder(board: Board, successor: Proposed, least: Exit) -> str:
+    """Say which removed node holds a wallet, or once did and has left in a way at least as bad as `least`; or "".
+
+    Resharing does not help against the latter, since an old share stays valid with the others of its epoch.
+    """
+    history, wallet_id = board.history, successor.charter.wallet_id
+    targets = (target for epoch in history.epochs.values() for target in epoch.targets.values())
+    ever = {member.identity for member in successor.charter.members}
+    ever.update(*(target.holders for target in targets if target.origin.wallet_id == wallet_id))
+    for key in sorted(ever & history.removed):
+        exit_of = max(Exit.in_edits(epoch.edits, key) for epoch in history.epochs.values())
+        if exit_of >= least or _present(successor).participant(key) is not None:
+            return f"has given a share to the removed node {board.roster.name_of(key)}"
+    return ""
+
+
 def _obstacle(roster: Roster, book: ClientWallets, successor: Proposed, wishes: Wishes) -> str:
     """Return why a wallet cannot be the successor, as the end of a sentence about it, or ""."""
-    charter = successor.charter
+    charter = _present(successor)
     names = participant_names(charter, roster)
-    removed = [
-        roster.name_of(member.identity) for member in charter.members if not roster.node(member.identity)
-    ]
-    if removed:
-        return f"is held by the removed node {removed[0]}"
     if held := wishes.exclude.intersection(names):
         return f"is held by {min(held)}"
     if missing := [name for name in wishes.include if name not in names]:
@@ -115,10 +138,11 @@ def _obstacle(roster: Roster, book: ClientWallets, successor: Proposed, wishes: 
     return f"has the recovery leaf {min(kept)}" if kept else ""
 
 
-def _existing(roster: Roster, book: ClientWallets, old: Proposed, wishes: Wishes) -> Proposed:
+def _existing(board: Board, book: ClientWallets, old: Proposed, wishes: Wishes) -> Proposed:
     chosen = wallet_of(book, wishes.to)
     require_complete(chosen.wallet)
-    obstacle = "is the wallet to move" if chosen is old else _obstacle(roster, book, chosen, wishes)
+    obstacle = "is the wallet to move" if chosen is old else _removed_holder(board, chosen, Exit.RETIRED)
+    obstacle = obstacle or _obstacle(board.roster, book, chosen, wishes)
     if not obstacle and chosen.successors:
         obstacle = "is itself being moved"
     if not obstacle and old.charter.wallet_id in chosen.charter.named_wallets:

@@ -1,0 +1,89 @@
+"""After a change of nodes, a new wallet goes to the nodes that joined, and never to one that was removed."""
+
+from __future__ import annotations
+
+import pytest
+from worlds.btcd import MINER
+from worlds.moving import MovingWorld
+
+from cluster.members.nodes import Exit
+
+MOVE = ("wallet", "move", "--fee", "2sat/vB")
+BTC = 100_000_000
+
+
+def replace_phone(world: MovingWorld, way: Exit = Exit.STOLEN, seat: str = "new") -> None:
+    """Replace the phone while the client is not connected."""
+    world.stop("phone")
+    edits = world.node_edits("home", world.new_node(seat, replaces="phone"), phone=way)
+    world.change_nodes(edits, world.policies["phone"], "home", "spare")
+    world.agreeing = {"home", seat, "spare"}
+
+
+def seats(world: MovingWorld, name: str) -> set[str]:
+    return {
+        seat for seat in world.seats if world.wallets[name].charter.participant(world.key(seat)) is not None
+    }
+
+
+@pytest.mark.parametrize("scheme", ["frost", "musig2"])
+def test_the_successor_of_a_stolen_node_holds_the_new_wallet_and_signs(started, scheme):
+    world = started("solo")
+    world.create("--scheme", scheme)
+    world.earn(2 * BTC)
+    replace_phone(world)
+    world.approving = {"home", "spare"}
+    assert world(*MOVE)["done"]
+    assert (seats(world, "savings-2"), world.wallets["savings-2"].charter.t) == ({"home", "new", "spare"}, 2)
+    assert ("cannot confirm" in world.said) == (scheme == "musig2")  # the new node never held that wallet
+    world.restart("new")
+    world.stop("spare")
+    world.approving = {"home", "new"}
+    assert world("pay", MINER, "1.5btc", "--fee", "2sat/vB")["state"] == "confirmed"
+
+
+def test_a_reshared_wallet_passes_on_its_present_holders_and_threshold(solo):
+    solo.earn(2 * BTC)
+    edits = solo.node_edits("home", solo.new_node("office"), solo.new_node("shop"), t=3)
+    solo.change_nodes(edits, solo.policies["home"], "home", "phone", "spare")
+    solo.agreeing, solo.approving = set(solo.node_names), {"home", "office", "shop"}
+    assert solo(*MOVE)["done"]
+    assert (seats(solo, "savings-2"), solo.wallets["savings-2"].charter.t) == (set(solo.node_names), 3)
+
+
+def test_an_added_node_joins_a_musig2_wallet_only_if_included(started):
+    world = started("solo")
+    world.create("--scheme", "musig2")
+    world.change_nodes(
+        world.node_edits("home", world.new_node("office")), world.policies["home"], "home", "phone"
+    )
+    world.agreeing = set(world.node_names)
+    world(*MOVE)
+    assert seats(world, "savings-2") == {"home", "phone", "spare"}
+    world(*MOVE, "--wallet", "savings-2", "--include", "office")
+    assert seats(world, "savings-3") == {"home", "phone", "spare", "office"}
+
+
+def test_a_node_that_an_old_wallet_still_needs_gets_no_new_one(started):
+    world = started("solo")
+    world.create()
+    world.create("--scheme", "musig2", name="all", threshold=3)
+    world.earn(2 * BTC, wallet="all")
+    edits = world.node_edits("home", world.new_node("new", replaces="phone"), phone=Exit.RETIRED)
+    world.change_nodes(edits, world.policies["phone"], "home", "phone", "spare")
+    world.agreeing, world.approving = set(world.node_names), {"home", "phone", "spare"}
+    world.create(name="other")
+    assert seats(world, "other") == {"home", "new", "spare"}
+    assert world(*MOVE, "--wallet", "all")["done"]
+    assert seats(world, "all-2") == {"home", "new", "spare"}
+
+
+@pytest.mark.parametrize("way", [Exit.LOST, Exit.STOLEN])
+def test_resharing_does_not_make_a_wallet_fit_as_a_successor_again(solo, way):
+    solo.create(name="vault")
+    solo(*MOVE, "--wallet", "savings")
+    replace_phone(solo, way)
+    refused = solo(*MOVE, "--wallet", "vault", "--to", "savings-2", fails=2)["error"]
+    assert (refused["code"], "removed node phone" in refused["text"]) == ("invalid-successor", True)
+    # Late deposits still follow a successor that has only repaired a loss.
+    solo(*MOVE, "--wallet", "savings", fails=3 if way is Exit.STOLEN else 0)
