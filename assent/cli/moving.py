@@ -52,6 +52,7 @@ def run_move(
                 f"wallet {move.old.charter.name} has no recovery leaf {options.leaf}", code="unknown-leaf"
             )
         _print_plan(output, move, client.party.need_roster())
+        output.interruption_advice = "nothing was undone; run this command again to continue the move"
         is_new = move.successor.existing is None
         if is_new:
             print_proposal(output, move.successor, client.party.need_roster(), client.book.thresholds)

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 from worlds.btcd import MINER
 from worlds.members import DAY_MS, HOUR_MS
 from worlds.moving import MovingWorld
 from worlds.spends import STRANGER
 
+from assent._client.payments.order import Order
 from cluster.node.owner_commands import Freeze, Thaw
+from cluster.records.payments import Origin
 
 BTC = 100_000_000
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
@@ -229,3 +233,28 @@ def test_policies_that_cannot_be_compared_need_the_owners_word(solo):
     assert solo(*MOVE, "--to", "vault", fails=3)["error"]["code"] == "successor-policy-unknown"
     assert solo(*MOVE, "--accept-policies")["done"]
     assert "cannot confirm" in solo.said
+
+
+def test_a_policy_that_answers_no_dry_runs_is_kept_to_with_up_to(solo):
+    alerting = policy("amount: {sent: 0.4btc}, velocity: unlimited").replace("approve}", "approve, notify: true}")
+    adopt(solo, alerting.replace("tiers: [", "tiers: [{name: trap, when: {sent_above: 9btc}, then: freeze}, "))
+    solo.earn(BTC)
+    assert solo(*MOVE, fails=4)["error"]["code"] == "refused-by-nodes"
+    assert amounts(solo(*MOVE, "--up-to", "0.4btc"))[1:3] == [40_000_000, 40_000_000]
+
+
+def test_a_busy_node_is_not_taken_for_a_willing_one(solo, monkeypatch):
+    solo.earn(BTC)
+    monkeypatch.setattr("cluster.requests.query_limit.QueryLimit.try_acquire", lambda *what: False)
+    result = solo(*MOVE, fails=5)
+    assert (result["error"]["code"], result["move"]["parts"]) == ("move-unfinished", [])
+
+
+def test_another_devices_payment_with_a_parts_key_is_no_part(solo, monkeypatch):
+    solo.create(name="vault")
+    solo.earn(BTC)
+    key = f"move-{solo.wallets['vault'].wallet_id.hex()[:12]}-1"
+    monkeypatch.setattr("assent.cli.pay.Order", partial(Order, origin=Origin.DEVICE))
+    solo("pay", MINER, "50_000sat", "--fee", "2sat/vB", "--key", key, "--wallet", "savings")
+    result = solo(*MOVE, "--to", "vault")
+    assert amounts(result) == [solo("balance")["available_sats"]]

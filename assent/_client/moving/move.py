@@ -13,7 +13,7 @@ from assent._client.moving.policies import check_policies
 from assent._client.moving.remains import Left, Remains
 from assent._client.moving.successor import Move
 from assent._client.moving.sweep import Sweep, SweepOptions, move_key, parts_of
-from assent._client.payment_state.model import Status
+from assent._client.payment_state.model import OPEN, Status
 from assent._client.payments.order import output_of
 from assent._client.payments.results import PaymentInfo
 from assent._client.records import wallets_of_client
@@ -96,7 +96,7 @@ def move_coins(
     """
     old, new = move.charters
     with open_wallet(client.progress, client.party.datadir, KnownWallet.of(move.old), client.party) as wallet:
-        if not any(part.status is Status.CONFIRMED for part in parts_of(wallet, new.wallet_id)):
+        if not any(part.status in {*OPEN, Status.CONFIRMED} for part in parts_of(wallet, new.wallet_id)):
             check_policies(client, old, new, are_accepted=accept_policies)
         destination = _destination(client, old, new)
         try:

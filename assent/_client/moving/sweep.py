@@ -28,7 +28,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import ClusterError, NoQuorum, Waiting
-from cluster.records.payments import PaymentKind, PaymentOutput
+from cluster.records.payments import Origin, PaymentKind, PaymentOutput
 from policy.profile.wording import sats
 from taproot import OutPoint
 
@@ -84,9 +84,15 @@ def parts_of(wallet: SyncedWallet, successor_id: bytes) -> tuple[PaymentInfo, ..
     return tuple(payment_info(wallet, state, state.payments[payment_id]) for payment_id in ids)
 
 
-def _part_ids(wallet: SyncedWallet, successor_id: bytes) -> Iterator[bytes]:
+def _keyed_ids(wallet: SyncedWallet, successor_id: bytes) -> Iterator[bytes]:
     found = (wallet.ledger.index.with_key(f"{move_key(successor_id)}-{number}") for number in count(1))
     return filter(None, takewhile(bool, found))
+
+
+def _part_ids(wallet: SyncedWallet, successor_id: bytes) -> Iterator[bytes]:
+    """Yield the ids of the parts. A program can give its own payment such a key, which must not pass for one."""
+    payments = filter(None, map(wallet.ledger.index.load, _keyed_ids(wallet, successor_id)))
+    return (payment.id for payment in payments if payment.record.origin is Origin.TERMINAL)
 
 
 class Sweep:
@@ -146,7 +152,7 @@ class Sweep:
             remains = remains_of(wallet, terms, self._payee.script, self._refused)
             if not remains.movable or len(self._unsent()) >= _MAX_UNSIGNED:
                 return remains, None
-            number = len(list(_part_ids(wallet, self._successor_id))) + 1
+            number = len(list(_keyed_ids(wallet, self._successor_id))) + 1
             part = self._sizer.next_part(self._sweep_order(number, fee), remains.movable, terms)
             if isinstance(part, Order):
                 wallet.progress(
