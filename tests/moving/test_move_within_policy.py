@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -236,16 +237,25 @@ def test_policies_that_cannot_be_compared_need_the_owners_word(solo):
 
 
 def test_a_policy_that_answers_no_dry_runs_is_kept_to_with_up_to(solo):
-    alerting = policy("amount: {sent: 0.4btc}, velocity: unlimited").replace("approve}", "approve, notify: true}")
-    adopt(solo, alerting.replace("tiers: [", "tiers: [{name: trap, when: {sent_above: 9btc}, then: freeze}, "))
+    alerting = policy("amount: {sent: 0.4btc}, velocity: unlimited").replace(
+        "approve}", "approve, notify: true}"
+    )
+    adopt(
+        solo, alerting.replace("tiers: [", "tiers: [{name: trap, when: {sent_above: 9btc}, then: freeze}, ")
+    )
     solo.earn(BTC)
     assert solo(*MOVE, fails=4)["error"]["code"] == "refused-by-nodes"
     assert amounts(solo(*MOVE, "--up-to", "0.4btc"))[1:3] == [40_000_000, 40_000_000]
 
 
-def test_a_busy_node_is_not_taken_for_a_willing_one(solo, monkeypatch):
+@pytest.mark.parametrize("limited", [["coord"], ["home", "phone", "spare"]])
+def test_the_limit_on_dry_runs_is_not_taken_for_consent(solo, limited):
+    adopt(solo, policy("amount: {sent: 0.4btc}, velocity: unlimited"))
     solo.earn(BTC)
-    monkeypatch.setattr("cluster.requests.query_limit.QueryLimit.try_acquire", lambda *what: False)
+    for seat in limited:
+        machine = solo.seats[seat].machine
+        store = machine.signing.jobs if seat == "coord" else machine.signing.tickets
+        store.quota = replace(store.quota, failed=2)
     result = solo(*MOVE, fails=5)
     assert (result["error"]["code"], result["move"]["parts"]) == ("move-unfinished", [])
 
@@ -255,6 +265,8 @@ def test_another_devices_payment_with_a_parts_key_is_no_part(solo, monkeypatch):
     solo.earn(BTC)
     key = f"move-{solo.wallets['vault'].wallet_id.hex()[:12]}-1"
     monkeypatch.setattr("assent.cli.pay.Order", partial(Order, origin=Origin.DEVICE))
+    solo.approving = set()
     solo("pay", MINER, "50_000sat", "--fee", "2sat/vB", "--key", key, "--wallet", "savings")
+    solo.approving = {"home", "spare"}
     result = solo(*MOVE, "--to", "vault")
     assert amounts(result) == [solo("balance")["available_sats"]]

@@ -16,12 +16,13 @@ from worlds.paper_money import PaperNode
 from worlds.started import NODES, StartedWorld
 
 from assent.cli.commands import run
-from cluster.admin.node_queries import backup_file_of
+from cluster.admin.node_facts import backup_file_of
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets
 from cluster.joining.plan import client_name
 from cluster.keys.seed import ConnectionKeys
 from cluster.machine.step import Step
+from cluster.members.copies import open_backup
 from cluster.messages.codec import encode
 from cluster.node.owner_commands import Answer, BackupShown
 from cluster.process.party import Party, opened, unseal_seed
@@ -29,7 +30,6 @@ from cluster.records.journal import RosterRecord
 from cluster.requests.subject import request_number
 from cluster.roster.public_part import PublicPart
 from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import read_backup
 from cluster.wallets.wallet import Wallet
 from taproot import WalletPath
 
@@ -139,7 +139,7 @@ class MovingWorld(StartedWorld, NodeWorld):
                     file = backup_file_of(
                         self.node(name), self.watch.judges[name].inner, encode(self.roster), plan
                     )
-                    wallet = read_backup(file.file.encode())[1]
+                    wallet = open_backup(file.file.encode())[1]
                     self.answer(name, BackupShown(wallet.wallet_id, wallet.acknowledgement))
         for request_id, view in list(self.client.signing.items()):
             if self.approving and view.open and view.nodes and request_id not in self._answered:

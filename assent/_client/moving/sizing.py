@@ -53,6 +53,7 @@ class Sizer:
     trusted: Collection[str]
     most_sats: int = 0
     _last_sats: int = field(default=0, init=False)
+    _was_answered: bool = field(default=False, init=False)
 
     def next_part(self, sweep: Order, coins: Sequence[Coin], terms: Terms) -> Order | Refusal:
         """Return `sweep` limited to what the nodes would accept of `coins`, which are sorted largest first.
@@ -109,7 +110,7 @@ class Sizer:
         """Return the nodes' refusals if they leave too few to sign `order`, and otherwise None."""
         plan = PaymentPlanner(self.wallet, order)()
         preview = preview_plan(replace(self.client, progress=ignore), self.wallet, plan)
-        _check_answered(preview)
+        self._check_answered(preview)
         needed = self.wallet.known.wallet.routes[order.leaf].approvals
         counted = [forecast for forecast in preview.verdicts if forecast.node in self.trusted]
         counted = counted if len(counted) >= needed else list(preview.verdicts)
@@ -119,15 +120,18 @@ class Sizer:
         willing = len(counted) - len(refusing) - len(silent) + (order.offline and bool(silent))
         return Refusal(refusing, silent) if refusing and willing < needed else None
 
-
-def _check_answered(preview: Preview) -> None:
-    if preview.trouble:
-        raise PeerError(preview.trouble, code="coordinator-unreachable")
-    if any("trial-busy" in forecast.codes for forecast in preview.verdicts):
-        raise Waiting(
-            "the nodes have answered as many dry runs as they allow in an hour; run this command again later",
-            code="move-unfinished",
-        )
+    def _check_answered(self, preview: Preview) -> None:
+        if preview.trouble:
+            raise PeerError(preview.trouble, code="coordinator-unreachable")
+        # Past the hourly limit a node says that it is busy, and a coordinator passes nothing on.
+        is_answered = any(forecast.decision is not None for forecast in preview.verdicts)
+        is_busy = any("trial-busy" in f.codes for f in preview.verdicts if f.node in self.trusted)
+        if is_busy or (self._was_answered and not is_answered):
+            raise Waiting(
+                "the nodes answer no more dry runs for now; run this command again in an hour",
+                code="move-unfinished",
+            )
+        self._was_answered |= is_answered
 
 
 def _of_coins(sweep: Order, coins: Sequence[Coin]) -> Order:
