@@ -21,6 +21,7 @@ from cluster.process.device_connection import now
 from cluster.process.party import Party, opened, own_identity_beside
 from cluster.records.journal import read
 from cluster.records.log import Body
+from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 
 __all__ = [
@@ -31,6 +32,7 @@ __all__ = [
     "known_board",
     "known_members",
     "node_beside",
+    "present_roster",
     "store_members_file",
 ]
 
@@ -59,6 +61,14 @@ def known_board(datadir: DataDir) -> Board:
         return board_of(process_of(datadir).export_members())
     with _with_roster(datadir) as party:
         return party.need_board()
+
+
+def present_roster(node: Node) -> Roster:
+    """Return the roster that a running node obeys now. `Node.roster` is the first, without later members."""
+    try:
+        return board_of(node.export_members()).roster
+    except ClusterError:  # a process of an older release; any other fault recurs in the next call
+        return node.roster()
 
 
 def barred_parties(client: DataDir) -> frozenset[bytes]:

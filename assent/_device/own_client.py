@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 
+from assent._client.boards import present_roster
 from assent._client.client_device import first_client
 from assent._client.relayed.connection import RelayError, ServiceConnection
 from assent._client.relayed.reading import fetch_report
@@ -48,7 +49,7 @@ def enable_client(
         raise ConfigError(f"{datadir.path}: run this command on a computer with a node", code="wrong-role")
     if target.seed_file.exists():
         return read_config(target).name
-    roster = node.roster()
+    roster = present_roster(node)
     wallets = [wallet.name for wallet in node.wallets() if wallet.stage == Stage.COMPLETE]
     if wallets and first_client(roster) is not None:
         _check_service_is_silent(datadir, wallets[0])

@@ -9,6 +9,7 @@ from typing import Literal
 
 from msgspec import Struct, structs
 
+from assent._client.boards import present_roster
 from assent._device.allow_payee import own_changes
 from assent._device.joining.ready import built_in_policy_texts
 from assent._device.joining.rescue_address import parse_rescue
@@ -124,7 +125,8 @@ def plan_upgrade(datadir: DataDir, wallet: str, choices: Choices) -> UpgradePlan
     if choices.rescue_to:
         _check_rescue_address(choices.rescue_to, node, wallet)
     is_running = node.is_running()
-    roster, active = node.roster() if is_running else _stored_roster(datadir), active_texts(datadir, wallet)
+    roster = _policy_roster(present_roster(node) if is_running else _stored_roster(datadir), datadir)
+    active = active_texts(datadir, wallet)
     pending = next(iter(own_changes(node.changes(), wallet)), None) if is_running else None
     latest = active if pending is None else _proposed_texts(node, pending, active)
     found = upgrade_of(latest.text, read_config(datadir).name, roster, built_in_policy_texts(), choices)
@@ -170,8 +172,15 @@ def report_upgrade(node: Node, progress: Progress) -> None:
         text = next((policy.text for policy in node.policies() if policy.wallet is None), "")
         for pending in own_changes(node.changes(), ""):
             text = node.change_texts(pending.id).text
-        if text and is_outdated(text, read_config(node.datadir).name, node.roster(), built_in_policy_texts()):
+        name, roster = read_config(node.datadir).name, _policy_roster(present_roster(node), node.datadir)
+        if text and is_outdated(text, name, roster, built_in_policy_texts()):
             progress(UpgradeAvailable())
+
+
+def _policy_roster(roster: Roster, datadir: DataDir) -> Roster:
+    """Return the roster for which this node's ready policy was made: the first, unless the node joined later."""
+    name = read_config(datadir).name
+    return roster.first if any(node.name == name for node in roster.first.nodes) else roster
 
 
 def _stored_roster(datadir: DataDir) -> Roster:

@@ -6,7 +6,7 @@ import click
 
 from assent._client.wallet_list import list_wallets
 from assent.cli.call import Call, common
-from cluster.admin.replies import WalletShown
+from cluster.admin.replies import NodeWallet, WalletShown
 from cluster.process.config import read_config
 
 __all__ = ["wallets"]
@@ -32,6 +32,8 @@ def wallets(call: Call) -> None:
 def _row(wallet: WalletShown) -> str:
     scheme = wallet.scheme.partition(" ")[0]
     leaves = f"; leaves: {', '.join(wallet.leaves)}" if wallet.leaves else ""
-    return (
-        f"{wallet.name}: {wallet.t} of {wallet.cosigners}, {scheme}, {wallet.network}, {wallet.stage}{leaves}"
-    )
+    shares = f"; share epoch {wallet.share_epoch}" if wallet.share_epoch > 1 else ""
+    if isinstance(wallet, NodeWallet) and wallet.is_resharing:
+        shares += "; new shares are unfinished (see `assent member list`)"
+    state = f"{wallet.stage}{leaves}{shares}"
+    return f"{wallet.name}: {wallet.t} of {wallet.cosigners}, {scheme}, {wallet.network}, {state}"

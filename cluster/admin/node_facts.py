@@ -27,6 +27,7 @@ from cluster.judge.judgement import Judge
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
 from cluster.members.copies import with_history
+from cluster.members.history import History
 from cluster.messages.kinds import NO_ID
 from cluster.messages.states import UNPROVEN
 from cluster.node.freezes import Issued
@@ -56,7 +57,14 @@ def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> 
         frozen_everywhere=None if issued is None else _everywhere(node, issued),
         drill_passed_ms=drilled_ms,
         drill_due=is_drill_due(drilled_ms, now.wall_ms),
+        is_resharing=_is_resharing(node.members.board.history, wallet_id),
     )
+
+
+def _is_resharing(history: History, wallet_id: bytes) -> bool:
+    targets = (target for target in history.current.targets.values() if target.origin.wallet_id == wallet_id)
+    chains = ((history.shares[target.key_id], target) for target in targets)
+    return any(chain.current is not chain.final or not chain.has_reached(target) for chain, target in chains)
 
 
 def _everywhere(node: Node, issued: Issued) -> FrozenEverywhere:

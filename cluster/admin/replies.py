@@ -30,7 +30,10 @@ class Copied(Struct, frozen=True):
 
 
 class WalletShown(Struct, frozen=True):
-    """The public data of a wallet. `descriptor` is None until every owner has confirmed a copy of the backup."""
+    """The public data of a wallet. `descriptor` is None until every owner has confirmed a copy of the backup.
+
+    `t` and `n` are those of the shares that count. `share_epoch` counts the sharings of the key from 1.
+    """
 
     name: str
     wallet_id: str
@@ -47,6 +50,7 @@ class WalletShown(Struct, frozen=True):
     descriptor: str | None
     next_receive: int
     next_change: int
+    share_epoch: int = 1
 
 
 class AddressWindow(Struct, frozen=True):
@@ -80,10 +84,11 @@ class FrozenEverywhere(Struct, frozen=True):
     not_heard_of: tuple[str, ...]
 
 
-class NodeWallet(WalletShown, frozen=True):
+class NodeWallet(WalletShown, frozen=True, kw_only=True):
     """A wallet as its node reports it: the public data, any freezes, and when a test signature last passed.
 
     `rescue` lists the addresses allowed for an emergency sweep. `frozen` is the reason for a freeze, or "".
+    `is_resharing` is True from the roster link of a change of nodes until its new shares are final.
     """
 
     rescue: tuple[str, ...]
@@ -93,6 +98,7 @@ class NodeWallet(WalletShown, frozen=True):
     frozen_everywhere: FrozenEverywhere | None
     drill_passed_ms: int | None
     drill_due: bool
+    is_resharing: bool = False
 
 
 class FreezeState(Struct, frozen=True):

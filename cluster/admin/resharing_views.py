@@ -132,6 +132,8 @@ def _next_steps(
     yield from (advice.for_liar(lie.node, lie.what) for lie in shown.liars)
     for declined in shown.declined:
         yield from advice.for_hold(declined.reason, wallet, declined.node)
+    if own.book is not None and own.book.has_forgotten and board.me in attempt.target.holders:
+        yield from advice.for_hold("forgot", wallet, names[board.me])
     yield from advice.for_older(map(board.roster.name_of, older))
     barred = {*own.suspended, *board.history.removed}
     yield from map(advice.for_distrusted, _named(names, barred.intersection(attempt.target.holders)))

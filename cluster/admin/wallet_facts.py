@@ -27,4 +27,5 @@ def wallet_facts(wallet: Wallet, stage: str) -> WalletShown:
         descriptor=wallet.public.descriptor() if complete else None,
         next_receive=wallet.next_receive,
         next_change=wallet.next_change,
+        share_epoch=1 if wallet.holders is None else wallet.holders.number,
     )

@@ -1,6 +1,7 @@
 """A node's control requests about members, and the view that every device builds."""
 
 import pytest
+from worlds.controlled import call, code_of, shown
 from worlds.members import DAY_MS, HOUR_MS, MemberWorld
 from worlds.world import World
 
@@ -9,11 +10,9 @@ from cluster.admin import member_requests as requests
 from cluster.admin.member_checks import change_with, removal, resumption
 from cluster.admin.member_files import board_of, write_members_file
 from cluster.admin.member_views import members_shown
-from cluster.admin.node_handler import NodeHandler
-from cluster.admin.proofs import proof_of
-from cluster.admin.requests import Decide, GetChallenge
+from cluster.admin.requests import Decide
 from cluster.coordinator.awaited import awaited
-from cluster.errors import ClusterError, UsageError
+from cluster.errors import UsageError
 from cluster.messages.codec import encode
 
 COMPANY = """\
@@ -33,29 +32,6 @@ def world():
     world.make_wallet()
     world.settle()
     return world
-
-
-def call(world, name, request, *, as_owner=False, **more):
-    handler = NodeHandler(world.node(name), b"", world.watch.judges[name])
-    fields = request.to_json() | more
-    if as_owner:
-        challenge = handler.handle(GetChallenge().to_json(), world.now, world.entropy())[0].challenge
-        fields = proof_of({**fields, "challenge": challenge}, world.seats[name].identity.sign)
-    reply, step = handler.handle(fields, world.now, world.entropy())
-    if step is not None:
-        world.perform(name, step)
-        world.settle()
-    return reply
-
-
-def shown(world, name="node0"):
-    return call(world, name, requests.ListMembers())
-
-
-def code_of(act):
-    with pytest.raises(ClusterError) as raised:
-        act()
-    return raised.value.code
 
 
 def remove(world, *names):
