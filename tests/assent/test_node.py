@@ -29,7 +29,7 @@ from cluster.admin.replies import BundleJobStatus
 from cluster.admin.sessions import SESSION_VERBS
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.judge.profiles import Texts
-from cluster.members.statements import Edits
+from cluster.members.statements import Edits, NodeEdits
 from cluster.messages.offline import BundleAsk
 from cluster.process.config import Config, write_config
 from cluster.process.lending import LentKeys
@@ -117,6 +117,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         ),
         *(node.members, node.export_members, lent.transport),
         lambda: node.propose_members(Edits(), sign),
+        lambda: node.propose_members(NodeEdits(), sign),
         lambda: node.approve_members(ID, sign),
         lambda: node.refuse_members(ID),
         lambda: node.suspend_member(ID, sign),
