@@ -279,9 +279,12 @@ class Node(Process):
         """Void the requests and approvals of the party with this identity key, at this node."""
         return self._call_as_owner(member_requests.SuspendMember(_id(identity)), signer)
 
-    def open_invitation(self, coordinator: bytes, secret: bytes, inviter_key: bytes) -> bool:
+    def open_invitation(
+        self, coordinator: bytes, secret: bytes, inviter_key: bytes, *, is_further: bool = False
+    ) -> bool:
         """Ask a coordinator to relay an invitation. Return False if it is not connected or of an older release."""
-        return self._call(member_requests.OpenInvitation(coordinator, secret, inviter_key)).sent
+        kind = member_requests.OpenFurtherInvitation if is_further else member_requests.OpenInvitation
+        return self._call(kind(coordinator, secret, inviter_key)).sent
 
     def import_members(self, file: str) -> MembersShown:
         """Verify and store the links, proposals and votes in the text of a members file."""

@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from assent._device.locating import RETIRED, SUCCESSOR
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party
 from cluster.process.sandbox import deny_reading
@@ -24,6 +25,7 @@ def hide_device_secrets(datadir: DataDir, networks: Iterable[str]) -> str:
     reason why the system cannot sandbox the process.
     """
     paths = [DataDir(datadir.root.parent, network).path for network in networks]
+    paths += [datadir.root.parent / name for name in (SUCCESSOR, RETIRED)]
     if credentials := os.environ.get("CREDENTIALS_DIRECTORY"):
         # Any process of a systemd service can read the passphrase there. Only root can list the directory above.
         paths.append(Path(credentials).parent)

@@ -17,7 +17,7 @@ from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private, write_public
 from cluster.storage.store import Store
 
-__all__ = ["kdf_cost", "make_datadir", "make_part", "unused_datadir"]
+__all__ = ["anchor_path", "clear_half_made", "kdf_cost", "make_datadir", "make_part", "unused_datadir"]
 
 
 def unused_datadir(root: Path | None, network: str) -> DataDir:
@@ -34,6 +34,30 @@ def unused_datadir(root: Path | None, network: str) -> DataDir:
                 code="datadir-exists",
             )
     return datadir
+
+
+def clear_half_made(datadir: DataDir) -> None:
+    """Delete the files left behind when the creation of a data directory was interrupted.
+
+    Use this only if the directory's seed was never saved or shown to the owner.
+    """
+    leftovers = (
+        datadir.config_file,
+        public_file(datadir),
+        anchor_path(datadir),
+        *datadir.path.glob(f"{datadir.database.name}*"),
+    )
+    for file in leftovers:
+        file.unlink(missing_ok=True)
+
+
+def anchor_path(datadir: DataDir) -> Path:
+    """Return the default path of a node's anchor file, which detects restored old copies of the data directory.
+
+    The path is next to the data directory, so the file cannot detect that the whole disk was restored. `assent
+    doctor` therefore recommends moving it to another disk.
+    """
+    return datadir.root / f"{datadir.network}.anchor"
 
 
 def kdf_cost(memory_mib: int | None) -> KdfCost:

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import os
+from contextlib import suppress
 from pathlib import Path
 
 from cluster.errors import StateError, UsageError
 from cluster.storage.datadir import DataDir
+from cluster.storage.files import fsync_directory
 
-__all__ = ["NETWORKS", "find_datadir"]
+__all__ = ["NETWORKS", "RETIRED", "SUCCESSOR", "find_datadir", "finish_exchange"]
 
 NETWORKS = ("regtest", "signet", "testnet4", "mainnet")
+
+SUCCESSOR, RETIRED = "successor", "retired"
+"""The subdirectories of a node's new seed phrase before it counts, and of its old one afterwards."""
 
 
 def find_datadir(root: Path | None, network: str | None, role: str = "") -> DataDir:
@@ -24,6 +30,8 @@ def find_datadir(root: Path | None, network: str | None, role: str = "") -> Data
         StateError: there is no data directory.
         UsageError: `root` holds several networks, and `network` is None.
     """
+    for name in NETWORKS:
+        finish_exchange(DataDir.locate(root, name))
     datadir = DataDir.locate(root, network or _only_network(root))
     datadir.open()
     companion = datadir.beside(role)
@@ -31,6 +39,16 @@ def find_datadir(root: Path | None, network: str | None, role: str = "") -> Data
         return datadir
     companion.open()
     return companion
+
+
+def finish_exchange(datadir: DataDir) -> None:
+    """Move a node's successor to the place that the old node has left, even if a crash came in between."""
+    successor = datadir.beside(SUCCESSOR)
+    if os.path.exists(datadir.beside(RETIRED).seed_file) and not os.path.exists(datadir.path):
+        with suppress(OSError):  # another process may have been quicker
+            successor.path.rename(datadir.path)
+            fsync_directory(datadir.root)
+            successor.root.rmdir()
 
 
 def _only_network(root: Path | None) -> str:

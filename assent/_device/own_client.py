@@ -7,15 +7,14 @@ only on its owner's command. Until then the first device tracks all payments, an
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from assent._client.boards import present_roster
 from assent._client.client_device import first_client
 from assent._client.relayed.connection import RelayError, ServiceConnection
 from assent._client.relayed.reading import fetch_report
-from assent._device.datadir import make_datadir, make_part
-from assent._device.joining.device import clear_half_made
+from assent._device.datadir import clear_half_made, make_datadir, make_part
 from assent.node import Node
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.taking import import_records
@@ -31,7 +30,7 @@ from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import made_ms_in
 
-__all__ = ["enable_client"]
+__all__ = ["enable_client", "wallet_records"]
 
 _SILENT = frozenset({"coordinator-unreachable", "service-not-running"})
 
@@ -91,11 +90,20 @@ def _client_config(node: Config, name: str) -> Config:
 
 
 def _records(node: Node, roster: Roster, wallets: list[str]) -> list[Record]:
-    at_ms, files = time.time_ns() // 1_000_000, [node.backup(name).file.encode() for name in wallets]
-    backups = [open_backup(file) for file in files]
+    backups = [open_backup(node.backup(name).file.encode()) for name in wallets]
     history = joint_history([verified_history(roster.first), *(history_of(backup) for backup, _ in backups)])
-    records = roster_records(history, at_ms)
-    records += import_records(backups, ClientWallets(), at_ms, lambda _: (0, 0))
+    return roster_records(history, time.time_ns() // 1_000_000) + wallet_records(
+        node, dict.fromkeys(wallets, (0, 0))
+    )
+
+
+def wallet_records(node: Node, used: Mapping[str, tuple[int, int]]) -> list[Record]:
+    """Return the records that give a new client a node's wallets. `used` has their first unused indexes, by name."""
+    at_ms, files = time.time_ns() // 1_000_000, [node.backup(name).file.encode() for name in used]
+    backups = [open_backup(file) for file in files]
+    records = import_records(
+        backups, ClientWallets(), at_ms, lambda wallet: used.get(wallet.charter.name, (0, 0))
+    )
     for file, (_, wallet) in zip(files, backups, strict=True):
         if created_ms := made_ms_in(file):
             records.append(note(WalletCreationTime(at_ms, created_ms), wallet.wallet_id))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from assent._device.locating import RETIRED, SUCCESSOR
 from cluster.errors import UsageError, WrongPassphrase
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
@@ -24,7 +25,11 @@ def change_passphrase(datadir: DataDir, seed: Seed, old: bytes, new: bytes, cost
         raise UsageError(
             "the new passphrase is the same as the old one; nothing was changed", code="same-passphrase"
         )
-    companions = [party for party in map(datadir.beside, COMPANION_ROLES) if party.seed_file.exists()]
+    companions = [
+        party
+        for party in map(datadir.beside, (*COMPANION_ROLES, SUCCESSOR, RETIRED))
+        if party.seed_file.exists()
+    ]
     # Encrypt all before writing any. The node's comes last, so `old` opens it until the change is complete.
     sealed = [(party, seal_seed(_unseal_with_either(party, old, new), new, cost)) for party in companions]
     for party, data in (*sealed, (datadir, seal_seed(seed, new, cost))):

@@ -2,35 +2,54 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 
+from assent._client.boards import known_board, node_beside
 from assent._client.lane_request import fetch_lanes
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.wallet_import import take_common_wallets
+from assent._device.own_client import wallet_records
 from assent.events import Progress, ignore
-from assent.node import Coordinator
+from assent.node import Coordinator, Node
 from cluster.admin.member_files import read_members_file
+from cluster.admin.replies import WalletShown
 from cluster.errors import ClusterError, PeerError
-from cluster.joining.admission.invitation import CoordinatorAddress
 from cluster.joining.admission.plan import Pending
 from cluster.keys.seed import Keys, Seed
-from cluster.members.board import Board
 from cluster.members.exchange import Offer, accept
-from cluster.process.carrier import Carrier, named_carrier
+from cluster.messages.states import Stage
+from cluster.process.carrier import Carrier
 from cluster.process.config import read_config
-from cluster.process.party import Party, opened
-from cluster.process.pending import enter_roster, load_pending, still_pending
+from cluster.process.control_socket import process_at
+from cluster.process.party import Party, opened, own_identity_beside
+from cluster.process.pending import NODE_RUNS, coordinators_to_ask, enter_roster, load_pending, still_pending
 from cluster.storage.datadir import DataDir
 
-__all__ = ["enter_if_admitted", "has_pending_coordinator", "require_member"]
+__all__ = [
+    "enter_if_admitted",
+    "has_pending_coordinator",
+    "is_equipped",
+    "runs_while_pending",
+    "require_member",
+]
+
+_ENTER_S = 20.0
 
 
 def has_pending_coordinator(datadir: DataDir) -> bool:
     """Return True if a device has a coordinator that must run before its link can count."""
     coordinator = datadir if read_config(datadir).role == "coordinator" else datadir.beside("coordinator")
     return coordinator.pending_file.exists()
+
+
+def runs_while_pending(datadir: DataDir) -> bool:
+    """Return True if a newcomer's device has a process to run before its link counts."""
+    return has_pending_coordinator(datadir) or (
+        read_config(datadir).role == "node" and bool(load_pending(datadir))
+    )
 
 
 def require_member(datadir: DataDir, unlock: Callable[[DataDir], Seed], progress: Progress = ignore) -> None:
@@ -40,6 +59,9 @@ def require_member(datadir: DataDir, unlock: Callable[[DataDir], Seed], progress
     viewer also fetches its wallets.
     """
     pending = load_pending(datadir)
+    if node := _waiting_node(datadir):
+        is_running = process_at(node.control_socket)
+        raise still_pending(datadir, NODE_RUNS if is_running else "its node must keep running: `assent run`")
     if has_pending_coordinator(datadir):
         raise still_pending(datadir, "its coordinator must keep running: `assent run`")
     if pending is None:
@@ -57,7 +79,7 @@ def require_member(datadir: DataDir, unlock: Callable[[DataDir], Seed], progress
         keys = party.keys(seed)
         secret = keys.transport().secret
         board = pending.plan.board(party.part.identity)
-        for address in _addresses(party, pending, board):
+        for address in coordinators_to_ask(party, pending, board):
             with closing(Carrier(address, board, secret, party.config.socks)) as carrier:
                 carrier.exchange(board.apply)
             if enter_roster(party, pending, board):
@@ -72,6 +94,11 @@ def enter_if_admitted(datadir: DataDir, members_file: str | bytes = "") -> bool:
     pending = load_pending(datadir)
     if pending is None:
         return not datadir.pending_file.exists()
+    if read_config(datadir).role == "node" and process_at(datadir.control_socket):
+        return _import_at_waiting_node(datadir, members_file)
+    node = node_beside(datadir)
+    if node is not None and not node.pending_file.exists():
+        return _enter_beside(datadir, pending, node)
     if not members_file and (coordinator := datadir.beside("coordinator")).config_file.exists():
         with suppress(ClusterError):
             members_file = Coordinator(coordinator).export_members().file
@@ -82,20 +109,56 @@ def enter_if_admitted(datadir: DataDir, members_file: str | bytes = "") -> bool:
         return enter_roster(party, pending, board)
 
 
+def is_equipped(client: DataDir) -> bool:
+    """Return False while a new client should wait for the node beside it to receive the wallets."""
+    pending, node = load_pending(client), node_beside(client)
+    if pending is None or node is None:
+        return True
+    named = {wallet.origin.wallet_id for wallet in pending.plan.proposal.edits.wallets}
+    return not node.pending_file.exists() and named <= {
+        bytes.fromhex(w.wallet_id) for w in _complete(Node(node))
+    }
+
+
+def _waiting_node(datadir: DataDir) -> DataDir | None:
+    node = datadir if read_config(datadir).role == "node" else node_beside(datadir)
+    return node if node is not None and node.pending_file.exists() else None
+
+
+def _import_at_waiting_node(datadir: DataDir, members_file: str | bytes) -> bool:
+    """Pass a members file to a node that waits for its link, and return True once it runs as a member."""
+    node, text = (
+        Node(datadir),
+        members_file if isinstance(members_file, str) else members_file.decode(errors="replace"),
+    )
+    shown = node.import_members(text) if text else None
+    me = own_identity_beside(datadir.database).hex()
+    if shown is None or all(member.identity != me for member in shown.members):
+        return False
+    deadline = time.monotonic() + _ENTER_S
+    while (datadir.pending_file.exists() or not node.is_running()) and time.monotonic() < deadline:
+        time.sleep(0.05)
+    return not datadir.pending_file.exists()
+
+
+def _enter_beside(client: DataDir, pending: Pending, datadir: DataDir) -> bool:
+    """Make a client a member, with the links and the wallets of the node beside it."""
+    board, node = known_board(datadir), Node(datadir)
+    wallets = _complete(node) if node.is_running() else []
+    records = wallet_records(
+        node, {wallet.name: (wallet.next_receive, wallet.next_change) for wallet in wallets}
+    )
+    with opened(client) as party:
+        return enter_roster(party, pending, board, records)
+
+
+def _complete(node: Node) -> list[WalletShown]:
+    return [wallet for wallet in node.wallets() if wallet.stage == Stage.COMPLETE]
+
+
 def _fetch_wallets(progress: Progress, party: Party, keys: Keys) -> None:
     party.load_roster()
     client = ClientSession(progress, party, keys, wallets_of_client(party))
     with suppress(PeerError):  # a command that finds no wallet says how to fetch it
         take_common_wallets(client)
         fetch_lanes(client)
-
-
-def _addresses(party: Party, pending: Pending, board: Board) -> list[CoordinatorAddress]:
-    added = [member for member in pending.plan.proposal.edits.added if member.kind == "coordinator"]
-    listed = [member for member in board.history.current.members.values() if member.kind == "coordinator"]
-    moved = party.config.coordinators
-    known = [
-        CoordinatorAddress(moved.get(entry.name, entry.endpoint), entry.transport)
-        for entry in (*added, *listed)
-    ]
-    return [*filter(None, [named_carrier(party.datadir)]), *known]

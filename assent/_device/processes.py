@@ -16,8 +16,10 @@ from msgspec import Struct
 
 from assent._client.member_news import members_if_known
 from assent._device.json_log import as_text
-from assent._device.pending import enter_if_admitted
+from assent._device.locating import RETIRED
+from assent._device.pending import enter_if_admitted, is_equipped
 from assent._device.program import started
+from assent._device.retiring import advance, is_renewing, stop_retired, watching
 from assent._device.service_settings import settings_fault
 from assent.events import Event, Level, Progress
 from cluster.errors import (
@@ -110,9 +112,36 @@ def run_device(
 
     Call this in the main thread. It leaves SIGTERM, SIGINT, SIGCHLD and SIGALRM blocked.
     """
+    if not is_renewing(datadir):
+        return _run(progress, datadir, read_passphrase, on_ready) or DeviceExit(False, 0)
+    passphrase = read_passphrase()  # kept, to start the node with the new seed phrase
+    while (ended := _run(progress, datadir, lambda: passphrase, on_ready)) is None:
+        on_ready = _ignore_roles
+        signal.alarm(0)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, (*_STOP_SIGNALS, *_WAKE_SIGNALS))
+    return ended
+
+
+def _ignore_roles(roles: list[str]) -> None:
+    """Report nothing, since readiness has been reported before."""
+
+
+def _run(
+    progress: Progress,
+    datadir: DataDir,
+    read_passphrase: Callable[[], bytes],
+    on_ready: Callable[[list[str]], None],
+) -> DeviceExit | None:
+    """Run the device's processes. Return None if they were stopped for a node's successor to take over."""
+    needs_retired = is_renewing(datadir) and advance(progress, datadir)
     parties = parties_of(datadir)
     client = parties.pop("client", None) if len(parties) > 1 else None
     children, service = _start(progress, parties, client, read_passphrase())
+    retired = (
+        [_spawn("node", datadir.beside(RETIRED), "--passphrase-fd", read_passphrase())]
+        if needs_retired
+        else []
+    )
     for number in _WAKE_SIGNALS:
         signal.signal(number, lambda number, frame: None)  # an ignored signal would not wake `sigwait`
     signal.pthread_sigmask(signal.SIG_BLOCK, (*_STOP_SIGNALS, *_WAKE_SIGNALS))
@@ -120,9 +149,12 @@ def run_device(
         service.start()
         if all(map(is_ready, children)):
             on_ready([*parties, *(["client"] if service.is_ready() else [])])
-        signal_number = _wait(children, service)
+        with watching(progress, datadir) as due:
+            signal_number = _wait(children, service, due.is_set)
     finally:
-        exit_codes = _terminate([*children, *filter(None, [service.process])])[: len(children)]
+        exit_codes = _terminate([*children, *retired, *filter(None, [service.process])])[: len(children)]
+    if signal_number == signal.SIGALRM:
+        return None
     if signal_number != signal.SIGCHLD:
         return DeviceExit(interrupted=signal_number == signal.SIGINT, exit_code=0)
     # `assent stop` signals the children directly, and then they all exit with 0.
@@ -153,6 +185,7 @@ def stop_device(datadir: DataDir) -> list[str]:
                 code="stop-failed",
             )
         time.sleep(0.05)
+    stop_retired(datadir)
     return list(pids)
 
 
@@ -211,7 +244,7 @@ class _Service:
 
     def _may_start(self, client: DataDir) -> bool:
         try:
-            return enter_if_admitted(client) and self._has_valid_settings(client)
+            return is_equipped(client) and enter_if_admitted(client) and self._has_valid_settings(client)
         except ClusterError:
             return False  # a command may have the data directory
 
@@ -282,12 +315,12 @@ def _secret(role: str, party: DataDir, passphrase: bytes) -> tuple[str, bytes]:
     return "--seed-fd", exposed
 
 
-def _wait(children: Sequence[subprocess.Popen[bytes]], service: _Service) -> int:
-    """Keep the service running. Return the number of a stop signal, or SIGCHLD when one of `children` has exited."""
+def _wait(children: Sequence[subprocess.Popen[bytes]], service: _Service, is_due: Callable[[], bool]) -> int:
+    """Keep the service running. Return a stop signal, SIGCHLD if one of `children` exits, or SIGALRM if `is_due()`."""
     while all(child.poll() is None for child in children):
         service.notice_exit()
         signal_number = signal.sigwait((*_STOP_SIGNALS, *_WAKE_SIGNALS))
-        if signal_number in _STOP_SIGNALS:
+        if signal_number in _STOP_SIGNALS or (signal_number == signal.SIGALRM and is_due()):
             return signal_number
         if signal_number == signal.SIGALRM:
             service.start()

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 import click
 
-from assent._device.pending import has_pending_coordinator
+from assent._device.pending import runs_while_pending
 from assent._device.processes import in_background, is_service_running, log_file, run_device, stop_device
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.process_log import with_log_format
@@ -48,7 +48,7 @@ def device_run(call: Call, *, background: bool) -> None:
       assent run --passphrase-file /run/credentials/passphrase
     """
     datadir = call.locate(may_be_pending=True)
-    _run(call, datadir if has_pending_coordinator(datadir) else call.locate(), background=background)
+    _run(call, datadir if runs_while_pending(datadir) else call.locate(), background=background)
 
 
 @click.group()
@@ -98,6 +98,10 @@ def _run(call: Call, datadir: DataDir, *, background: bool) -> None:
             purpose = "payments finish by themselves" if roles == ["client"] else "this device can sign"
             if read_config(datadir).role == "viewer":
                 purpose = "deposits are reported"
+            if datadir.pending_file.exists() and "node" in roles:
+                purpose = (
+                    "it joins, and gets its share, once the owners have approved and the delay has passed"
+                )
             call.output.talk(f"leave it running so that {purpose}; Ctrl-C or `assent stop` stops it")
         call.output.give({"ready": True, "parties": roles, "network": datadir.network}, "")
 

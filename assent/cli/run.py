@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
@@ -14,6 +15,9 @@ from assent.log import Log
 from cluster.machine.step import ApprovalPrompt, Notice
 from cluster.process.party import opened
 from cluster.roster.roster import Roster
+
+if TYPE_CHECKING:
+    from cluster.process.serving import Ready, Serving
 
 __all__ = ["node", "with_transcript"]
 
@@ -86,12 +90,20 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
         write = log.info if state == "connected" else log.warning
         write("coordinator connection", coordinator=name, state=state, message=_LINKS[state].format(name))
 
-    with opened(call.locate(), "node") as party:
+    with opened(call.locate(may_be_pending=True), "node") as party:
         keys = load_keys(party, partial(call.unlock, party.datadir), partial(log_swap_risk, log))
-        signal_number = serve_node(
+        on_ready: Serving = partial(report_ready, call, log=log)
+        signal_number = 0
+        if party.datadir.pending_file.exists():
+            from cluster.process.pending_node import wait_until_admitted
+
+            log.info("not a member yet; waiting for the owners' approvals and the delay", see="assent join")
+            signal_number = wait_until_admitted(party, keys, on_ready)
+            on_ready = partial(_log_admitted, log)
+        signal_number = signal_number or serve_node(
             party,
             keys,
-            lambda facts: report_ready(call, facts, log),
+            on_ready,
             rescuers=dict(_parse_rescuer(party.need_roster(), text) for text in rescuers),
             on_question=log_question,
             on_notice=log_notice,
@@ -102,6 +114,12 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
             transcript=transcript,
         )
     log_stop(log, signal_number)
+
+
+def _log_admitted(log: Log, facts: Ready) -> None:
+    log.info(
+        "now a member; the share follows by itself", where=", ".join(facts.where), see="assent member list"
+    )
 
 
 def _parse_rescuer(roster: Roster, text: str) -> tuple[bytes, str]:

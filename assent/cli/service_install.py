@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 from msgspec.structs import asdict
 
+from assent._device.pending import runs_while_pending
 from assent.cli.call import Call, common
 from assent.events import Level
 from cluster.errors import UsageError
@@ -66,7 +67,8 @@ def service_install(call: Call, *, out: Path | None, only_print: bool, force: bo
     )
     root = DataDir.locate(call.datadir, "").root
     with installing.as_owner(root, system=options.system):
-        datadir = call.locate()
+        datadir = call.locate(may_be_pending=True)
+        datadir = datadir if runs_while_pending(datadir) else call.locate()
         plan = installing.plan_services(datadir, options, lambda: call.unlock(datadir).wipe())
     written = [] if only_print else installing.write_services(datadir, plan, force=force)
     for note in plan.notes:

@@ -65,6 +65,10 @@ class OpenInvitation(Request[InvitationSent], frozen=True, tag="open-invitation"
     inviter_key: Id
 
 
+class OpenFurtherInvitation(OpenInvitation, frozen=True, tag="open-further-invitation"):
+    """Ask a coordinator to relay an invitation for a change of nodes, beside this node's other ones."""
+
+
 MEMBER_REQUESTS = (
     ListMembers,
     ExportMembers,

@@ -24,6 +24,10 @@ class Invite(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, t
     inviter_key: Bytes32
 
 
+class FurtherInvite(Invite, frozen=True, tag=4):
+    """An `Invite` for a change of nodes, which leaves the sender's other invitations open. Release 6 ignores it."""
+
+
 class Relayed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=2):
     """An inviter's or a newcomer's message. The reply has the other side's newest one. Either may be empty."""
 
@@ -36,7 +40,7 @@ class Carried(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, 
     members: Members
 
 
-Unsigned = Invite | Relayed | Carried
+Unsigned = Invite | FurtherInvite | Relayed | Carried
 
 _decoder: msgspec.msgpack.Decoder[Unsigned] = msgspec.msgpack.Decoder(Unsigned)
 

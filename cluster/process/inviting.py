@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.admin.member_requests import OpenInvitation
+from cluster.admin.member_requests import OpenFurtherInvitation, OpenInvitation
 from cluster.machine.member_sync import MemberSync
 from cluster.messages.codec import encode
-from cluster.messages.unsigned import UNSIGNED, Invite
+from cluster.messages.unsigned import UNSIGNED, FurtherInvite, Invite
 from cluster.process.control_socket import Reply
 from cluster.transport import Links
 
@@ -16,6 +16,8 @@ __all__ = ["open_invitation"]
 
 def open_invitation(sync: MemberSync, links: Links, request: Mapping[str, object]) -> Reply:
     """Send the request to the coordinator, unless it has not shown that its release can read it."""
-    asked = OpenInvitation.from_json(request)
-    letter = encode(Invite(asked.secret, asked.inviter_key))
-    return {"sent": sync.is_able(asked.coordinator) and links.send(asked.coordinator, letter, UNSIGNED)}
+    is_further = request.get("do") == OpenFurtherInvitation.verb()
+    asked = (OpenFurtherInvitation if is_further else OpenInvitation).from_json(request)
+    letter = encode((FurtherInvite if is_further else Invite)(asked.secret, asked.inviter_key))
+    is_able = sync.is_able(asked.coordinator) and not (is_further and asked.coordinator in sync.without_nodes)
+    return {"sent": is_able and links.send(asked.coordinator, letter, UNSIGNED)}

@@ -6,17 +6,30 @@ It is empty from the creation of the data directory until the confirmation codes
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 
 from cluster.errors import StateError, Waiting
+from cluster.joining.admission.invitation import CoordinatorAddress
 from cluster.joining.admission.plan import Pending, read_pending
 from cluster.judge.first_policies import adopt_first
 from cluster.members.board import Board
 from cluster.messages.codec import encode
+from cluster.process.carrier import named_carrier
 from cluster.process.party import Party
+from cluster.records.log import Record
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
 
-__all__ = ["enter_roster", "load_pending", "still_pending", "store_pending"]
+__all__ = [
+    "NODE_RUNS",
+    "coordinators_to_ask",
+    "enter_roster",
+    "load_pending",
+    "still_pending",
+    "store_pending",
+]
+
+NODE_RUNS = "its node is running, and goes on by itself"
 
 
 def store_pending(datadir: DataDir, pending: Pending | None) -> None:
@@ -33,17 +46,29 @@ def load_pending(datadir: DataDir) -> Pending | None:
         raise StateError(f"{datadir.pending_file} is malformed: {error}", code="malformed-progress") from None
 
 
-def enter_roster(party: Party, pending: Pending, board: Board) -> bool:
-    """Store the roster and return True if the links on `board` make this party a member. Else change nothing."""
+def enter_roster(party: Party, pending: Pending, board: Board, further: Sequence[Record] = ()) -> bool:
+    """Store the roster and `further`, and return True, if the links on `board` make this party a member."""
     if party.roster is None:
         links = tuple(board.history.all_links())
         records = pending.records(party.part.identity, links, time.time_ns() // 1_000_000, adopt_first)
         if not records:
             return False
-        party.append(records)
+        party.append((*records, *further))
         party.load_roster()
     party.datadir.pending_file.unlink(missing_ok=True)
     return True
+
+
+def coordinators_to_ask(party: Party, pending: Pending, board: Board) -> list[CoordinatorAddress]:
+    """Return the coordinators that may have a newcomer's link: one that the owner named, new ones, and the rest."""
+    added = [member for member in pending.plan.proposal.edits.added if member.kind == "coordinator"]
+    listed = [member for member in board.history.current.members.values() if member.kind == "coordinator"]
+    moved = party.config.coordinators
+    known = [
+        CoordinatorAddress(moved.get(entry.name, entry.endpoint), entry.transport)
+        for entry in (*added, *listed)
+    ]
+    return [*filter(None, [named_carrier(party.datadir)]), *known]
 
 
 def still_pending(datadir: DataDir, why: str = "") -> Waiting:

@@ -14,12 +14,13 @@ from dataclasses import dataclass, field
 from cluster.joining.admission.invitation import guest_key
 from cluster.joining.admission.inviter import INVITATION_MS
 from cluster.joining.admission.messages import MAX_NEWCOMER_BYTES
+from cluster.joining.admission.vacancies import MAX_PLACES
 from cluster.joining.gateway import PairingSeal
 from cluster.keys.sealed import NONCE_BYTES
 from cluster.members.board import Board
 from cluster.members.carrying import members_for
 from cluster.messages.codec import encode
-from cluster.messages.unsigned import UNSIGNED, Carried, Invite, Relayed, read_unsigned
+from cluster.messages.unsigned import UNSIGNED, Carried, FurtherInvite, Invite, Relayed, read_unsigned
 from cluster.transport import Arrived, CoordinatorEndpoint, CoordinatorLinks, Frame
 
 __all__ = ["IDLE_S", "Relay", "RelayingLinks"]
@@ -33,6 +34,7 @@ PAUSE_S = 0.1
 
 @dataclass(slots=True)
 class _Invitation:
+    inviter: bytes
     seal: PairingSeal
     guest_key: bytes
     inviter_key: bytes
@@ -48,39 +50,45 @@ class _Invitation:
 
 
 class Relay:
-    """The open invitations, one for each inviter, so that nobody can crowd out another's. Any thread may call it."""
+    """The open invitations, a few for each inviter, so that nobody can crowd out another's. Any thread may call it."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock, self._lock = clock, threading.Lock()
-        self._open: dict[bytes, _Invitation] = {}
+        self._open: list[_Invitation] = []
 
     def open(self, inviter: bytes, invite: Invite, taken: frozenset[bytes]) -> None:
-        """Replace an inviter's invitation, unless it would use a key that is `taken` or in another invitation."""
+        """Open an invitation, unless it would use a key that is `taken` or in another invitation.
+
+        It replaces the inviter's earlier ones. A `FurtherInvite` replaces only the oldest, if there are too many.
+        """
         keys, now_s = {guest_key(invite.secret).public, invite.inviter_key}, self._clock()
         with self._lock:
-            used = {key for other in self._open.values() for key in (other.guest_key, other.inviter_key)}
+            used = {key for other in self._open for key in (other.guest_key, other.inviter_key)}
             if len(keys) == 2 and not keys & (taken | used):
                 (guest,) = keys - {invite.inviter_key}
                 ends_at_s = now_s + INVITATION_MS / 1000 + IDLE_S
-                self._open[inviter] = _Invitation(
-                    PairingSeal(invite.secret), guest, invite.inviter_key, ends_at_s, now_s
+                own = [held for held in self._open if held.inviter == inviter]
+                kept = own[1 - MAX_PLACES :] if isinstance(invite, FurtherInvite) else []
+                new = _Invitation(
+                    inviter, PairingSeal(invite.secret), guest, invite.inviter_key, ends_at_s, now_s
                 )
+                self._open = [*(held for held in self._open if held.inviter != inviter), *kept, new]
 
     def keys(self, may_invite: Callable[[bytes], bool]) -> set[bytes]:
         """End the invitations that are over or whose inviter has left, and return the transport keys of the rest."""
         now_s = self._clock()
         with self._lock:
-            self._open = {
-                inviter: held
-                for inviter, held in self._open.items()
-                if now_s < min(held.ends_at_s, held.heard_at_s + IDLE_S) and may_invite(inviter)
-            }
-            return {key for held in self._open.values() for key in (held.guest_key, held.inviter_key)}
+            self._open = [
+                held
+                for held in self._open
+                if now_s < min(held.ends_at_s, held.heard_at_s + IDLE_S) and may_invite(held.inviter)
+            ]
+            return {key for held in self._open for key in (held.guest_key, held.inviter_key)}
 
     def answer(self, key: bytes, message: bytes) -> bytes | None:
         """Keep the message that came with this transport key. Return the other side's, or None for an unknown key."""
         with self._lock:
-            for held in self._open.values():
+            for held in self._open:
                 if key == held.guest_key:
                     return held.answer_newcomer(message)
                 if key == held.inviter_key:
@@ -91,7 +99,7 @@ class Relay:
     def answer_phone(self, sealed: bytes) -> bytes | None:
         """Return the encrypted reply to a phone's encrypted message, or None if it is for no open invitation."""
         with self._lock:
-            for held in self._open.values():
+            for held in self._open:
                 if (message := held.seal.read_question(sealed)) is not None:
                     return held.seal.answer(held.answer_newcomer(message), os.urandom(NONCE_BYTES))
         return None

@@ -169,6 +169,7 @@ def serve_node(
         others: dict[str, Callable[[Mapping[str, object]], Reply]] = {
             "evidence": lambda request: _evidence_of_node(party, node).handle(request),
             "open-invitation": partial(_open_invitation, node, links),
+            "open-further-invitation": partial(_open_invitation, node, links),
             **lending(sessions),
         }
         handler = answers(driver, admin, connections, others)

@@ -69,7 +69,11 @@ def node_verbs() -> dict[str, type[requests.Request]]:
     world = World()
     handler = NodeHandler(world.node("node0"), b"", world.watch.judges["node0"])
     return (
-        handler.verbs | SESSION_VERBS | requests.by_verb(requests.GetEvidence, member_requests.OpenInvitation)
+        handler.verbs
+        | SESSION_VERBS
+        | requests.by_verb(
+            requests.GetEvidence, member_requests.OpenInvitation, member_requests.OpenFurtherInvitation
+        )
     )
 
 

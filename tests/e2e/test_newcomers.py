@@ -124,8 +124,9 @@ def is_unchanged(office: Office) -> bool:
 @pytest.mark.parametrize(
     ("words", "code"),
     [
-        ("add depot --as node", "node-not-addable"),
-        ("replace shop --stolen", "node-not-replaceable"),
+        ("add shop --as node", "invalid-member-change"),
+        ("add cara --as treasurer --threshold 3", "conflicting-options"),
+        ("replace shop --new-words", "node-not-replaceable"),
         ("replace nobody", "unknown-member"),
         ("add ann --as treasurer", "invalid-member-change"),
         ("add relay --as coordinator", "listen-required"),

@@ -10,10 +10,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from assent._device.anchors import anchored, new_anchor
-from assent._device.datadir import make_datadir, make_part
+from assent._device.datadir import anchor_path, make_datadir, make_part
 from assent._device.profile_files import first_policy
 from cluster.errors import StateError
 from cluster.joining.mainnet import MAINNET
@@ -31,36 +30,12 @@ from cluster.roster.public_part import PublicPart, read_public_part, write_publi
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_file, write_private, write_public
 
-__all__ = ["Device", "clear_half_made", "name_beside"]
+__all__ = ["Device", "name_beside"]
 
 
 def name_beside(name: str, role: str) -> str:
     """Return the roster name of the coordinator or client that shares a device with the node `name`."""
     return f"{name}-{role}"
-
-
-def clear_half_made(datadir: DataDir) -> None:
-    """Delete the files left behind when the creation of a data directory was interrupted.
-
-    Use this only if the directory's seed was never saved or shown to the owner.
-    """
-    leftovers = (
-        datadir.config_file,
-        public_file(datadir),
-        anchor_path(datadir),
-        *datadir.path.glob(f"{datadir.database.name}*"),
-    )
-    for file in leftovers:
-        file.unlink(missing_ok=True)
-
-
-def anchor_path(datadir: DataDir) -> Path:
-    """Return the default path of a node's anchor file, which detects restored old copies of the data directory.
-
-    The path is next to the data directory, so the file cannot detect that the whole disk was restored. `assent
-    doctor` therefore recommends moving it to another disk.
-    """
-    return datadir.root / f"{datadir.network}.anchor"
 
 
 def _check_same_roster(party: Party, read: CheckedPlan) -> None:

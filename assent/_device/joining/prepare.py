@@ -10,8 +10,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from assent._device.datadir import kdf_cost, unused_datadir
-from assent._device.joining.device import Device, clear_half_made
+from assent._device.datadir import clear_half_made, kdf_cost, unused_datadir
+from assent._device.joining.device import Device
 from assent._device.joining.owner import Owner
 from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, load_progress, store_progress
 from assent._device.mainnet import acknowledge_mainnet

@@ -10,7 +10,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from assent._device.joining.device import Device, clear_half_made, name_beside
+from assent._device.datadir import clear_half_made
+from assent._device.joining.device import Device, name_beside
 from assent._device.joining.driver import Driver, begin_pairing, connect, local_endpoint
 from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Count, Invite, Owner

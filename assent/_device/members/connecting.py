@@ -37,7 +37,7 @@ def connect_coordinator(
         raise ConfigError(
             "a coordinator learns changes from the nodes; run this on a node", code="wrong-role"
         )
-    if role == "node":
+    if role == "node" and not datadir.pending_file.exists():
         Node(datadir).members()  # a stopped or older process is reported here
     name_carrier(datadir, address)
     if datadir.pending_file.exists():

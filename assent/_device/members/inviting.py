@@ -1,11 +1,12 @@
-"""The workflow of `assent member add` and `replace`: invite a newcomer, compare codes, and propose the change."""
+"""The workflow of `assent member add` and `replace`: invite newcomers, compare codes, and propose the change."""
 
 from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, closing, contextmanager, suppress
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Protocol
@@ -19,9 +20,11 @@ from assent._device.phone_link import link_of
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError, PeerError, UsageError
 from cluster.joining.admission.invitation import CoordinatorAddress, MemberInvitation
-from cluster.joining.admission.inviter import Inviter, Propose, Proposed, Vacancy
+from cluster.joining.admission.inviter import Inviter, Propose, Proposed
+from cluster.joining.admission.messages import Seat
 from cluster.joining.admission.plan import Plan
 from cluster.joining.admission.steps import Compare
+from cluster.joining.admission.vacancies import NodeVacancy, Vacancy
 from cluster.joining.gateway import GatewayLink
 from cluster.joining.invitation import SECRET_BYTES, Invitation
 from cluster.joining.pairing import Abort, Send
@@ -29,7 +32,7 @@ from cluster.keys.seed import Seed, TransportKey
 from cluster.members.board import Board
 from cluster.members.statements import Edits
 from cluster.messages.codec import encode
-from cluster.messages.unsigned import UNSIGNED, Invite
+from cluster.messages.unsigned import UNSIGNED, FurtherInvite, Invite
 from cluster.process.carrier import name_carrier
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
@@ -51,8 +54,11 @@ STORED_S = 15.0
 class Host(CodeReader, Protocol):
     """The prompts of an inviter. A front end implements them."""
 
-    def show_invitation(self, invitation: MemberInvitation) -> None:
-        """Show how the newcomer joins."""
+    def show_invitation(self, invitation: MemberInvitation, seats: Sequence[Seat]) -> None:
+        """Show how the newcomer for these seats joins."""
+
+    def show_arrival(self, seats: Sequence[Seat], awaited: int) -> None:
+        """Show that a newcomer has answered, and how many have not. The codes come when all have."""
 
 
 def phone_gateway(datadir: DataDir, link: str) -> GatewayLink:
@@ -74,45 +80,73 @@ def phone_gateway(datadir: DataDir, link: str) -> GatewayLink:
 
 
 @dataclass(frozen=True, slots=True)
-class Inviting:
-    """One invitation by the node or approver in `datadir`, whose vacancy has been checked against `board`.
+class _Meeting:
+    """One newcomer's invitation, and a function that reopens its line after a coordinator's restart."""
 
-    The voter is opened only to propose, so that an approver's device stays free while the newcomer is awaited.
+    inviter: Inviter
+    line: Line
+    invitation: MemberInvitation
+    keep_open: Callable[[], None]
+
+
+@dataclass(frozen=True, slots=True)
+class Inviting:
+    """The invitations of one change by the node or approver in `datadir`, checked against `board`.
+
+    The voter is opened only to propose, so that an approver's device stays free while the newcomers are awaited.
     """
 
     datadir: DataDir
     board: Board
-    vacancy: Vacancy
+    vacancy: Vacancy | NodeVacancy
     older_coordinators: tuple[str, ...]
     open_voter: Callable[[], AbstractContextManager[Voter]]
     unlock: Callable[[DataDir], Seed]
+    accepts_unreviewed: bool = False
 
     def run(self, host: Host) -> Plan:
-        """Agree on the proposal with a newcomer, sign it, and return the plan. Until then nothing is stored."""
-        invitation = Invitation("", os.urandom(SECRET_BYTES))
-        try:
-            inviter = Inviter(self.board, self.vacancy, invitation.meeting, os.urandom(32), now().wall_ms)
-        except ValueError as error:
-            raise UsageError(str(error), code="invalid-member-change") from None
-        with self._line(invitation.secret, inviter.message) as (line, shown, keep_open):
+        """Agree on the proposal with every newcomer, sign it, and return a plan. Until then nothing is stored."""
+        with ExitStack() as stack:
+            meetings = [stack.enter_context(self._meeting(*pair)) for pair in self._inviters()]
             try:
-                host.show_invitation(shown)
-                self._drive(inviter, line, host, keep_open)
+                for meeting in meetings:
+                    host.show_invitation(meeting.invitation, meeting.inviter.seats)
+                self._drive(meetings, host)
             except BaseException:
-                inviter.cancel()
-                line.deliver(inviter.message)
+                meetings[0].inviter.cancel()
+                for meeting in meetings:
+                    meeting.line.deliver(meeting.inviter.message)
                 raise
-        assert inviter.plan is not None  # `_drive` returns only after proposing
-        return inviter.plan
+        plan = meetings[0].inviter.plan
+        assert plan is not None  # `_drive` returns only after proposing
+        return plan
 
-    def _drive(self, inviter: Inviter, line: Line, host: Host, keep_open: Callable[[], None]) -> None:
-        deadline = float("inf")
-        while time.monotonic() < deadline:
-            line.outgoing = inviter.message
+    def _inviters(self) -> list[tuple[Inviter, bytes]]:
+        """Return each place's state machine, with the secret of its invitation."""
+        pairs: list[tuple[Inviter, bytes]] = []
+        inviter = None
+        for _ in self.vacancy.places:
+            invitation = Invitation("", os.urandom(SECRET_BYTES))
+            try:
+                inviter = Inviter(
+                    self.board, self.vacancy, invitation.meeting, os.urandom(32), now().wall_ms, after=inviter
+                )
+            except ValueError as error:
+                raise UsageError(str(error), code="invalid-member-change") from None
+            pairs.append((inviter, invitation.secret))
+        return pairs
+
+    def _drive(self, meetings: Sequence[_Meeting], host: Host) -> None:
+        deadline, waiting, arrived = float("inf"), deque(meetings), set()
+        while waiting and time.monotonic() < deadline:
+            for meeting in meetings:
+                meeting.line.outgoing = meeting.inviter.message
+            meeting = waiting.popleft()
+            inviter = meeting.inviter
             match inviter.step(now().wall_ms):
                 case Send(message):
-                    inviter.receive(line.ask(message))
-                    keep_open()
+                    inviter.receive(meeting.line.ask(message))
+                    meeting.keep_open()
                 case Compare() as comparison:
                     compare(inviter, comparison, host)
                 case Propose(edits):
@@ -121,12 +155,17 @@ class Inviting:
                 case Abort(error):
                     raise error
                 case Proposed():
-                    return
+                    continue
+            waiting.append(meeting)
+            if inviter.has_newcomer and inviter not in arrived:
+                arrived.add(inviter)
+                host.show_arrival(inviter.seats, len(meetings) - len(arrived))
 
     def _propose(self, inviter: Inviter, edits: Edits) -> None:
         with self.open_voter() as voter:
             board = voter.board()
             inviter.check_unchanged(board)
+            voter.accepts_unreviewed = self.accepts_unreviewed
             coordinator = next((member for member in edits.added if member.kind == "coordinator"), None)
             voter.propose(
                 edits, wait=coordinator is None
@@ -136,38 +175,43 @@ class Inviting:
             inviter.proposed(voter.board().proposals[board.me].statement)
 
     @contextmanager
-    def _line(
-        self, secret: bytes, message: bytes
-    ) -> Iterator[tuple[Line, MemberInvitation, Callable[[], None]]]:
-        """Yield the line, the invitation to it, and a function that reopens it after a coordinator's restart."""
-        config = read_config(self.datadir)
-        if endpoint := next((seat.endpoint for seat in self.vacancy.seats if seat.endpoint), ""):
+    def _meeting(self, inviter: Inviter, secret: bytes) -> Iterator[_Meeting]:
+        config, message = read_config(self.datadir), inviter.message
+        if endpoint := next((seat.endpoint for seat in inviter.seats if seat.endpoint), ""):
             invitation = Invitation(endpoint.removeprefix("tcp://"), secret)
             with calling(invitation, config.socks, message) as line:
-                yield line, MemberInvitation.to_coordinator(invitation), lambda: None
+                yield _Meeting(inviter, line, MemberInvitation.to_coordinator(invitation), lambda: None)
             return
+        is_of_nodes = isinstance(self.vacancy, NodeVacancy)
         for listed in self.board.roster.coordinators:
             if listed.name in self.older_coordinators:
                 continue
             entry = replace(listed, endpoint=config.coordinators.get(listed.name, listed.endpoint))
             key = TransportKey(os.urandom(32))
-            ask = partial(self._ask_to_relay, entry, Invite(secret, key.public), config.socks)
+            invite = (FurtherInvite if is_of_nodes else Invite)(secret, key.public)
+            ask = partial(self._ask_to_relay, entry, invite, config.socks)
             ask()
             with relayed(entry.endpoint, entry.transport, key.secret, config.socks, message) as line:
                 keep_open = _keeping_open(line, ask)
                 if _connects(line, entry, keep_open):
                     invitation = Invitation(_public_address(listed, entry), secret)
-                    yield line, MemberInvitation(invitation, entry.transport), keep_open
+                    yield _Meeting(inviter, line, MemberInvitation(invitation, entry.transport), keep_open)
                     return
+        start = "start one that runs Assent 0.7 or later" if is_of_nodes else "start one"
         raise PeerError(
-            "no coordinator can relay an invitation; start one, or if it is lost, replace it first with "
+            f"no coordinator can relay an invitation; {start}, or if it is lost, replace it first with "
             "`assent member replace COORDINATOR --listen HOST:PORT`",
             code="coordinator-unreachable",
         )
 
     def _ask_to_relay(self, entry: CoordinatorEntry, invite: Invite, socks: str) -> None:
         if read_config(self.datadir).role == "node":
-            Node(self.datadir).open_invitation(entry.identity, invite.secret, invite.inviter_key)
+            Node(self.datadir).open_invitation(
+                entry.identity,
+                invite.secret,
+                invite.inviter_key,
+                is_further=isinstance(invite, FurtherInvite),
+            )
             return
         seed = self.unlock(self.datadir)
         secret = seed.keys(self.datadir.network).transport().secret

@@ -9,13 +9,12 @@ from cluster.admin.member_replies import MemberShown, MembersShown
 from cluster.errors import UsageError
 from cluster.joining.admission.inviter import Vacancy
 from cluster.joining.admission.messages import Seat
-from cluster.joining.plan import client_name
 from cluster.joining.planning import TREASURER
 from cluster.members.statements import MemberKind
 from cluster.roster.roster import MAX_ROLES, NAME
 from cluster.transport import check_endpoint
 
-__all__ = ["KINDS", "addition", "replacement"]
+__all__ = ["KINDS", "addition", "check_names", "listen_endpoint", "replacement"]
 
 KINDS: dict[str, MemberKind] = {
     "person": "person",
@@ -31,12 +30,6 @@ def addition(
     name: str, added_as: str, roles: Sequence[str] = (), person: str = "", listen: str = ""
 ) -> Vacancy:
     """Return the vacancy for a further member. Raise UsageError if the arguments do not fit its kind."""
-    if added_as == "node":
-        raise UsageError(
-            "this release cannot move shares, so it cannot add a node; create a wallet on all the devices with "
-            "`assent start`, and pay the coins to it",
-            code="node-not-addable",
-        )
     kind = KINDS[added_as]
     roles = tuple(dict.fromkeys((TREASURER, *roles) if added_as == TREASURER else roles))
     for option, value, owner in (("--role", roles, "person"), ("--person", person, "client")):
@@ -44,8 +37,10 @@ def addition(
             raise UsageError(f"{option} is only for a {owner}", code="conflicting-options")
     if len(roles) > MAX_ROLES:
         raise UsageError(f"a person has at most {MAX_ROLES} roles", code="invalid-member-change")
-    _check_names(name, *roles, *filter(None, [person]))
-    return Vacancy((Seat(kind, name, roles, person, _endpoint(listen, is_needed=kind == "coordinator")),))
+    check_names(name, *roles, *filter(None, [person]))
+    return Vacancy(
+        (Seat(kind, name, roles, person, listen_endpoint(listen, is_needed=kind == "coordinator")),)
+    )
 
 
 def replacement(shown: MembersShown, names: Sequence[str], successor: str = "", listen: str = "") -> Vacancy:
@@ -54,17 +49,14 @@ def replacement(shown: MembersShown, names: Sequence[str], successor: str = "", 
     A person's clients are removed too, unless the successor keeps the name.
     """
     leaving = sorted((member_named(shown, name) for name in dict.fromkeys(names)), key=lambda m: m.kind)
-    for member in leaving:
-        if member.kind == "node":
-            raise _node_error(member, shown)
     kinds = [member.kind for member in leaving]
     if len(leaving) > 1 and (successor or kinds != ["client", "coordinator"]):
         raise UsageError(
             "one newcomer replaces one member, or a coordinator and a client, which then keep their names",
             code="conflicting-options",
         )
-    _check_names(*filter(None, [successor]))
-    endpoint = _endpoint(listen, is_needed="coordinator" in kinds)
+    check_names(*filter(None, [successor]))
+    endpoint = listen_endpoint(listen, is_needed="coordinator" in kinds)
     seats = tuple(_seat_of(member, successor or member.name, endpoint) for member in leaving)
     with_clients = removal(shown, names).removed
     keeps_name = seats[0].name == leaving[0].name
@@ -78,19 +70,8 @@ def _seat_of(member: MemberShown, name: str, endpoint: str) -> Seat:
     )
 
 
-def _node_error(node: MemberShown, shown: MembersShown) -> UsageError:
-    beside = [f"{node.name}-coordinator", client_name(node.name)]
-    has_both = set(beside) <= {member.name for member in shown.members}
-    first = f"; to pay without it, run `assent member replace {' '.join(beside)} --listen HOST:PORT`"
-    return UsageError(
-        f"{node.name} holds a share, and this release cannot move shares; recover it from its seed phrase "
-        f"(`assent recover`), or suspend it on each other node and pay the coins to a new wallet"
-        f"{first if has_both else ''}",
-        code="node-not-replaceable",
-    )
-
-
-def _check_names(*names: str) -> None:
+def check_names(*names: str) -> None:
+    """Raise UsageError unless each is a valid name of a member or role."""
     if not all(map(NAME.fullmatch, names)):
         raise UsageError(
             "invalid name; use up to 31 characters of a-z, 0-9 and -, not starting with -",
@@ -98,7 +79,8 @@ def _check_names(*names: str) -> None:
         )
 
 
-def _endpoint(listen: str, *, is_needed: bool) -> str:
+def listen_endpoint(listen: str, *, is_needed: bool) -> str:
+    """Return the endpoint in `--listen`. Raise UsageError unless it is given exactly if it `is_needed`."""
     if listen and not is_needed:
         raise UsageError("--listen is only for a coordinator", code="conflicting-options")
     if is_needed and not listen:

@@ -8,7 +8,7 @@ import re
 import shlex
 import unicodedata
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from msgspec import Struct
@@ -24,7 +24,15 @@ from cluster.process.control_socket import process_at
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import create_private, environment_path, read_file, write_public
 
-__all__ = ["InstallOptions", "ServiceFile", "ServicePlan", "as_owner", "plan_services", "write_services"]
+__all__ = [
+    "InstallOptions",
+    "ServiceFile",
+    "ServicePlan",
+    "as_owner",
+    "is_installed",
+    "plan_services",
+    "write_services",
+]
 
 USER_CREDENTIALS = Path("/run/systemd/io.systemd.Credentials")
 """Exists if systemd can decrypt a credential for a user's service, which it can since version 256."""
@@ -122,6 +130,19 @@ def write_services(datadir: DataDir, plan: ServicePlan, *, force: bool) -> list[
         with as_owner(datadir.root):
             create_private(log_file(datadir))  # launchd would create it for all to read
     return [file.path for file in changed]
+
+
+def is_installed(datadir: DataDir) -> bool:
+    """Return True if a service file in a standard place names this device's directory."""
+    managers = ("systemd", "launchd")
+    folders = [
+        _folder(InstallOptions(manager=m, system=system)) for m in managers for system in (False, True)
+    ]
+    for file in (file for folder in folders for file in (*folder.glob("*.service"), *folder.glob("*.plist"))):
+        with suppress(OSError):
+            if b"--datadir" in (text := file.read_bytes()) and bytes(datadir.root) in text:
+                return True
+    return False
 
 
 def _is_written(file: ServiceFile) -> bool:

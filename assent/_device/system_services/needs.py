@@ -11,6 +11,7 @@ from msgspec import Struct
 from assent._client.service_config import ServiceConfig, read_service_config
 from assent._device.processes import parties_of
 from assent._device.program import program
+from assent._device.retiring import is_renewing
 from cluster.process.config import Config, read_config
 from cluster.process.party import read_own_part
 from cluster.state_store.config import DirectoryLocation, VssLocation
@@ -49,7 +50,7 @@ class Needs(Struct, frozen=True, kw_only=True):
 def device_needs(datadir: DataDir) -> Needs:
     """Return the needs of the processes that `datadir` holds. Raise ClusterError if their settings are invalid."""
     parties = parties_of(datadir)
-    kind = "device" if len(parties) > 1 else next(iter(parties))
+    kind = "device" if len(parties) > 1 or is_renewing(datadir) else next(iter(parties))
     configs = {party: read_config(party) for party in parties.values()}
     service = read_service_config(parties["client"]) if "client" in parties else ServiceConfig()
     files = [*_service_files(service), *(file for config in configs.values() for file in _files(config))]

@@ -7,10 +7,14 @@ from assent._device.pending import require_member
 from assent.cli.call import Call
 from assent.cli.joining.codes import TerminalCodes
 from assent.cli.joining.terminal_owner import TerminalOwner
+from assent.cli.joining.terms import accepts_terms
 from assent.cli.output import Output, words_table
 from cluster.errors import Waiting, one_line
 from cluster.joining.admission.invitation import MemberInvitation
+from cluster.joining.admission.plan import NodePlan
+from cluster.members.board import Board
 from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
 from cluster.storage.datadir import DataDir
 
 __all__ = ["enter", "show_again"]
@@ -19,12 +23,24 @@ _FIRST_COMMAND = {
     "person": "`assent requests` lists the payments to approve",
     "client": "`assent wallet take` fetches the wallets",
     "viewer": "`assent receive` shows an address",
+    "node": "it gets its share by itself, and `assent member list` says when that is done",
     "coordinator": "it serves the cluster while it runs",
 }
+
+_NODE_RUNS = (
+    "This node is running and waits. Leave it on, because the change cannot finish without it; after a reboot, start "
+    "it with `assent run`, or have `assent service install` do that. "
+)
+_NODE_STOPPED = (
+    "This node is NOT RUNNING, and the change cannot finish without it; start it with `assent run`. "
+)
 
 
 class _TerminalNewcomer(TerminalOwner, TerminalCodes):
     """The prompts of a set-up, and the screen with the codes. Implements `NewcomerOwner`."""
+
+    def accepts(self, plan: NodePlan, board: Board) -> bool:
+        return accepts_terms(self._call, plan, board)
 
 
 def enter(call: Call, invitation: MemberInvitation, options: EnterOptions) -> None:
@@ -61,6 +77,7 @@ def _show(output: Output, applicant: Applicant) -> None:
     if applicant.address:
         rows += ["", "If no other coordinator is left, they first run:", ""]
         rows += [f"    assent member connect {applicant.address}"]
+    rows += ["", applicant.limit] if applicant.limit else []
     facts = {
         "member": False,
         "name": applicant.name,
@@ -74,6 +91,8 @@ def _show(output: Output, applicant: Applicant) -> None:
     }
     output.give({**facts, **change, "coordinator_address": applicant.address}, "\n".join(rows))
     running = "Keep this device's coordinator running (`assent run`). " if applicant.address else ""
+    if applicant.kind == "node":
+        running = _NODE_RUNS if process_at(datadir.control_socket) else _NODE_STOPPED
     output.talk(
         f"\n{running}This device is a member once the owners have approved and any delay has passed; then "
         f"{_FIRST_COMMAND[read_config(datadir).role]}. Until then, `assent join` shows this again."

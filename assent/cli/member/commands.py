@@ -15,9 +15,11 @@ from assent._device.members.node_changes import Cluster, exit_of, removal_of
 from assent._device.members.reviewing import companions, review, successors
 from assent._device.members.suspending import running_node, suspend_members
 from assent._device.members.voters import check_changeable, signer_of
+from assent._device.retiring import is_renewing
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.member import inviting
+from assent.cli.member.old_words import forget_old_words
 from assent.cli.member.options import spare_option, threshold_option, unreviewed_option, yes_option
 from assent.cli.member.screens import change_text, members_text, show_review, warn_of_older_releases
 from assent.cli.member.theft import answer_theft
@@ -51,6 +53,7 @@ def member() -> None:
 member.add_command(inviting.add)
 member.add_command(inviting.replace)
 member.add_command(inviting.connect)
+member.add_command(forget_old_words)
 
 
 @member.command("list")
@@ -77,6 +80,10 @@ def list_members(call: Call, *, no_sync: bool) -> None:
             call.output.talk(f"warning: this list may be outdated: {error}", Level.WARNING)
     call.output.give(shown, members_text(shown))
     warn_of_older_releases(call.output, shown)
+    if is_renewing(datadir):
+        from assent.cli.member.new_nodes import renewal_note
+
+        call.output.talk(renewal_note(datadir), Level.WARNING)
 
 
 def _fetched(call: Call, role: str) -> MembersShown:

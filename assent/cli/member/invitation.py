@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from assent._device.members.inviting import Inviting, phone_gateway
@@ -20,12 +20,14 @@ from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError, one_line
 from cluster.joining.admission.invitation import CoordinatorAddress, MemberInvitation
 from cluster.joining.admission.inviter import Vacancy
+from cluster.joining.admission.messages import Seat
+from cluster.joining.admission.steps import Compare
 from cluster.joining.gateway import GatewayLink
 from cluster.members.statements import Edits
 from cluster.process.config import read_config
 from cluster.wallets.backup import qr_text
 
-__all__ = ["invite"]
+__all__ = ["TerminalHost", "invite", "next_steps"]
 
 _KNOWS_FOR_EVER = (
     "a viewer cannot spend, but it learns the wallets' descriptors: it can see all past and future payments for ever, "
@@ -33,24 +35,44 @@ _KNOWS_FOR_EVER = (
 )
 
 
-class _TerminalHost(TerminalCodes):
-    def __init__(self, call: Call, gateway: GatewayLink | None) -> None:
+class TerminalHost(TerminalCodes):
+    """The inviter's prompts. Implements `Host`."""
+
+    def __init__(
+        self, call: Call, gateway: GatewayLink | None, *, is_several: bool = False, is_of_nodes: bool = False
+    ) -> None:
         super().__init__(call)
-        self._gateway = gateway
+        self._gateway, self._is_several = gateway, is_several
+        self._version = "0.7" if is_of_nodes else "0.6"
+
+    def show_codes(self, comparison: Compare) -> None:
+        """Print the common words and this device's code, which differ for each newcomer."""
+        if self._is_several:
+            self._call.output.talk(f"\nCompare with the device of {comparison.other}:")
+        super().show_codes(comparison)
 
     def confirmation_code(self, name: str, *, is_retry: bool) -> str | None:
-        # The newcomer's screen does not show its future name beside the code.
-        return super().confirmation_code("the newcomer's device", is_retry=is_retry)
+        """Prompt for a newcomer's code. Its screen does not show its future name beside the code."""
+        return super().confirmation_code(
+            name if self._is_several else "the newcomer's device", is_retry=is_retry
+        )
 
-    def show_invitation(self, invitation: MemberInvitation) -> None:
+    def show_invitation(self, invitation: MemberInvitation, seats: Sequence[Seat]) -> None:
+        """Print the command, and any link for a phone."""
         talk = self._call.output.talk
+        device = f"the device of {seats[0].name}" if self._is_several else "the newcomer's device"
         talk(
-            f"\nRun this on the newcomer's device, with Assent 0.6 or later:\n\n    assent join {invitation}\n"
+            f"\nRun this on {device}, with Assent {self._version} or later:\n\n    assent join {invitation}\n"
         )
         if self._gateway is not None:
             link = str(dataclasses.replace(self._gateway, invitation=invitation.invitation, ticket=b""))
             talk(f"On a phone, scan or open this link instead:\n\n    {link}\n\n{qr_text(link)}")
         talk("It works once, while this command runs, for up to 24 hours. Waiting for the newcomer...")
+
+    def show_arrival(self, seats: Sequence[Seat], awaited: int) -> None:
+        """Say who has answered, if others have not."""
+        if awaited:
+            self._call.output.talk(f"{seats[0].name} has answered; the codes come when {awaited} more have")
 
 
 def invite(
@@ -83,20 +105,21 @@ def invite(
             vacancy = dataclasses.replace(vacancy, spares=with_offered_spares(voter, edits).spares)
     call.output.interruption_advice = "`assent member list` shows whether the change was proposed"
     inviting = Inviting(datadir, board, vacancy, shown.older_coordinators, open_voter, call.unlock)
-    plan = inviting.run(_TerminalHost(call, gateway))
+    plan = inviting.run(TerminalHost(call, gateway))
     with open_voter() as voter:
         voter.wait(lambda shown: shown.delivered, DELIVERY_S)
         report_outcome(call, voter, plan.proposal_id.hex(), "proposed")
-    call.output.talk(_next_steps(plan.proposal.edits))
+    call.output.talk(next_steps(plan.proposal.edits))
 
 
 def _gateway(call: Call, vacancy: Vacancy, link: str) -> GatewayLink:
     if any(seat.kind != "person" for seat in vacancy.seats):
-        raise UsageError("a phone can join a running cluster only as a person", code="conflicting-options")
+        raise UsageError("a phone can join only as a person or a node", code="conflicting-options")
     return phone_gateway(call.locate(), link)
 
 
-def _next_steps(edits: Edits) -> str:
+def next_steps(edits: Edits) -> str:
+    """Return what the other owners do about a proposal with a newcomer."""
     steps = ["the others now run `assent member approve`, which asks for words from the newcomer's screen"]
     steps += [
         "if no other coordinator is left, they first run:\n\n"

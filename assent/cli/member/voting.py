@@ -16,12 +16,11 @@ from assent.cli.call import Call
 from assent.cli.member.options import spare_option
 from assent.cli.member.screens import change_text, resharing_text, show_review, warn_of_older_releases
 from assent.cli.owner import confirm, unlock_node
+from assent.cli.unreviewed import acknowledge
 from assent.events import Level
 from cluster.admin.member_checks import spare_keys
 from cluster.admin.member_replies import MembersShown
-from cluster.admin.node_changes import UNREVIEWED, check_acknowledged, needs_acknowledgement
 from cluster.errors import UsageError, one_line
-from cluster.members.board import Board
 from cluster.members.statements import Edits
 from cluster.process.config import read_config
 
@@ -38,8 +37,6 @@ _RECEIPTS_S = 3.0
 
 _DEALING_S = 10.0
 """Seconds to wait for the new shares of a change that is in force."""
-
-_ACKNOWLEDGEMENT = "unreviewed"
 
 
 def as_voter(call: Call, *, needs_coordinator: bool = True) -> AbstractContextManager[Voter]:
@@ -72,18 +69,6 @@ def propose(call: Call, voter: Voter, edits: Edits, *, yes: bool, accept_unrevie
     voter.accepts_unreviewed = acknowledge(call, voter.board(), edits, is_given=accept_unreviewed)
     confirm(call, "Propose and approve this change?", "not proposed", skip=yes)
     report_outcome(call, voter, voter.propose(edits).hex(), "proposed")
-
-
-def acknowledge(call: Call, board: Board, edits: Edits, *, is_given: bool) -> bool:
-    """Return the value for `Voter.accepts_unreviewed`. Raise Refused if it is needed, and neither given nor typed."""
-    if not needs_acknowledgement(board, edits):
-        return False
-    call.output.talk(UNREVIEWED, Level.WARNING)
-    if not is_given and sys.stdin.isatty():
-        typed = click.prompt(f'To go on with real money, type "{_ACKNOWLEDGEMENT}"', err=True)
-        is_given = typed.lower().strip(' "') == _ACKNOWLEDGEMENT
-    check_acknowledged(board, edits, is_accepted=is_given)
-    return True
 
 
 def with_offered_spares(voter: Voter, edits: Edits) -> Edits:

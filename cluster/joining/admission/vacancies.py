@@ -64,7 +64,8 @@ class Vacancy:
 class NodeVacancy:
     """A change of nodes with one newcomer for each of `places`. The other fields are as for `node_edits`.
 
-    `removed` has the parties without a share that leave.
+    `removed` has the parties without a share that leave. `own` is the place of the proposer's own successor, which
+    needs no invitation and has `own_keys` once its seed exists.
     """
 
     places: tuple[Place, ...]
@@ -73,6 +74,8 @@ class NodeVacancy:
     t: int = 0
     removed: tuple[bytes, ...] = ()
     spares: tuple[bytes, ...] = ()
+    own: Place | None = None
+    own_keys: DeviceKeys = ()
 
     @property
     def seats(self) -> tuple[Seat, ...]:
@@ -82,6 +85,8 @@ class NodeVacancy:
     def edits(self, board: Board, wall_ms: int, keys: Sequence[DeviceKeys]) -> NodeEdits:
         """Return the edits that give each place to its keys. Raise ValueError if they do not fit."""
         taken = [place.taken(own) for place, own in zip(self.places, keys, strict=True)]
+        if self.own is not None:
+            taken.append(self.own.taken(self.own_keys or trial_keys((*self.places, self.own))[-1]))
         added = tuple(member for _, members in taken for member in members)
         return node_edits(
             board,

@@ -1,0 +1,184 @@
+"""Turns the arguments of `assent member add --as node` and `replace NODE` into the places that are offered.
+
+As in the ready set-ups, each computer gets a client. A replaced device's client and coordinator are replaced with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from assent._device.members.devices import node_named
+from assent._device.members.node_changes import Cluster
+from assent._device.members.starting_policies import Choice, PolicySource, own_policies
+from assent._device.members.vacancies import check_names, listen_endpoint
+from assent._device.members.voters import NodeVoter, Voter
+from assent._device.renewal import check_renewable
+from cluster.admin.member_checks import member_named
+from cluster.errors import UsageError
+from cluster.joining.admission.messages import Seat
+from cluster.joining.admission.vacancies import NodeVacancy, Place
+from cluster.joining.plan import client_name
+from cluster.judge.profiles import Texts
+from cluster.members.board import Board
+from cluster.members.nodes import Exit
+from cluster.members.statements import Member
+from cluster.roster.roster import NodeEntry
+from cluster.storage.datadir import DataDir
+
+__all__ = ["NodeOptions", "Offer", "node_addition", "node_replacement", "renewed_node"]
+
+
+@dataclass(frozen=True, slots=True)
+class NodeOptions:
+    """The arguments that adding and replacing share. `t` is the new threshold, or 0 to keep it.
+
+    Without `has_client` the newcomers are phones or air-gapped signers, which run nothing but a node.
+    """
+
+    t: int = 0
+    policy: Texts | None = None
+    listen: str = ""
+    has_client: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """A change of nodes, and where each new node's policies come from, by name."""
+
+    vacancy: NodeVacancy
+    choices: dict[str, Choice]
+
+
+def node_addition(voter: Voter, names: Sequence[str], options: NodeOptions) -> Offer:
+    """Return the offer of a further node for each name. Raise UsageError if the arguments do not fit."""
+    check_names(*names)
+    listen_endpoint(options.listen, is_needed=False)
+    cluster = Cluster.at(voter)
+    board, origins = cluster.board, cluster.dealable({}, "node-not-addable")
+    if board.charters and not origins:
+        raise UsageError(
+            "no wallet here can get new shares, so a new node would hold none; create a wallet on all the devices "
+            "with `assent start`, and pay the coins to it",
+            code="node-not-addable",
+        )
+    cluster.check_trusted(origins, "holder-suspended")
+    source = _source(voter, board)
+    choices = {name: source.choose(name, None, options.policy) for name in names}
+    places = tuple(
+        Place((Seat("node", name, (name,)), *_new_client(board, name, options)), choice.policies)
+        for name, choice in choices.items()
+    )
+    return Offer(NodeVacancy(places, origins, t=options.t), choices)
+
+
+def node_replacement(
+    voter: Voter,
+    names: Sequence[str],
+    way: Exit,
+    options: NodeOptions,
+    *,
+    successor: str = "",
+    renewed: NodeEntry | None = None,
+    keeps_client: bool = False,
+) -> Offer:
+    """Return the offer of a successor for each of these nodes, which have left in this `way`.
+
+    `renewed` is the voter's own node, if that takes a new seed phrase in the same change. It keeps its coordinator,
+    and with `keeps_client` its client.
+    """
+    cluster = Cluster.at(voter)
+    board, old = cluster.board, _nodes_named(cluster, names, way)
+    if successor and len(old) != 1:
+        raise UsageError("--with names the successor of one other node", code="conflicting-options")
+    check_names(*filter(None, [successor]))
+    beside = {node.name: _companions(cluster, node) for node in old}
+    hosts = [name for name, parties in beside.items() if any(m.kind == "coordinator" for m in parties)]
+    if len(hosts) > 1 or (hosts and not options.has_client):
+        raise UsageError(
+            f"{hosts[0]} runs a coordinator, which this newcomer cannot take over; replace that first, with "
+            f"`assent member replace {' '.join(m.name for m in beside[hosts[0]])} --listen HOST:PORT`",
+            code="conflicting-options",
+        )
+    endpoint, source = listen_endpoint(options.listen, is_needed=bool(hosts)), _source(voter, board)
+    choices, places = {}, []
+    for node in old:
+        name, parties = successor or node.name, beside[node.name] if options.has_client else []
+        choices[name] = source.choose(name, node, options.policy)
+        clients = () if any(m.kind == "client" for m in parties) else _new_client(board, name, options)
+        seats = (_node_seat(node, name), *clients, *(_seat(member, endpoint) for member in parties))
+        places.append(Place(seats, choices[name].policies))
+    leaving = {node.identity: way for node in old}
+    removed = [member.identity for parties in beside.values() for member in parties]
+    own = None
+    if renewed is not None:
+        own = _own_place(voter, cluster, renewed, keeps_client=keeps_client)
+        choices[renewed.name] = Choice(own.policies, "its present policy")
+        leaving[renewed.identity] = Exit.RENEWED
+        removed += [seat.replaces for seat in own.seats[1:] if seat.replaces]
+    origins = cluster.dealable(leaving, "node-not-replaceable")
+    vacancy = NodeVacancy(tuple(places), origins, leaving, options.t, tuple(removed), own=own)
+    return Offer(vacancy, choices)
+
+
+def renewed_node(datadir: DataDir, board: Board, names: Sequence[str]) -> NodeEntry:
+    """Return this device's node for --new-words. Raise an error unless it is named, and free to take new words."""
+    node = board.history.current.nodes.present.get(board.me)
+    if node is None or node.name not in names:
+        raise UsageError(
+            "--new-words gives a new seed phrase to the node on which it is run; run it there, with that node's name",
+            code="node-not-replaceable",
+        )
+    check_renewable(datadir)
+    return node
+
+
+def _companions(cluster: Cluster, node: NodeEntry) -> list[Member]:
+    return sorted(cluster.companions(node.identity), key=lambda member: member.kind)
+
+
+def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit) -> list[NodeEntry]:
+    nodes = []
+    for name in dict.fromkeys(names):
+        if (node := node_named(cluster.board, name)) is None:
+            raise UsageError(
+                f"{member_named(cluster.shown, name).name} is no node; a node's own client and coordinator are "
+                "replaced with it, and any other member in a separate change",
+                code="conflicting-options",
+            )
+        if node.identity == cluster.board.me and way >= Exit.LOST:
+            raise UsageError(
+                f"{name} is this node; report its loss or theft on another device, or give --new-words",
+                code="own-node",
+            )
+        nodes.append(node)
+    return nodes
+
+
+def _own_place(voter: Voter, cluster: Cluster, node: NodeEntry, *, keeps_client: bool) -> Place:
+    assert isinstance(voter, NodeVoter)  # only a node has a seed phrase to renew
+    policies = own_policies(voter.node, cluster.board)
+    if not policies:
+        raise UsageError("this node has no policy to keep; run `assent policy set` first", code="no-policy")
+    # A client without a data directory could be enabled only with the old seed phrase.
+    clients = (m for m in _companions(cluster, node) if m.kind == "client" and not keeps_client)
+    return Place((_node_seat(node, node.name), *(_seat(client, "") for client in clients)), policies)
+
+
+def _source(voter: Voter, board: Board) -> PolicySource:
+    return PolicySource(voter.node if isinstance(voter, NodeVoter) else None, board)
+
+
+def _node_seat(predecessor: NodeEntry, name: str) -> Seat:
+    return Seat("node", name, (predecessor.role,), replaces=predecessor.identity)
+
+
+def _seat(member: Member, endpoint: str) -> Seat:
+    return Seat(member.kind, member.name, (), member.person, member.endpoint and endpoint, member.identity)
+
+
+def _new_client(board: Board, node: str, options: NodeOptions) -> tuple[Seat, ...]:
+    current = board.history.current
+    taken = {party.name for party in (*current.members.values(), *current.former.values())}
+    is_offered = options.has_client and client_name(node) not in taken
+    return (Seat("client", client_name(node)),) if is_offered else ()

@@ -1,0 +1,200 @@
+"""Chooses the policies with which a new node starts, and says where they come from.
+
+A node hears only the digests of its peers' policies, so a predecessor's is known only if some text at hand has that
+digest: a ready policy, one of this node's, or one from a policy change that this node has heard.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import product
+
+from msgspec.structs import replace
+
+from assent._device.joining.ready import built_in_policy_texts
+from assent._device.policies import difference_lines
+from assent._device.profile_files import profile_of
+from assent.node import Node
+from cluster.admin.pending import Difference
+from cluster.errors import ClusterError, UsageError
+from cluster.joining.admission.policies import Policies, StartingPolicy
+from cluster.joining.earlier_policies import EARLIER_POLICIES
+from cluster.joining.set_ups import SPARE, ready_policy
+from cluster.judge.first_policies import starting_policy
+from cluster.judge.profiles import Texts
+from cluster.members.board import Board
+from cluster.records.log import NO_WALLET
+from cluster.roster.roster import NodeEntry
+from policy.comparing.diff import Direction, compare
+from policy.profile.profile import Profile
+
+__all__ = ["Choice", "PolicySource", "own_policies", "policy_lines", "profile_in"]
+
+_FOR_NEWCOMERS = {
+    "solo": "solo",
+    SPARE: "solo",
+    "couple": "couple-spare",
+    "couple-spare": "couple-spare",
+    "company": "company",
+}
+"""The ready policy of a further node, by the ready policy of its inviter."""
+
+_CHANGE_NODES = re.compile(r"^change: \{nodes: \[([^]]*)\]", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """A new node's policies, what they are, and what the inviter must know about them."""
+
+    policies: Policies
+    origin: str
+    warnings: tuple[str, ...] = ()
+
+
+def own_policies(node: Node, board: Board) -> Policies:
+    """Return a running node's default policy and its wallets' own, with their payee lists."""
+    ids = {charter.name: wallet_id for wallet_id, charter in board.charters.items()} | {None: NO_WALLET}
+    payees, network = node.payee_lists(), board.roster.network
+    return tuple(
+        starting_policy(Texts(shown.text, shown.base or "", payees), network, ids[shown.wallet])
+        for shown in node.policies()
+        if shown.wallet in ids
+    )
+
+
+def profile_in(policy: StartingPolicy) -> Profile:
+    """Parse a policy."""
+    return profile_of(Texts(policy.text, policy.base, policy.payees), "the policy")
+
+
+def policy_lines(policies: Policies, wallets: Mapping[bytes, str]) -> Iterator[str]:
+    """Yield each policy's digest, rescue address and number of payee files. `wallets` has names by wallet id."""
+    for policy in policies:
+        rescue, name = profile_in(policy).rescue, wallets.get(policy.wallet_id, policy.wallet_id.hex()[:16])
+        scope = "policy" if policy.wallet_id == NO_WALLET else f"policy for wallet {name}"
+        to = "NO rescue address" if rescue is None else f"rescue to {' '.join(rescue.to.words)}"
+        files = f", payee files: {len(policy.payees)}" if policy.payees else ""
+        yield f"{scope} {policy.digest.hex()[:16]}: {to}{files}"
+
+
+class PolicySource:
+    """The policies that an inviter knows. `node` is its running node, or None on an approver's device."""
+
+    def __init__(self, node: Node | None, board: Board) -> None:
+        self._node, self._board, self._network = node, board, board.roster.network
+        self._own = () if node is None else own_policies(node, board)
+        self._me = board.roster.name_of(board.me)
+
+    def choose(self, name: str, predecessor: NodeEntry | None, given: Texts | None = None) -> Choice:
+        """Return the policies of the new node `name`. Raise UsageError if none is known or `given`."""
+        known, unknown = self._of_peer(predecessor) if predecessor else ({}, [])
+        if given is not None:
+            choice = Choice((starting_policy(given, self._network),), "the policy from --policy")
+        elif predecessor is not None and known and not unknown:
+            return Choice(_compact(known), f"the policy of the old {predecessor.name}")
+        else:
+            choice = self._for_newcomer(name, predecessor)
+            inherited = {key: replace(policy, wallet_id=key) for key, policy in known.items()}
+            merged = {policy.wallet_id: policy for policy in choice.policies} | inherited
+            choice = Choice(tuple(merged.values()), choice.origin)
+        if predecessor is None:
+            return choice
+        warnings = [*_looser(choice.policies[0], known.values(), predecessor.name)] if given else []
+        if unknown or not known:
+            scope = f" for wallet {', '.join(unknown)}" if known else ""
+            advice = "" if given else "; if you have its file, give it with --policy"
+            warnings.append(
+                f"the policy of the old {predecessor.name}{scope} is not known here, or its payee files are not. "
+                f"Its successor gets {choice.origin} instead, which MAY BE LOOSER{advice}"
+            )
+        return Choice(choice.policies, choice.origin, tuple(warnings))
+
+    def _of_peer(self, peer: NodeEntry) -> tuple[dict[bytes, StartingPolicy], list[str]]:
+        """Return a peer's known policies by wallet id, and the names of its wallets whose policy is unknown."""
+        peers = () if self._node is None else self._node.status().heads.peers
+        digests = next((shown.policies or {} for shown in peers if shown.name == peer.name), {})
+        texts = {policy.digest.hex(): policy for policy in self._candidates(peer)} if digests else {}
+        held = [c for c in self._board.current_charters() if c.participants([peer.identity])]
+        known = {c.wallet_id: texts[digests[c.name]] for c in held if digests.get(c.name) in texts}
+        return known, [charter.name for charter in held if charter.wallet_id not in known]
+
+    def _candidates(self, peer: NodeEntry) -> Iterator[StartingPolicy]:
+        ready = (Texts(text) for _, text in self._ready(peer.name))
+        own = (_texts(policy, name) for policy in self._own for name in ("", peer.name))
+        for texts in {*ready, *own, *self._heard(peer.name)}:
+            with suppress(ValueError, ClusterError):
+                yield starting_policy(texts, self._network)
+
+    def _heard(self, name: str) -> Iterator[Texts]:
+        node = self._node
+        for change in () if node is None else node.changes():
+            if node is not None and change.node == name:
+                texts, payees = node.change_texts(change.id), node.payee_lists()
+                yield Texts(texts.text, texts.base, payees)
+                yield Texts(texts.old_text, texts.old_base, payees)
+
+    def _ready(self, name: str) -> Iterator[tuple[str, str]]:
+        """Yield the name and text of each ready policy that a node called `name` may have been given."""
+        profiles = (*built_in_policy_texts().items(), *EARLIER_POLICIES.items())
+        rosters, rescues = (self._board.history.first, self._board.roster), {self._rescue, ""}
+        for (kind, text), roster, rescue in product(profiles, rosters, rescues):
+            with suppress(ValueError):  # the rescue destination may be a list's name
+                yield kind, ready_policy(text, name, roster, rescue, self._partners)
+
+    def _for_newcomer(self, name: str, predecessor: NodeEntry | None) -> Choice:
+        if not self._own:
+            raise UsageError(
+                "this device has no policy to pass on; give the new node's with --policy FILE, or run this on a node",
+                code="no-policy",
+            )
+        texts = [policy.text for policy in self._own]
+        kind = next(
+            (_FOR_NEWCOMERS.get(kind) for kind, text in self._ready(self._me) if [text] == texts), None
+        )
+        if kind is None:
+            copies = (starting_policy(_texts(own, name), self._network, own.wallet_id) for own in self._own)
+            return Choice(tuple(copies), f"a copy of {self._me}'s policy")
+        if kind == "couple-spare" and predecessor is not None and predecessor.role in self._partners:
+            kind = "couple"
+        text = ready_policy(
+            built_in_policy_texts()[kind], name, self._board.roster, self._rescue, self._partners
+        )
+        return Choice((starting_policy(Texts(text), self._network),), f"the ready policy `{kind}`")
+
+    @cached_property
+    def _rescue(self) -> str:
+        rescue = profile_in(self._own[0]).rescue if self._own else None
+        return "" if rescue is None else rescue.to.words[0]
+
+    @cached_property
+    def _partners(self) -> list[str]:
+        named = _CHANGE_NODES.search(self._own[0].text) if self._own else None
+        return named[1].split(", ") if named else []
+
+
+def _texts(policy: StartingPolicy, name: str) -> Texts:
+    """Return a policy's texts, under another name unless that is ""."""
+    text = re.sub(r"(?m)^name: .*", f'name: "{name}"', policy.text, count=1) if name else policy.text
+    return Texts(text, policy.base, policy.payees)
+
+
+def _compact(by_wallet: Mapping[bytes, StartingPolicy]) -> Policies:
+    """Return the most common policy as the default, and the others as their wallets' own."""
+    policies = list(by_wallet.values())
+    default = max(policies, key=policies.count)
+    return (
+        default,
+        *(replace(policy, wallet_id=key) for key, policy in by_wallet.items() if policy != default),
+    )
+
+
+def _looser(new: StartingPolicy, earlier: Iterable[StartingPolicy], name: str) -> Iterator[str]:
+    for old in dict.fromkeys(earlier):
+        diff = compare(profile_in(old), profile_in(new))
+        if diff.direction in {Direction.LOOSER, Direction.BOTH}:
+            rows = difference_lines(diff.direction.value, Difference.all_of(diff))[1:]
+            yield "\n".join([f"this policy is LOOSER than that of the old {name}:", *rows])

@@ -1,0 +1,194 @@
+"""A node that takes a new seed phrase (`member replace --new-words`), from the new seed to the old one's deletion.
+
+Until the link counts, the successor waits in `successor/` and does not run. Then the two directories change places,
+and the old node runs in `retired/` for as long as a wallet needs it. The client and coordinator stay as they are.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import count
+from pathlib import Path
+
+from assent._client.boards import known_board
+from assent._device.anchors import anchor_beside, anchored
+from assent._device.datadir import clear_half_made, kdf_cost, make_datadir, make_part
+from assent._device.locating import RETIRED, SUCCESSOR, finish_exchange
+from cluster.errors import Refused, StateError, UsageError, Waiting
+from cluster.joining.admission.messages import Seat, SeatKeys, seat_keys
+from cluster.keys.seed import Seed
+from cluster.members.board import Board
+from cluster.members.copies import roster_records
+from cluster.members.effective import chain_of
+from cluster.process.config import read_config, write_config
+from cluster.process.device_connection import now
+from cluster.process.party import opened, own_identity_beside, unseal_seed
+from cluster.records.journal import note
+from cluster.records.members import NodeJoined
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import fsync_directory, write_private
+
+__all__ = [
+    "Retirement",
+    "check_forgettable",
+    "check_renewable",
+    "delete_retired",
+    "is_due",
+    "make_successor",
+    "retirement",
+    "take_over",
+]
+
+_KEPT = frozenset({"policy", "policy-lists", "suspended", "resumed", "frozen", "thawed"})
+"""The kinds of record that the successor takes over, so that it allows nothing which the old node would refuse."""
+
+
+@dataclass(frozen=True, slots=True)
+class Retirement:
+    """The wallets that still need a node's old seed phrase: those being dealt, and those that no change deals."""
+
+    unfinished: tuple[str, ...]
+    undealt: tuple[str, ...]
+
+    @property
+    def is_over(self) -> bool:
+        """True if nothing needs the old node any more."""
+        return not self.unfinished and not self.undealt
+
+    def describe(self) -> str:
+        """Return whether the old seed phrase may be destroyed, and how."""
+        if self.unfinished:
+            return (
+                f"KEEP the old seed phrase: the new shares of wallet {', '.join(self.unfinished)} are not final; "
+                "until they are, `assent run` also runs the old node"
+            )
+        if self.undealt:
+            return (
+                f"KEEP the old seed phrase: wallet {', '.join(self.undealt)} still uses it; move its coins with "
+                f"`assent wallet move`, then run `assent member forget-old-words --moved {self.undealt[0]}`"
+            )
+        return (
+            "the new seed phrase is final, and the old one is no longer needed; copy the new backups off this device, "
+            "then run `assent member forget-old-words`"
+        )
+
+
+def check_renewable(datadir: DataDir) -> None:
+    """Raise StateError if an earlier change to a new seed phrase is not over."""
+    if datadir.beside(RETIRED).seed_file.exists():
+        raise StateError(
+            "this device still has the node of its previous seed phrase; run `assent member forget-old-words` first",
+            code="old-words-kept",
+        )
+
+
+def make_successor(
+    datadir: DataDir,
+    seats: Sequence[Seat],
+    passphrase: bytes,
+    record: Callable[[str, Sequence[str]], None],
+    kdf_memory_mib: int | None,
+) -> tuple[SeatKeys, ...]:
+    """Create the successor's seed and data directory, and return its keys for the seats.
+
+    `record` has the owner write down the seed phrase. That of an earlier attempt is used again, since a withdrawn
+    change can still count.
+    """
+    place, old, cost = datadir.beside(SUCCESSOR), read_config(datadir), kdf_cost(kdf_memory_mib)
+    is_made = place.seed_file.exists()
+    seed = unseal_seed(place, passphrase) if is_made else Seed(os.urandom(32))
+    node = make_part(old, seed, "", seats[0].roles)
+    if not is_made:
+        record(old.name, seed.words())
+        clear_half_made(place)
+        config = replace(old, anchor=_next_anchor(datadir, old.anchor), state_store=None)
+        with anchored(config, seed):
+            make_datadir(place, config, seed, node, passphrase, cost)
+    clients = [
+        make_part(replace(old, role="client", name=s.name), seed.beside("client"), "", ()) for s in seats[1:]
+    ]
+    seed.wipe()
+    return tuple(map(seat_keys, (node, *clients)))
+
+
+def _next_anchor(datadir: DataDir, old: str) -> str:
+    if not old:
+        return anchor_beside(datadir)
+    paths = (Path(old).with_name(f"{read_config(datadir).name}-{number}.anchor") for number in count(2))
+    return str(next(path for path in paths if not os.path.lexists(path)))
+
+
+def is_due(datadir: DataDir) -> bool:
+    """Return True if the successor has become a member, and has not taken the old node's place yet."""
+    place = datadir.beside(SUCCESSOR)
+    if not place.seed_file.exists():
+        return False
+    return own_identity_beside(place.database) in known_board(datadir).history.current.nodes.present
+
+
+def take_over(datadir: DataDir) -> None:
+    """Give the successor its first records and the stopped old node's place. After a crash, call this again."""
+    place, retired = datadir.beside(SUCCESSOR), datadir.beside(RETIRED)
+    with opened(datadir, "node") as old, opened(place, "node") as new:
+        if new.roster is None:
+            at_ms, kept = now().wall_ms, [record for record in old.standing if record.kind in _KEPT]
+            new.append([*roster_records(old.need_board().history, at_ms), note(NodeJoined(at_ms)), *kept])
+        # The state store holds the old node's log, under the old node's keys.
+        config = replace(old.config, anchor=new.config.anchor, state_store=None)
+        write_private(place.config_file, write_config(config))
+        retired.root.mkdir(mode=0o700, exist_ok=True)
+        datadir.path.rename(retired.path)
+        fsync_directory(retired.root)
+        finish_exchange(datadir)
+
+
+def retirement(datadir: DataDir) -> Retirement | None:
+    """Return what still needs the old node of this device, or None if there is no such node."""
+    retired = datadir.beside(RETIRED)
+    if not retired.seed_file.exists():
+        return None
+    return retirement_of(known_board(retired), known_board(datadir))
+
+
+def retirement_of(old: Board, new: Board) -> Retirement:
+    """Return the old node's wallets that need it, by what its successor knows. It is not told of the end itself."""
+    unfinished, undealt, history = [], [], new.history
+    for first in old.charters.values():
+        chain = chain_of(history, first)
+        target = None if chain is None else history.current.targets.get(chain.origin.key_id)
+        if chain is None or target is None or old.me in target.holders:
+            undealt.append(first.name)
+        elif old.me in chain.final.target.holders:
+            unfinished.append(first.name)
+    return Retirement(tuple(unfinished), tuple(undealt))
+
+
+def check_forgettable(datadir: DataDir, moved: Collection[str]) -> None:
+    """Raise an error unless this device has an old node that only the `moved` wallets could still need."""
+    state = retirement(datadir)
+    if state is None and datadir.beside(SUCCESSOR).seed_file.exists():
+        raise Waiting(
+            "KEEP the old seed phrase: the change to the new one does not count yet; see `assent member list`",
+            code="old-words-needed",
+        )
+    if state is None:
+        raise UsageError("this device has no node of an earlier seed phrase", code="no-old-words")
+    left = Retirement(state.unfinished, tuple(name for name in state.undealt if name not in moved))
+    if not left.is_over:
+        raise (Waiting if left.unfinished else Refused)(left.describe(), code="old-words-needed")
+
+
+def delete_retired(datadir: DataDir) -> None:
+    """Delete the stopped old node's data directory and anchor file."""
+    retired = datadir.beside(RETIRED)
+    with retired.lock():
+        if anchor := read_config(retired).anchor:
+            Path(anchor).unlink(missing_ok=True)
+        retired.seed_file.unlink()
+        shutil.rmtree(retired.path)
+    with suppress(OSError):  # it may hold another network's
+        retired.root.rmdir()

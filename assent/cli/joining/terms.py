@@ -1,0 +1,38 @@
+"""What the owner of a new node reads and confirms before the change that adds it is proposed."""
+
+from __future__ import annotations
+
+import click
+
+from assent._device.members.starting_policies import policy_lines
+from assent.cli.call import Call
+from assent.cli.joining.screen import custom_policy_lines
+from assent.cli.unreviewed import acknowledge
+from assent.events import Level
+from cluster.admin.node_changes import node_change
+from cluster.errors import Refused, one_line
+from cluster.joining.admission.plan import NodePlan
+from cluster.members.board import Board
+from cluster.members.describing import lines
+
+__all__ = ["accepts_terms"]
+
+
+def accepts_terms(call: Call, plan: NodePlan, board: Board) -> bool:
+    """Show the node's policies, who will hold each key and the limit, and return True if the owner accepts them."""
+    talk, edits = call.output.talk, plan.proposal.edits
+    wallets = {wallet.origin.wallet_id: wallet.origin.name for wallet in edits.wallets}
+    for policy, summary in zip(plan.policies, policy_lines(plan.policies, wallets), strict=True):
+        talk(f"\nThis node starts with the {one_line(summary)}. Read all of it:\n")
+        text = f"{policy.text}\n# It extends:\n{policy.base}" if policy.base else policy.text
+        click.echo("\n".join(custom_policy_lines(text)), err=True)  # `talk` would convert its amounts
+    talk("\n".join(("", "The change will", *(f"  {one_line(line)}" for line in lines(edits, board)), "")))
+    change = node_change(board, edits)
+    assert change is not None  # the plan is of a change of nodes
+    for note in (*change.warnings, change.limit):
+        talk(note, Level.WARNING)
+    try:
+        acknowledge(call, board, edits, is_given=False)
+    except Refused:
+        return False
+    return click.confirm("\nJoin with this policy and these holders?", default=False, err=True)
