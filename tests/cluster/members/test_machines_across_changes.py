@@ -3,13 +3,17 @@
 import pytest
 from msgspec.structs import replace
 from worlds.crossing import DELAY_MS, CrossingWorld
+from worlds.evil import resigned
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN
 from worlds.outside import Outsiderly
 from worlds.spends import STRANGER, payment
 from worlds.twins import unlike
 
+from cluster.members.dealing_statements import Certified
 from cluster.members.nodes import Exit
+from cluster.members.share_chain import is_share_link
+from cluster.members.statements import read_statement
 from cluster.messages.codec import open_message
 from cluster.messages.kinds import NO_ID, Decision, Kind, Request
 from cluster.node.owner_commands import Answer, Freeze
@@ -59,15 +63,18 @@ def replaced_behind(world, seat):
 
 
 def without_share_link(world, seat, edits):
-    """Carry out a change in which a node certifies its new share, and then hears nothing more."""
+    """Carry out a change in which a node gets neither the share link nor the certificates that make it."""
     deliver = world.deliver
 
-    def until_certified(envelope):
-        is_cut = any(record.kind == "share-certified" for record in world.seats[seat].disk)
-        if not (is_cut and (envelope.addressee, envelope.kind) == (seat, Kind.MEMBERS)):
-            deliver(envelope)
+    def withholding(envelope):
+        if (envelope.addressee, envelope.kind) == (seat, Kind.MEMBERS):
+            body = open_message(envelope.letter, envelope.signature, world.key("coord")).body
+            links = tuple(link for link in body.links if not is_share_link(link))
+            statements = tuple(s for s in body.statements if not isinstance(read_statement(s), Certified))
+            envelope = resigned(world, envelope, links=links, statements=statements)
+        deliver(envelope)
 
-    world.deliver = until_certified
+    world.deliver = withholding
     world.change(edits)
     assert world.coordinator.roster.shares and not world.node(seat).roster.shares
 
@@ -107,7 +114,7 @@ def test_a_node_without_the_share_link_gets_no_order_until_it_has_it(start):
 
 def test_a_newcomer_without_the_wallet_does_not_refuse_a_request(start):
     world = start()
-    without_share_link(world, "shop", world.node_edits("node0", world.new_node("shop"), t=4))
+    without_share_link(world, "shop", world.node_edits("node0", *map(world.new_node, ("shop", "last")), t=5))
     view = world.ask()
     del world.deliver
     assert world.is_signed(view)
