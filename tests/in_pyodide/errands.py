@@ -16,6 +16,7 @@ from btclib_wallet.bolt11 import Bolt11Invoice
 from nacl.bindings import crypto_scalarmult_base
 from nacl.pwhash import argon2id
 from profiles.shipped import NAMES, texts
+from signers.reshare_runs import first, forge, hosts
 
 from cluster.keys.sealed import seal_with_key
 from cluster.keys.seed import Seed
@@ -23,6 +24,7 @@ from cluster.phone.selfcheck import check_answers
 from cluster.settings.files import parse_settings, profile_of_texts
 from cluster.settings.time_zones import _names, zone_of
 from cluster.wallets.backup import qr_png
+from frost.reshare import accuse, convicts
 from policy.explaining.prose import explain_profile
 from policy.trying.golden import run_cases
 from taproot import Network, address_to_script, require_c_backend
@@ -135,10 +137,21 @@ def clusters() -> Answers:
             world.restart(away)
 
 
+def resharing() -> Answers:
+    old, new = first(2, 3), hosts(0, "new", 2)
+    changed = old.change(2, new, [0, 2])
+    yield "link", changed.link.to_bytes()
+    yield "new shares sign", changed.signs_for(old.thresh_pk, [0, 1])
+    proposal = old.propose(2, new)
+    liar = old.read(proposal, forge(old, 2, proposal, errors={1: 1}))
+    accusation = accuse(proposal, liar, new[1])
+    yield "accusation", (convicts(proposal, liar, accusation), accusation)
+
+
 def main() -> None:
     require_c_backend()
     check_answers()
-    answers = [*policies(), *yaml_texts(), *addresses(), *seeds(), *clusters()]
+    answers = [*policies(), *yaml_texts(), *addresses(), *seeds(), *clusters(), *resharing()]
     for what, answer in answers:
         print(f"{what}: {sha256(repr(answer).encode()).hexdigest()[:16]} {answer!r:.120}")
     print(f"{len(answers)} answers")
