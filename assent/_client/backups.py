@@ -17,9 +17,11 @@ from assent.node import Node, process_of
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.taking import import_records
 from cluster.errors import ConfigError, UsageError
-from cluster.members.copies import copied_links, history_of, open_backup, with_history
+from cluster.members.copies import copied_links, history_of, open_backup, sharing_in, with_history
 from cluster.members.exchange import Offer, accept
 from cluster.members.history import History, acknowledgements_last, id_of
+from cluster.members.holders import LIMIT
+from cluster.members.share_chain import is_share_link
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.records.journal import WalletCreationTime, note
@@ -31,6 +33,7 @@ from cluster.wallets.backup import (
     MAX_FILE_BYTES,
     Backup,
     BackupError,
+    Sharing,
     backup_of,
     made_ms_in,
     write_backup,
@@ -38,6 +41,8 @@ from cluster.wallets.backup import (
 from cluster.wallets.wallet import Wallet
 
 __all__ = [
+    "BackupShares",
+    "CopyHasOldShares",
     "CopyIncomplete",
     "CopyOutdated",
     "ExportedBackup",
@@ -47,7 +52,7 @@ __all__ = [
     "clients_backup",
     "export_backup",
     "read_backup_file",
-    "report_outdated",
+    "report_epoch",
     "verify_copy",
 ]
 
@@ -82,6 +87,41 @@ class CopyOutdated(Event, frozen=True):
         )
 
 
+class CopyHasOldShares(Event, frozen=True):
+    """An intact copy of a backup was made before the wallet's present shares were dealt."""
+
+    level = Level.WARNING
+    file: str
+    share_epoch: int
+    current_share_epoch: int
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores only earlier shares (it has share epoch {self.share_epoch}, and this device "
+            f"{self.current_share_epoch}), and none of a node that joined since; make a new copy with "
+            "`assent backup show`"
+        )
+
+
+class BackupShares(Event, frozen=True):
+    """The shares that a backup restores, after a change of nodes."""
+
+    wallet: str
+    shares: Sharing
+
+    def describe(self) -> str:
+        """Return the share epoch with its holders, and the limit of replacing nodes."""
+        shares = self.shares
+        state = (
+            "final" if shares.final else "a change of nodes is unfinished, so make a new copy once it is done"
+        )
+        return (
+            f"This backup of wallet {self.wallet} has share epoch {shares.epoch}: {shares.threshold} of "
+            f"{', '.join(shares.holders)} ({state}).\n{LIMIT}"
+        )
+
+
 @dataclass(frozen=True, slots=True)
 class ExportedBackup:
     """A wallet's backup, ready to write to a file. `stage` says how far the wallet's creation has got."""
@@ -102,6 +142,7 @@ class VerifiedCopy:
         is_confirmed: True on a node, which signs a statement that its owner has a backup. False
             elsewhere.
         epoch: the roster epoch in which the copy was made.
+        shares: the shares that the copy restores, or None if the nodes had never changed.
     """
 
     wallet: Wallet
@@ -110,6 +151,7 @@ class VerifiedCopy:
     is_confirmed: bool
     fingerprint: tuple[str, ...]
     epoch: int
+    shares: Sharing | None = None
 
 
 def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
@@ -147,14 +189,14 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
     else:
         original, _ = open_backup(export_backup(datadir, name).content)
         check_copy(path, copy, original)
-        report_outdated(path, copy, history_of(original), progress)
+        report_epoch(path, copy, history_of(original), progress)
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
-        store_copy(datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive)
+        store_copy(datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive, shares=copy.sharing)
     if not wallet.may_receive:
         progress(CopyIncomplete(str(path)))
     words, epoch = match_words("wallet", copy.recovery_data), copy.epoch
-    return VerifiedCopy(wallet, name, stage, role == "node", words, epoch)
+    return VerifiedCopy(wallet, name, stage, role == "node", words, epoch, copy.sharing)
 
 
 def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
@@ -207,10 +249,15 @@ def check_copy(path: Path, copy: Backup, original: Backup) -> None:
         )
 
 
-def report_outdated(path: Path, copy: Backup, own: History, progress: Progress) -> None:
-    """Report a copy that lacks one of this device's roster links."""
-    copied = history_of(copy)
-    if any(id_of(link) not in copied.links for link in copied_links(own)):
+def report_epoch(path: Path, copy: Backup, own: History, progress: Progress) -> None:
+    """Report which shares a copy restores, and warn if it lacks one of this device's links."""
+    copied, first = history_of(copy), copy.read_charter()
+    shares, current = sharing_in(copied, first), sharing_in(own, first)
+    if copy.sharing or current.epoch > 1:
+        progress(BackupShares(first.name, shares))
+    if shares.epoch < current.epoch:
+        progress(CopyHasOldShares(str(path), shares.epoch, current.epoch))
+    elif any(not is_share_link(link) and id_of(link) not in copied.links for link in copied_links(own)):
         progress(CopyOutdated(str(path), copied.current.number, own.current.number))
 
 
@@ -236,7 +283,7 @@ def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, p
         except BackupError as error:
             raise ConfigError(str(error), code="invalid-backup") from None
         _import_links(party, copy, at_ms)
-        report_outdated(path, copy, party.need_board().history, progress)
+        report_epoch(path, copy, party.need_board().history, progress)
         entries = wallets_of_client(party).wallets.items()
         return next(name for name, entry in entries if entry.charter.wallet_id == wallet.wallet_id)
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from assent._client.backups import check_copy, clients_backup, read_backup_file, report_outdated
+from assent._client.backups import check_copy, clients_backup, read_backup_file, report_epoch
 from assent._client.drill_results import store_drilled
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
@@ -74,7 +74,7 @@ def run_drill(client: ClientSession, wallet_name: str, backup: Path | None, time
         copy, _ = read_backup_file(backup)
         check_copy(backup, copy, clients_backup(client.party, client.book, entry))
         client.progress(CopyIntact(str(backup), wallet.charter.name))
-        report_outdated(backup, copy, client.party.need_board().history, client.progress)
+        report_epoch(backup, copy, client.party.need_board().history, client.progress)
     with client.line() as connection:
         drill_id, step = connection.client.drill(wallet, copy_digest(wallet), now(), os.urandom(32))
         view = connection.client.drills[drill_id]

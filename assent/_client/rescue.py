@@ -132,7 +132,7 @@ def sign_without_coordinator(
     identity = read_own_part(datadir, config).identity
     if keys.identity().public != identity or not roster.role_of(identity):
         raise ConfigError(f"{datadir.path}: this device is not in the wallet's roster", code="not-in-roster")
-    verdicts, nodes = Verdicts(roster), _node_names(wallet, roster)
+    nodes = _node_names(wallet, roster)
     with RescueConnection(rescued.backup, roster, wallet, keys, listen) as connection:
         progress(
             RescueListening(
@@ -143,12 +143,35 @@ def sign_without_coordinator(
         progress(SpendPrepared(subject.spend))
         progress(ApprovalsNeeded(nodes))
         progress(RequestSent(subject.request_id))
-        view = SigningView(ClientRequest(subject, SignedMessage(b"", b""), 0), "open", nodes=connection.nodes)
-        connection.wait(lambda: report_news(progress, verdicts, view), timeout_s)
-        connection.tell(view)
+        view, verdicts = _followed(connection, timeout_s, progress)
     if view.final is None and not view.parts:
         raise outcome_error(view, verdicts, listen, heard=True)
     return SigningResult.of(view, verdicts)
+
+
+def _followed(
+    connection: RescueConnection, timeout_s: int, progress: Progress
+) -> tuple[SigningView, Verdicts]:
+    """Report the nodes' answers until the rescue ends, and start afresh if other nodes turn out to hold the wallet."""
+
+    def fresh() -> tuple[SigningView, Verdicts]:
+        assert connection.subject is not None
+        request = ClientRequest(connection.subject, SignedMessage(b"", b""), 0)
+        return SigningView(request, "open", nodes=connection.nodes), Verdicts(connection.machine.roster)
+
+    view, verdicts = fresh()
+
+    def look() -> None:
+        nonlocal view, verdicts
+        if view.subject is not connection.subject:
+            view, verdicts = fresh()
+            listed = _node_names(view.subject.wallet, connection.machine.roster)
+            progress(ApprovalsNeeded(listed))
+        report_news(progress, verdicts, view)
+
+    connection.wait(look, timeout_s)
+    connection.tell(view)
+    return view, verdicts
 
 
 def finish_without_coordinator(

@@ -12,7 +12,7 @@ from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import Event, Level
 from cluster.devices.client_wallets import full_name
-from cluster.devices.taking import Read, find_by_name, import_records, lacks, unambiguous
+from cluster.devices.taking import Read, find_by_name, import_records, is_common, lacks, unambiguous
 from cluster.devices.wallet_search import WalletSearch
 from cluster.errors import ConfigError, PeerError, Refused, UsageError
 from cluster.process.device_connection import now
@@ -113,7 +113,7 @@ def import_wallets(
             ImportedWallet(names[wallet_id], wallet_id, None if indexes is None else indexes[0])
             for wallet_id, indexes in used.items()
         ),
-        tuple(full_name(wallet.charter) for _, wallet in missing if wallet.wallet_id not in used),
+        tuple(full_name(wallet.first_charter) for _, wallet in missing if wallet.wallet_id not in used),
     )
 
 
@@ -123,11 +123,10 @@ def take_common_wallets(client: ClientSession) -> list[str]:
     Nobody is asked, since one honest node rules out a false wallet. Other wallets need `import_wallets`.
     """
     search, missing = _search(client, needs_used=not client.party.is_viewer)
-    nodes = {node.identity for node in client.party.need_roster().nodes}
     chosen = [
         (backup, wallet)
         for backup, wallet in unambiguous(client.book, missing)
-        if wallet.may_receive and nodes <= {member.identity for member in wallet.charter.members}
+        if is_common(wallet, search.board)
     ]
     names = _store(client, chosen, {wallet.wallet_id: search.used(wallet.charter) for _, wallet in chosen})
     return [names[wallet.wallet_id] for _, wallet in chosen]
@@ -169,7 +168,12 @@ def _search(client: ClientSession, *, needs_used: bool = True) -> tuple[WalletSe
         connection.send(step)
         if not connection.wait(lambda: search.answered, FIRST_REPLY_S):
             raise PeerError(connection.silence, code="coordinator-unreachable")
-        connection.wait(lambda: search.is_whole, FURTHER_REPLIES_S)
+        # The links say who holds a wallet now, and admit those who made a later one.
+        sync, coordinator = connection.client.members, connection.client.coordinator
+        connection.wait(
+            lambda: search.is_whole and (sync.is_level(coordinator) or not sync.has_greeted(coordinator)),
+            FURTHER_REPLIES_S,
+        )
         if search.behind and not search.listed:
             raise PeerError(
                 f"{connection.where} runs an older release that cannot send wallets; "
@@ -195,7 +199,7 @@ def _choose(client: ClientSession, missing: list[Read], name: str) -> list[Read]
     if name:
         chosen = find_by_name(name, client.book, missing)
         if not chosen:
-            available = ", ".join(full_name(wallet.charter) for _, wallet in missing) or "none"
+            available = ", ".join(full_name(wallet.first_charter) for _, wallet in missing) or "none"
             raise UsageError(
                 f"the coordinators list no wallet {name} that this client lacks; available: {available}",
                 code="unknown-wallet",
@@ -205,7 +209,7 @@ def _choose(client: ClientSession, missing: list[Read], name: str) -> list[Read]
     for backup, wallet in missing:
         if (backup, wallet) not in chosen:
             title = signers_title(wallet, client.party.need_roster())
-            client.progress(WalletAmbiguous(title, full_name(wallet.charter)))
+            client.progress(WalletAmbiguous(title, full_name(wallet.first_charter)))
     return chosen
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from assent._client.backend_advice import uses_private_chain
-from assent._client.backup_copies import has_complete_copy_outside, has_copy_outside
+from assent._client.backup_copies import has_complete_copy_outside, has_copy_outside, has_shares_outside
 from assent._client.member_news import member_news, members_if_known
 from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config, service_file
@@ -38,6 +38,7 @@ from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
 from cluster.transport.connector import LinkState
 from cluster.walletdb.backends import connect_backends
+from cluster.wallets.backup import decode_backup
 from policy.linting.losses import Can, abilities, single_losses
 
 __all__ = ["Problem", "ProblemCode", "find_problems", "lacks_wallet"]
@@ -293,6 +294,19 @@ def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
                 f"make a new copy with `assent backup show --wallet {wallet.name} --out FILE`, then run "
                 "`assent backup check FILE`",
             )
+        elif wallet.stage == Stage.COMPLETE:
+            yield from _check_copied_shares(datadir, wallet.name, wallet.wallet_id)
+
+
+def _check_copied_shares(datadir: DataDir, name: str, wallet_id: str) -> Iterator[Problem]:
+    shares = decode_backup(Node(datadir).backup(name).file.encode()).backup.sharing
+    if shares and not has_shares_outside(datadir, wallet_id, shares.epoch):
+        yield Problem(
+            ProblemCode.BACKUP_COPY_OUTDATED,
+            f"the verified copy of wallet {name}'s backup lacks the present shares (share epoch {shares.epoch})",
+            f"make a new copy with `assent backup show --wallet {name} --out FILE`, then run "
+            "`assent backup check FILE`",
+        )
 
 
 def _check_losses(node: Node, progress: Progress) -> Iterator[Problem]:

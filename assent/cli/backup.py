@@ -6,14 +6,15 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import click
+from msgspec.structs import asdict
 
-from assent._client.backups import export_backup, verify_copy
+from assent._client.backups import BackupShares, export_backup, verify_copy
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level
 from cluster.members.copies import open_backup
 from cluster.storage.files import write_private
-from cluster.wallets.backup import qr_parts, qr_png, qr_text
+from cluster.wallets.backup import Sharing, qr_parts, qr_png, qr_text
 
 __all__ = ["backup"]
 
@@ -51,11 +52,18 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
       assent backup show --qr
     """
     exported = export_backup(call.locate(), wallet)
-    parts = qr_parts(open_backup(exported.content)[0]) if qr else ()
+    copy, _ = open_backup(exported.content)
+    parts = qr_parts(copy) if qr else ()
     files = [] if out is None else _write_files(out, exported.content, parts)
     call.output.talk(
         f"wallet {exported.name}: store a copy off this device, then verify it with `assent backup check FILE`"
     )
+    if copy.sharing:
+        call.output.report(BackupShares(exported.name, copy.sharing))
+    if copy.sharing and parts:
+        call.output.talk(
+            "Keep the ASSENT1/LINKS codes too: without them, the others restore only the first shares."
+        )
     if out is not None:
         text = "\n".join(files)
     elif qr:
@@ -71,9 +79,14 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
             "files": files,
             "backup": None if out is not None else exported.content.decode(),
             "qr": list(parts),
+            **_shares_field(copy.sharing),
         },
         text,
     )
+
+
+def _shares_field(shares: Sharing | None) -> dict[str, object]:
+    return {} if shares is None else {"shares": asdict(shares)}
 
 
 def _write_files(out: Path, content: bytes, parts: Sequence[str]) -> list[str]:
@@ -119,6 +132,7 @@ def backup_check(call: Call, *, file: Path) -> None:
             "stage": copy.stage,
             "words": list(copy.fingerprint),
             "epoch": copy.epoch,
+            **_shares_field(copy.shares),
         },
         f"{file}: a whole copy of wallet {name}",
     )

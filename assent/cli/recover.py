@@ -163,6 +163,14 @@ class _TerminalPrompts:
     ),
 )
 @click.option(
+    "--epoch",
+    type=click.IntRange(1, 2**31 - 1),
+    help=(
+        "Restore the members and shares of this roster epoch instead of the backup's newest. Use it on every "
+        "device if too few present shares are left, and a removed node's seed phrase must help to spend."
+    ),
+)
+@click.option(
     "--words-file", type=_PATH, help="Read the seed phrase from this file, which must have mode 600."
 )
 @click.option(
@@ -181,6 +189,7 @@ def recover(
     name: str,
     next_receive: int,
     next_change: int,
+    epoch: int | None,
     words_file: Path | None,
     yes: bool,
     kdf_memory: int | None,
@@ -207,6 +216,7 @@ def recover(
         cost=kdf_cost(kdf_memory),
         next_receive=next_receive,
         next_change=next_change,
+        epoch=epoch or 0,
     )
     given, prompts = _Sources(**sources), _TerminalPrompts(call, words_file, yes)
     if given.bind and role != "coordinator":
@@ -241,6 +251,8 @@ def _node(options: RecoveryOptions, given: _Sources, prompts: Prompts, progress:
         )
     if bool(given.backups) == bool(given.from_store):
         raise _conflict("a node needs either --backup for each wallet or --from-store, but not both")
+    if given.from_store and options.epoch:
+        raise _conflict("a state store restores its newest epoch; omit --epoch, or use --backup")
     if given.from_store:
         location = store_location(
             given.from_store, given.store_id, given.store_token_file, given.store_ca_file

@@ -170,6 +170,7 @@ class HeldWallets:
 
     def _catch_up(self, wallet: Wallet, turn: Turn) -> None:
         """Advance the wallet's used address indexes to those that enough members report."""
-        known, used = self._keygens.wallets[wallet.wallet_id], vouched_indexes(wallet.charter, self._used)
+        known = self._keygens.wallets[wallet.wallet_id]
+        used = vouched_indexes(known.charter, self._used)
         if used is not None and known.with_used(*used) is not known:
             turn.store(UsedRecord(turn.now.wall_ms, *used), wallet.wallet_id)

@@ -5,7 +5,8 @@ It runs under the identity of a node or client in the roster whose seed the owne
 only if that node's owner has allowed that identity, and then only for rescues (see `cluster.node.rescue_gate`).
 
 It stores nothing on disk. After a restart it makes the request again. The owners' approvals still count,
-because they refer to the transaction and not to the request.
+because they refer to the transaction and not to the request. If the nodes tell it of other nodes or shares
+than its backup has, it is replaced by one that knows them, which repeats the same request.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
+from cluster.members.effective import effective_roster
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, open_inner
 from cluster.messages.kinds import NO_ID, Kind, Request
 from cluster.messages.members import Link
@@ -26,6 +28,7 @@ from cluster.records.listed import MemoryLog
 from cluster.records.members import LinkRecord
 from cluster.requests.subject import Subject, describe
 from cluster.roster.roster import Roster
+from cluster.wallets.origin import as_in, holders_in
 from cluster.wallets.wallet import Wallet
 
 _FROM_NODES = {
@@ -57,7 +60,7 @@ class RescueCoordinator(Coordinator):
         wallet: Wallet,
         links: Iterable[Link] = (),
     ) -> None:
-        """`links` are the verified roster links that lead to `roster`. Nodes that lack them get them."""
+        """`links` are the verified links that lead to `roster`. Nodes that lack them get them."""
         super().__init__(
             roster=roster,
             roster_digest=roster_digest,
@@ -65,17 +68,49 @@ class RescueCoordinator(Coordinator):
             boot_id=boot_id,
             records=MemoryLog(),
         )
-        self._wallet = wallet
+        self._wallet = as_in(roster, wallet)
         self._identity = identity
         self._boot_id = boot_id
         self.keygen.kept.borrow(wallet)
         self.request_id = NO_ID
+        self._request: Message | None = None
+        self._checked_version = -1
         for link in links:
             self.board.apply(LinkRecord(0, link))
 
     @property
     def next_roster(self) -> None:
         """None, since there are no records to rebuild from. The nodes obey newer links by themselves."""
+
+    def successor(self, boot_id: bytes) -> RescueCoordinator | None:
+        """Return the coordinator that must go on in this one's place, or None while nodes and shares are the same."""
+        if self._checked_version == self.board.version:
+            return None
+        self._checked_version, history = self.board.version, self.board.history
+        roster = effective_roster(history, [self._wallet.first_charter], NO_ID)
+        is_same = holders_in(roster, self._wallet) == holders_in(self.roster, self._wallet)
+        if is_same and roster.nodes == self.roster.nodes:
+            return None
+        successor = RescueCoordinator(
+            roster=roster,
+            roster_digest=self._roster_digest,
+            identity=self._identity,
+            boot_id=boot_id,
+            wallet=self._wallet,
+            links=history.all_links(),
+        )
+        successor._request = self._request
+        return successor
+
+    def ask_again(self, now: Now, entropy: bytes) -> tuple[Subject, Step]:
+        """Make the request of the coordinator whose `successor` this is, under the same id."""
+        assert self._request is not None  # `ask` has made it
+        assert isinstance(self._request.body, Request)
+        subject = describe(self._wallet, self._request.body, self._identity.public)
+        turn = self._turn(now, entropy)
+        self.signing.request(self._request, turn)
+        self.request_id = subject.request_id
+        return subject, self._end(turn)
 
     def ask(self, psbt: bytes, now: Now, entropy: bytes, *, life_ms: int) -> tuple[Subject, Step]:
         """Ask the nodes to sign the rescue PSBT. Raise BadRequest if it is invalid, or ValueError on a second call."""
@@ -86,11 +121,8 @@ class RescueCoordinator(Coordinator):
         )
         body = Request(psbt, "rescue", turn.random())
         subject = describe(self._wallet, body, self._identity.public)
-        message = self._signed(body, subject, now.wall_ms + life_ms)
-        turn = self._turn(now, entropy)
-        self.signing.request(message, turn)
-        self.request_id = subject.request_id
-        return subject, self._end(turn)
+        self._request = self._signed(body, subject, now.wall_ms + life_ms)
+        return self.ask_again(now, entropy)
 
     @property
     def job(self) -> Job | JobTrace | None:

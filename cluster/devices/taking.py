@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
 from cluster.devices.client_wallets import ClientWallets, full_name
+from cluster.members.board import Board
 from cluster.records.held import WalletHeld
 from cluster.records.journal import CopyConfirmed, UsedRecord, WalletComplete, note
 from cluster.records.log import Body, Record
@@ -65,6 +66,16 @@ def lacks(book: ClientWallets, backup: Backup, wallet: Wallet) -> bool:
     return known is None or len(known.acked) < len(wallet.acked)
 
 
+def is_common(wallet: Wallet, board: Board) -> bool:
+    """Return True if every present node holds a wallet, and every node of some epoch acknowledged it.
+
+    Holding alone proves little: a node could have a key of its own dealt to all the others.
+    """
+    holders, makers = ({m.identity for m in c.members} for c in (wallet.charter, wallet.first_charter))
+    is_made_by_all = any(epoch.nodes.present.keys() <= makers for epoch in board.history.current.line())
+    return wallet.may_receive and is_made_by_all and {node.identity for node in board.roster.nodes} <= holders
+
+
 def unambiguous(book: ClientWallets, new: Sequence[Read]) -> list[Read]:
     """Return the wallets in `new` that have a unique name and a unique id among all stored and new wallets.
 
@@ -84,4 +95,4 @@ def unambiguous(book: ClientWallets, new: Sequence[Read]) -> list[Read]:
 def find_by_name(name: str, book: ClientWallets, new: Sequence[Read]) -> list[Read]:
     """Return the wallets in `new` that match `name`: a unique wallet name, or else `NAME@DIGEST`."""
     unique = [candidate for candidate in unambiguous(book, new) if candidate[1].charter.name == name]
-    return unique or [candidate for candidate in new if full_name(candidate[1].charter) == name]
+    return unique or [candidate for candidate in new if full_name(candidate[1].first_charter) == name]

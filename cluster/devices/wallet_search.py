@@ -11,6 +11,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from cluster.machine.turn import Turn
+from cluster.members.board import Board
+from cluster.members.copies import wallet_in, with_history
 from cluster.messages.codec import BadMessage, Message, decode, encode, open_inner
 from cluster.messages.held import HeldList, HeldWalletId
 from cluster.messages.kinds import (
@@ -24,7 +26,6 @@ from cluster.messages.kinds import (
 )
 from cluster.messages.states import StatusState
 from cluster.requests.approvals import CLOCK_SKEW_MS
-from cluster.roster.roster import Roster
 from cluster.wallets.backup import VERSION, Backup, BackupError, in_order, others_of, validate_backup
 from cluster.wallets.charter import Charter
 from cluster.wallets.used import vouched_indexes
@@ -40,7 +41,7 @@ Shown = tuple[Charter, WalletShown]
 class WalletSearch:
     """A client's search for the cluster's wallets. `behind` holds coordinators whose software is too old to answer."""
 
-    roster: Roster
+    board: Board
     question: bytes
     coordinators: tuple[bytes, ...]
     behind: set[bytes] = field(default_factory=set)
@@ -92,7 +93,7 @@ class WalletSearch:
                 pass
 
     def found(self, known: Mapping[bytes, Wallet]) -> tuple[tuple[Backup, Wallet], ...]:
-        """Return each valid backup that enough members acknowledged, once, with its wallet.
+        """Return each valid backup that enough members acknowledged, once, with its wallet in its newest epoch.
 
         Each coordinator's replies are validated separately, so one cannot hide another's wallets.
 
@@ -125,17 +126,20 @@ class WalletSearch:
         return [wallet_id for wallet_id in self._listed.get(coordinator, ()) if wallet_id not in shown]
 
     def _receive_used(self, node: NodeStatus, wall_ms: int) -> None:
-        if node.heard is not None and self.roster.node(node.node) is not None:
-            held = _held(node.heard, node.node, self.roster.cluster_id, wall_ms)
+        roster = self.board.roster
+        if node.heard is not None and roster.node(node.node) is not None:
+            held = _held(node.heard, node.node, roster.cluster_id, wall_ms)
             self._used[node.node] = {wallet.wallet_id: wallet for wallet in held.wallets}
 
     def _validated(self, shown: list[Shown], known: Mapping[bytes, Wallet]) -> list[tuple[Backup, Wallet]]:
-        encoded_roster, wallets, valid = encode(self.roster.first), dict(known), []
+        history = self.board.history
+        encoded_roster, wallets, valid = encode(history.first), dict(known), []
         for charter, entry in in_order(shown, lambda entry: entry[0]):
             others = others_of(charter, wallets)
             backup = Backup(VERSION, encoded_roster, entry.charter, entry.recovery_data, entry.acks, others)
             try:
-                wallet = validate_backup(backup)
+                backup = with_history(backup, history)
+                wallet = wallet_in(history, validate_backup(backup))
             except BackupError:
                 continue
             # so at least one honest member acknowledged it

@@ -177,6 +177,8 @@ def newest_roster(backup: Backup) -> Roster:
 
 def joint_history(histories: Sequence[History]) -> History:
     """Return the epochs of several files together. Raise ConfigError unless they belong to one cluster."""
+    if len(histories) == 1:
+        return histories[0]
     first = histories[0].first
     if any(history.first != first for history in histories):
         raise ConfigError("these files belong to different rosters", code="different-rosters")

@@ -135,7 +135,7 @@ class KeygenHandler:
             )
         elif plan.stage is Stage.UNDECIDED:
             self._send(Kind.KEYGEN_MESSAGE2, KeygenMessage(plan.message2), plan, coordinator, turn)
-        elif plan.stage in {Stage.COPIED, Stage.COMPLETE}:
+        elif plan.stage in {Stage.COPIED, Stage.COMPLETE} and plan.ack:  # a node that joined later has none
             self._send(Kind.RECOVERY_ACK, RecoveryAck(plan.ack), plan, coordinator, turn)
         elif plan.stage in {Stage.DECLINED, Stage.FAILED}:
             fault = plan.fault or KeygenFault(plan.code or "keygen-declined", ())

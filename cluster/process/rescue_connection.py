@@ -47,14 +47,32 @@ class RescueConnection:
             wallet=wallet,
             links=backup.links,
         )
-        self._roster = roster
         connecting = (*roster.nodes, *roster.people)
         self._endpoint = CoordinatorEndpoint(
             listen, keys.transport().secret, {peer.transport: peer.name for peer in connecting}
         )
-        links = CoordinatorLinks(self._endpoint, {peer.identity: peer.transport for peer in connecting})
-        self._driver = Driver(self.machine, _NoMemory(), links)
+        self._driver = self._new_driver()
         self.nodes: dict[bytes, NodeView] = {}
+        self.subject: Subject | None = None
+        """The request, for the shares that sign it."""
+
+    def _new_driver(self) -> Driver:
+        connecting = (*self.machine.roster.nodes, *self.machine.roster.people)
+        links = CoordinatorLinks(self._endpoint, {peer.identity: peer.transport for peer in connecting})
+        return Driver(self.machine, _NoMemory(), links)
+
+    def _go_on_with(self, successor: RescueCoordinator) -> None:
+        """Admit the nodes of a later epoch, and ask them for the same sweep."""
+        old, new = ({*machine.roster.nodes, *machine.roster.people} for machine in (self.machine, successor))
+        for peer in old - new:
+            self._endpoint.revoke(peer.transport)
+        for peer in new - old:
+            self._endpoint.allow(peer.transport, peer.name)
+        self.machine = successor
+        self._driver = self._new_driver()
+        self.nodes.clear()
+        self.subject, step = successor.ask_again(system_clock(), os.urandom(32))
+        self._driver.do(lambda now, entropy: step)
 
     def __enter__(self) -> Self:
         return self
@@ -73,19 +91,30 @@ class RescueConnection:
         """Request signatures for the emergency sweep's PSBT. Raise BadRequest if the PSBT is invalid."""
         subject, step = self.machine.ask(psbt, system_clock(), os.urandom(32), life_ms=life_ms)
         self._driver.do(lambda now, entropy: step)
+        self.subject = subject
         return subject
 
     def wait(self, look: Callable[[], None], timeout_s: float) -> bool:
         """Wait for the sweep's signing to end, calling `look` repeatedly. Return False after `timeout_s` seconds."""
         started = time.monotonic()
+        successor: RescueCoordinator | None = None
 
         def over() -> bool:
+            nonlocal successor
             self._update_nodes()
             look()
-            return self.state != State.OPEN or time.monotonic() - started > timeout_s
+            if time.monotonic() - started > timeout_s or self.state == State.FINAL:
+                return True
+            successor = self.machine.successor(os.urandom(16))
+            return successor is not None or self.state != State.OPEN
 
-        if self._driver.run(until=over):
-            raise KeyboardInterrupt
+        while True:
+            if self._driver.run(until=over):
+                raise KeyboardInterrupt
+            if successor is None:
+                break
+            self._go_on_with(successor)
+            successor = None
         if self.state == State.FINAL and self.machine.people.busy:
             leaves_at = time.monotonic() + RESCUE_LINGER_S
             self._driver.run(until=lambda: time.monotonic() > leaves_at)

@@ -1,8 +1,8 @@
 """No secret appears in a repr, or in a traceback that shows local variables.
 
-A key generation and a spend run under a tracer that records the repr of all locals at every line of our code,
-as a traceback at that line would. Every secret value is collected too. None may appear in the recorded text,
-except in the few functions that convert between plain bytes and secrets.
+A key generation, a spend, a resharing and a recovery run under a tracer that records the repr of all locals at
+every line of our code, as a traceback at that line would. Every secret value is collected too. None may appear in
+the recorded text, except in the few functions that convert between plain bytes and secrets.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from types import FrameType
 from typing import TYPE_CHECKING
 
 import pytest
+from worlds.reshared import ResharedWorld
 from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
@@ -150,6 +151,36 @@ def test_no_traceback_of_keygen_and_signing_shows_a_secret(notes: Notes, scheme:
     found = notes.leaks()
     assert found.keys() <= DOORS, {name: found[name][:300] for name in found.keys() - DOORS}
     assert found.keys() & DOORS  # the search does detect a real leak
+
+
+@pytest.mark.slow
+def test_no_share_of_a_resharing_or_recovery_reaches_a_traceback_file_or_message(
+    notes: Notes, tmp_path, monkeypatch
+) -> None:
+    monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 64 * 1024)
+    sys.settrace(notes.trace)
+    world = ResharedWorld(tmp_path)
+    world.recover("office", "final")
+    world.recover("node2", "first")
+    world.settle(20_000)
+    sys.settrace(None)
+    assert {"deal", "certify", "recover_share", "recovery_records"} <= {name for name, _ in notes.lines}
+    wallet, held = world.wallet.wallet_id, [seat.vault for seat in world.seats.values() if seat.vault]
+    shares = {vault._shares[wallet][""].key_share.secshare.expose() for vault in held}
+    shares |= {share.key_share.secshare.expose() for vault in held for share in vault._first_shares.values()}
+    assert len(shares) == 3 + 4
+
+    said = b"".join(out.letter for seat in world.seats.values() for out in seat.said)
+    kept = [file.read_bytes() for file in tmp_path.rglob("*") if file.is_file()]
+    kept += [record.body for seat in world.seats.values() for record in seat.disk]
+    kept += [notice.text.encode() for seat in world.seats.values() for notice in seat.told]
+    everything = b"".join((said, *kept))
+    for share in shares:
+        assert not any(form in everything for form in (share, *map(str.encode, texts_of(share))))
+    # What was sent is public: ciphertexts and signatures.
+    notes.secrets = shares | {secret for secret in notes.secrets if secret not in said}
+    found = notes.leaks()
+    assert found.keys() <= DOORS, {name: found[name][:300] for name in found.keys() - DOORS}
 
 
 def test_no_traceback_of_the_keys_shows_a_secret(notes: Notes) -> None:

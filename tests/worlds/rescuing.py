@@ -77,7 +77,7 @@ class Rescue:
         self.public = world.seats[world.gatherer].identity.public
         self.machine = RescueCoordinator(
             roster=board.roster if board else world.roster, roster_digest=world.roster_digest,
-            links=board.history.links.values() if board else (),
+            links=board.history.all_links() if board else (),
             identity=world.seats[world.gatherer].identity, boot_id=world.entropy()[:16], wallet=wallet,
         )  # fmt: skip
         self.carry(self.machine.start(world.now, world.entropy()))
@@ -100,6 +100,10 @@ class Rescue:
             name = names[out.addressee]
             if sender is not None:
                 self.carry(self.machine.receive(world.seats[sender].identity.public, *message))
+                if successor := self.machine.successor(world.entropy()[:16]):
+                    self.machine = successor
+                    self.carry(successor.ask_again(world.now, world.entropy())[1])
+                    self.carry(successor.start(world.now, world.entropy()))
             elif isinstance(node := world.seats[name].machine, Node | Person):
                 said = node.receive(self.public, *message)
                 world.perform(name, said)

@@ -19,7 +19,10 @@ from cluster.joining.party import part_of
 from cluster.keys.seed import Seed
 from cluster.members.statements import Member, NewNode
 from cluster.messages.codec import encode
+from cluster.node.vault import Vault
+from cluster.process.party import opened
 from cluster.records.journal import RosterRecord, note
+from cluster.records.log import Anchored
 from cluster.roster.public_part import entry_of
 from cluster.roster.roster import wallet_keys
 from cluster.storage.datadir import DataDir
@@ -54,6 +57,7 @@ class SeededWorld(MemberWorld):
             nodes=tuple(entry(name, "node", roles=(name,)) for name in self.node_names),
             coordinators=(entry("coord", "coordinator", listen="tcp://127.0.0.1:5555"),),
             clients=(entry("client", "client"),),
+            people=tuple(entry(name, "person", roles=roles) for name, roles in self.people.items()),
         )
 
     def restart(self, name):
@@ -87,10 +91,21 @@ class SeededWorld(MemberWorld):
 class SeededNodeWorld(SeededWorld, NodeWorld):
     """A seeded world with the wallet `vault`, whose nodes can change."""
 
-    def __init__(self, t=2, n=3, **options):
-        super().__init__(OPEN, t, n, **options)
+    def __init__(self, t=2, n=3, policy=OPEN, **options):
+        super().__init__(policy, t, n, **options)
         self.wallet = self.make_wallet()
         self.settle(6_000)
+
+    def take_disk(self, seat, datadir):
+        """Start a seat from the records that a recovery wrote."""
+        with opened(datadir) as party:
+            self.seats[seat].disk = list(party.records)
+        self.seats[seat].anchor = Anchored()
+        self.restart(seat)
+
+    def new_vault(self, name):
+        keys = seed_of(name).keys("regtest")
+        return Vault(keys.secrets, keys.sealing_key())
 
     def charter(self, index=0, name="vault"):
         nodes = self.coordinator.roster.nodes
@@ -108,10 +123,12 @@ class SeededNodeWorld(SeededWorld, NodeWorld):
         return NewNode(entry_of(part), bytes(32), old and old.identity)
 
 
-def recovered(root, role, name, *files, seat="", progress=lambda event: None):
-    options = RecoveryOptions(root=root / "new", network=None, name=name, cost=kdf_cost(19))
+def recovered(root, role, name, *files, seat="", epoch=0, progress=lambda event: None):
+    options = RecoveryOptions(root=root / "new", network=None, name=name, cost=kdf_cost(19), epoch=epoch)
     prompts = SimpleNamespace(
-        seed=lambda: seed_of(seat or name), confirm_roster=lambda words: True, new_passphrase=lambda: b"horse"
+        seed=lambda: Seed.from_words(" ".join(seed_of(seat or name).words())),
+        confirm_roster=lambda words: True,
+        new_passphrase=lambda: b"horse",
     )
     if role == "store":
         return recover_from_store(options, files[0], ["regtest"], None, prompts, progress)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from assent._client.backup_swaps import give_client, swaps_of_file
-from assent._client.backups import birthdays, read_backup_file
+from assent._client.backups import birthdays
 from assent._device.datadir import make_datadir, unused_datadir
 from assent._device.recover.common import (
     Prompts,
@@ -16,12 +16,12 @@ from assent._device.recover.common import (
     confirm_roster,
     entry_named,
     entry_of_seed,
-    known_epochs,
     now_ms,
     recovered_fields,
     report_incomplete,
     verified_part,
 )
+from assent._device.recover.epochs import known_epochs
 from assent._device.recover.events import ApproverRestored, ClientRestored
 from assent.events import Progress
 from cluster.devices.client_wallets import ClientWallets
@@ -57,14 +57,13 @@ def recover_client(
     The roster is read from `roster_file` and from the wallet backups. At least one is needed, and all must belong
     to one cluster. The newest epoch in any of them counts.
     """
-    backups = [read_backup_file(path) for path in backup_files]
-    wallets = [wallet for _, wallet in backups]
-    if not backups and roster_file is None:
+    if not backup_files and roster_file is None:
         raise UsageError(
             "the roster is needed: pass --roster with any party's roster file, or --backup with a wallet's backup",
             code="missing-option",
         )
-    history, roster = known_epochs(backups, roster_file)
+    backups, history, roster = known_epochs(backup_files, roster_file, options.epoch)
+    wallets = [wallet for _, wallet in backups]
     check_network(options.network, roster)
     by_role: dict[str, Sequence[Reachable]] = {
         "client": roster.clients,

@@ -11,16 +11,13 @@ from msgspec import Struct
 
 from assent._device.datadir import make_part
 from assent._device.recover.events import AcknowledgementsMissing
-from assent._device.roster import fingerprint_of, read_history
+from assent._device.roster import fingerprint_of
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
-from cluster.members.copies import history_of, joint_history, removed_error
-from cluster.members.effective import effective_roster
-from cluster.members.history import History
-from cluster.messages.kinds import NO_ID
+from cluster.members.copies import removed_error
 from cluster.process.config import Config
 from cluster.process.party import public_file
 from cluster.roster.public_part import PublicPart, own_entry
@@ -44,10 +41,10 @@ __all__ = [
     "confirm_roster",
     "entry_named",
     "entry_of_seed",
-    "known_epochs",
     "now_ms",
     "part_of_entry",
     "recovered_fields",
+    "removed",
     "report_incomplete",
     "verified_part",
 ]
@@ -65,6 +62,7 @@ class RecoveryOptions(Struct, frozen=True, kw_only=True):
         cost: the key derivation cost for the new passphrase.
         next_receive: the first receive index known to be unused, or 0 if unknown.
         next_change: the first change index known to be unused, or 0 if unknown.
+        epoch: the roster epoch to restore, or 0 for the newest in the files.
     """
 
     root: Path | None
@@ -73,6 +71,7 @@ class RecoveryOptions(Struct, frozen=True, kw_only=True):
     cost: KdfCost
     next_receive: int = 0
     next_change: int = 0
+    epoch: int = 0
 
 
 class Prompts(Protocol):
@@ -111,24 +110,14 @@ def check_network(expected: str | None, roster: Roster) -> None:
         )
 
 
-def known_epochs(backups: Sequence[Read], roster_file: Path | None = None) -> tuple[History, Roster]:
-    """Return the epochs in all of these files together, and the roster that they lead to.
-
-    Raise ConfigError unless the files belong to one cluster. At least one must be given.
-    """
-    histories = [history_of(backup) for backup, _ in backups]
-    histories += [] if roster_file is None else [read_history(roster_file)]
-    history = joint_history(histories)
-    return history, effective_roster(history, [wallet.first_charter for _, wallet in backups], NO_ID)
-
-
 def entry_named(roster: Roster, entries: Sequence[E], role: str, name: str) -> E:
     """Return the entry called `name`. Raise ConfigError if it was removed, or UsageError if there never was one."""
     for entry in entries:
         if entry.name == name:
             return entry
-    if any(entry.name == name and roster.has_left(entry.identity) for entry in roster.former):
-        raise removed_error(name)
+    for former in roster.former:
+        if former.name == name and roster.has_left(former.identity):
+            raise removed(roster, former.identity)
     names = ", ".join(entry.name for entry in entries) or "none"
     later = f"; if it joined after epoch {roster.epoch}, use a newer backup, on paper with its LINKS codes"
     raise UsageError(
@@ -143,8 +132,17 @@ def entry_of_seed(roster: Roster, entries: Sequence[E], named: E, seed: Seed) ->
     """
     identity = seed.keys(roster.network).identity().public
     if roster.has_left(identity):
-        raise removed_error(roster.name_of(identity))
+        raise removed(roster, identity)
     return next((entry for entry in entries if (entry.name, entry.identity) == (named.name, identity)), named)
+
+
+def removed(roster: Roster, identity: bytes) -> ConfigError:
+    """Return the error for a removed member. A node's old share may still be needed, so that one names a way."""
+    error = removed_error(roster.name_of(identity))
+    if roster.node_ever(identity) is None:
+        return error
+    way = f"if too few other shares are left, recover every device from a backup with an --epoch below {roster.epoch}"
+    return ConfigError(f"{error}; {way}", code="member-removed")
 
 
 def part_of_entry(config: Config, seed: Seed, entry: Reachable) -> PublicPart:
@@ -165,7 +163,9 @@ def verified_part(roster: Roster, config: Config, seed: Seed, entry: Reachable) 
         own_entry(roster, part)
     except RosterError as error:
         raise ConfigError(
-            f"this seed phrase does not belong to {config.role} {config.name}: {error}", code="wrong-seed"
+            f"this seed phrase does not belong to {config.role} {config.name}: {error}; "
+            "a successor of that name needs a backup made after it joined",
+            code="wrong-seed",
         ) from None
     return part
 

@@ -13,11 +13,11 @@ from assent._device.recover.common import (
     confirm_roster,
     entry_named,
     entry_of_seed,
-    known_epochs,
     now_ms,
     recovered_fields,
     verified_part,
 )
+from assent._device.recover.epochs import known_epochs
 from assent._device.recover.events import CoordinatorRestored
 from assent.events import Progress
 from cluster.members.copies import roster_records
@@ -35,7 +35,7 @@ def recover_coordinator(
     options: RecoveryOptions, roster_file: Path, bind: str, prompts: Prompts, progress: Progress
 ) -> Recovered:
     """Write a new data directory for a coordinator. `bind` is where it listens, if not at the roster's endpoint."""
-    history, roster = known_epochs((), roster_file)
+    _, history, roster = known_epochs((), roster_file, options.epoch)
     check_network(options.network, roster)
     entry = entry_named(roster, roster.coordinators, "coordinator", options.name)
     if bind:

@@ -13,6 +13,7 @@ __all__ = [
     "CompanionRestored",
     "CoordinatorRestored",
     "EpochRestored",
+    "NewWordsNeeded",
     "RestoredFromBackups",
     "RestoredFromStore",
     "StoreVerified",
@@ -94,6 +95,19 @@ class EpochRestored(Event, frozen=True):
             f"This node knows the members as of epoch {self.epoch}, and obeys any that were removed later until it "
             "has caught up.\nStart it, and check that `assent roster show` prints the same epoch and fingerprints "
             "here as on another owner's node,\nbefore you set a policy or end a quarantine."
+        )
+
+
+class NewWordsNeeded(Event, frozen=True):
+    """A restored node has forgotten which changes of nodes it signed, so it cannot receive a new share."""
+
+    name: str
+
+    def describe(self) -> str:
+        """Return the command that lets the node take part in a change of nodes again."""
+        return (
+            "This node pays and deals as before, but it can receive a new share only with a new seed phrase.\n"
+            f"Before you add, replace or remove a node, run `assent member replace {self.name} --new-words`."
         )
 
 

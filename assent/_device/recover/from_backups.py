@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from assent._client.backup_swaps import records_of_swaps, swaps_of_file
-from assent._client.backups import birthdays, read_backup_file
+from assent._client.backups import BackupShares, birthdays
 from assent._device.anchors import anchor_beside, anchor_command, anchored, new_anchor, report_anchor
 from assent._device.datadir import make_datadir, unused_datadir
 from assent._device.recover.common import (
@@ -19,18 +19,16 @@ from assent._device.recover.common import (
     confirm_roster,
     entry_named,
     entry_of_seed,
-    known_epochs,
     now_ms,
     recovered_fields,
     report_incomplete,
     verified_part,
 )
 from assent._device.recover.companions import recover_companions
-from assent._device.recover.events import AnchorSuggested, EpochRestored, RestoredFromBackups
+from assent._device.recover.epochs import known_epochs
+from assent._device.recover.events import AnchorSuggested, EpochRestored, NewWordsNeeded, RestoredFromBackups
 from assent.events import Progress
 from cluster.devices.taking import Read
-from cluster.members.copies import with_history
-from cluster.members.history import History
 from cluster.node.recovering import recovery_records
 from cluster.process.config import Config
 from cluster.records.journal import UsedRecord, note
@@ -64,8 +62,7 @@ def recover_from_backups(
 
     `anchor` is the path for a new anchor file (rollback detection), or "".
     """
-    backups = [read_backup_file(path) for path in backup_files]
-    history, roster = known_epochs(backups)
+    backups, history, roster = known_epochs(backup_files, None, options.epoch)
     check_network(options.network, roster)
     entry = entry_named(roster, roster.nodes, "node", options.name)
     datadir = unused_datadir(options.root, roster.network)
@@ -76,7 +73,7 @@ def recover_from_backups(
     confirm_roster(prompts, roster)
     records = recovery_records(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)
     records += _wallet_records(options, backup_files, backups, progress)
-    files = _backup_files(backup_files, backups, history)
+    files = _backup_files(backup_files, backups)
     passphrase = prompts.new_passphrase()
     companions = recover_companions(options, datadir, seed, history, roster, passphrase, backups, progress)
     if (
@@ -89,6 +86,10 @@ def recover_from_backups(
     for name, content in files.items():
         write_private(datadir.backup_file(name), content)
     _report_next_steps(config, datadir, history.current.number, progress)
+    for backup, wallet in backups:
+        if backup.sharing:
+            progress(BackupShares(wallet.charter.name, backup.sharing))
+    progress(NewWordsNeeded(entry.name))
     report_incomplete(backups, "node", progress)
     return RecoveredNode(
         *recovered_fields(config, datadir),
@@ -112,13 +113,12 @@ def _wallet_records(
     return records
 
 
-def _backup_files(paths: Sequence[Path], backups: Sequence[Read], history: History) -> dict[str, bytes]:
+def _backup_files(paths: Sequence[Path], backups: Sequence[Read]) -> dict[str, bytes]:
     """Return each backup as a file, by wallet name. The node keeps it, and updates it when it is outdated."""
     files = {}
     for path, (backup, wallet) in zip(paths, backups, strict=True):
         given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
-        newest = with_history(backup, history)
-        files[wallet.charter.name] = write_backup(newest, made_ms_in(given), swaps_in(given)[0])
+        files[wallet.charter.name] = write_backup(backup, made_ms_in(given), swaps_in(given)[0])
     return files
 
 

@@ -16,9 +16,10 @@ from assent._device.recover.common import (
     now_ms,
     part_of_entry,
     recovered_fields,
+    removed,
 )
 from assent._device.recover.companions import recover_companions
-from assent._device.recover.events import EpochRestored, RestoredFromStore, StoreVerified
+from assent._device.recover.events import EpochRestored, NewWordsNeeded, RestoredFromStore, StoreVerified
 from assent._device.state_store import store_error
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
@@ -198,6 +199,7 @@ def _restore(
     summary, position = source.summary, source.found.position
     board, part = _identify(summary, seed)
     roster = board.roster
+    summary.wallets |= {charter.wallet_id: charter for charter in board.current_charters()}
     if options.name not in {"", part.name}:
         raise UsageError(f"--name: this seed phrase belongs to node {part.name}", code="wrong-seed")
     datadir = unused_datadir(options.root, roster.network)
@@ -212,6 +214,8 @@ def _restore(
     seed.wipe()
     progress(RestoredFromStore(summary.has_solo_wallet, summary.needs_peers))
     progress(EpochRestored(board.history.current.number))
+    if summary.has_solo_wallet:
+        progress(NewWordsNeeded(part.name))
     return RecoveredFromStore(
         *recovered_fields(config, datadir),
         wallets=tuple(charter.name for charter in summary.wallets.values()),
@@ -230,7 +234,10 @@ def _identify(summary: _Summary, seed: Seed) -> tuple[Board, PublicPart]:
         if board is None:
             raise RosterError("there is none")
         roster = board.roster
-        entry = roster.node(seed.keys(roster.network).identity().public)
+        identity = seed.keys(roster.network).identity().public
+        if roster.has_left(identity):
+            raise removed(roster, identity)
+        entry = roster.node(identity)
         if entry is None:
             raise ConfigError(
                 "the roster in the state store has no node with this seed phrase", code="wrong-seed"

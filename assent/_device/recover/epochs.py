@@ -1,0 +1,66 @@
+"""Reads the files of a recovery, in their newest epoch or in an earlier one (`assent recover --epoch`)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from assent._client.backups import read_backup_file
+from assent._device.roster import read_history
+from cluster.devices.taking import Read
+from cluster.errors import ConfigError, UsageError
+from cluster.members.copies import history_of, joint_history, verified_history, wallet_in, with_history
+from cluster.members.effective import effective_roster
+from cluster.members.history import History
+from cluster.members.share_chain import is_share_link
+from cluster.messages.kinds import NO_ID
+from cluster.roster.roster import Roster, RosterError
+
+__all__ = ["known_epochs"]
+
+
+def known_epochs(
+    backup_files: Sequence[Path], roster_file: Path | None, epoch: int
+) -> tuple[list[Read], History, Roster]:
+    """Return the backups, the epochs in all of these files together, and the roster that they lead to.
+
+    Unless `epoch` is 0, later roster epochs are left out. At least one file must be given.
+
+    Raises:
+        ConfigError: a file is invalid, or the files belong to different clusters.
+        UsageError: the files do not reach `epoch`.
+    """
+    backups = [read_backup_file(path) for path in backup_files]
+    histories = [history_of(backup) for backup, _ in backups]
+    history = joint_history(histories + ([] if roster_file is None else [read_history(roster_file)]))
+    if epoch:
+        history = _until(history, epoch)
+    backups = [_in_epoch(history, read) for read in backups]
+    return backups, history, effective_roster(history, [wallet.first_charter for _, wallet in backups], NO_ID)
+
+
+def _until(history: History, number: int) -> History:
+    """Return the history that ends with this roster epoch, and with the shares that were dealt for it."""
+    if number > history.current.number:
+        raise UsageError(
+            f"--epoch is {number}, but the newest epoch in these files is {history.current.number}",
+            code="unknown-epoch",
+        )
+    line = {epoch.id for epoch in history.current.line() if epoch.number <= number}
+    earlier = verified_history(history.first, (link for key, link in history.links.items() if key in line))
+    for link in filter(is_share_link, history.all_links()):
+        with suppress(RosterError):  # it belongs to a later change
+            if news := earlier.verified(link):
+                earlier.add(news)
+    return earlier
+
+
+def _in_epoch(history: History, read: Read) -> Read:
+    backup, wallet = read
+    if not all(member.identity in history.nodes for member in wallet.first_charter.members):
+        raise ConfigError(
+            f"wallet {wallet.charter.name} was made after epoch {history.current.number}; leave out its backup",
+            code="invalid-backup",
+        )
+    return with_history(backup, history), wallet_in(history, wallet)
