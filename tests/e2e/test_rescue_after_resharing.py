@@ -1,6 +1,8 @@
 """After a change of nodes every disk burns, and real processes rescue the coins from seed phrases and backups."""
 
 import json
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from e2e.test_worst_day import PLACE, POLICY, approve_rescue, scan
@@ -10,8 +12,13 @@ from worlds.bitcoin_rules import core_accepts
 from worlds.reshared import ResharedWorld
 from worlds.seeded import seed_of
 
+from assent._client.backup_copies import store_copy
+from assent._device.doctor import _check_backups
 from assent.demo.local_cluster import CLIENT, NETWORK
+from assent.node import Node
 from cluster.members.holders import LIMIT
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup import Sharing
 
 pytestmark = pytest.mark.slow
 
@@ -55,6 +62,13 @@ def test_a_client_from_the_first_backup_rescues_with_the_present_holders(tmp_pat
         assert json.loads(shown.need()["backup"])["shares"]["epoch"] == 2 and LIMIT in shown.talk
         assert cluster.run("office", "backup", "check", str(final)).need()["shares"]["final"]
         assert "restores only earlier shares" in cluster.run("office", "backup", "check", str(first)).talk
+        datadir, wallet_id = DataDir(cluster.datadir("office"), NETWORK), world.wallet.wallet_id.hex()
+        for epoch, expected in ((1, ["copy-outdated"]), (2, [])):
+            store_copy(
+                datadir, wallet_id, Path("/dev/null"), is_complete=True, shares=Sharing(epoch, 3, (), True)
+            )
+            status = SimpleNamespace(wallets=Node(datadir).wallets())
+            assert [problem.code for problem in _check_backups(datadir, status)] == expected
         asking = cluster.begin(
             CLIENT, "rescue", "--coins", str(tmp_path / "scan.json"), "--fee-rate", "5sat/vB", "--to", PLACE,
             "--listen", where, "--timeout", "90s",

@@ -85,11 +85,10 @@ def recover_from_backups(
     seed.wipe()
     for name, content in files.items():
         write_private(datadir.backup_file(name), content)
-    _report_next_steps(config, datadir, history.current.number, progress)
     for backup, wallet in backups:
         if backup.sharing:
             progress(BackupShares(wallet.charter.name, backup.sharing))
-    progress(NewWordsNeeded(entry.name))
+    _report_next_steps(config, datadir, history.current.number, progress)
     report_incomplete(backups, "node", progress)
     return RecoveredNode(
         *recovered_fields(config, datadir),
@@ -124,6 +123,7 @@ def _backup_files(paths: Sequence[Path], backups: Sequence[Read]) -> dict[str, b
 
 def _report_next_steps(config: Config, datadir: DataDir, epoch: int, progress: Progress) -> None:
     progress(RestoredFromBackups())
+    progress(NewWordsNeeded(config.name))
     progress(EpochRestored(epoch))
     report_anchor(config, datadir, progress)
     if not config.anchor and (path := anchor_beside(datadir)):

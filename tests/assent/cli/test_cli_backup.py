@@ -240,7 +240,7 @@ def test_a_node_rewrites_its_backup_only_if_it_is_incomplete_or_damaged(home: Ho
         assert (refreshed(home), file.read_bytes()) == ([], kept)
 
 
-@pytest.mark.parametrize("news", [{"version": 3}, {"version": 3, "roster": None}, {"added": "field"}])
+@pytest.mark.parametrize("news", [{"version": 4}, {"version": 4, "roster": None}, {"added": "field"}])
 def test_a_backup_of_a_newer_release_is_left_as_it_is(home: Home, told: Any, news: dict[str, Any]) -> None:
     current = json.loads(told("node0", "show", "--wallet", "vault")["backup"])
     file, newer = home.datadir.backup_file("vault"), json.dumps(current | news).encode()

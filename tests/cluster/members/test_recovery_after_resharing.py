@@ -6,6 +6,7 @@ import json
 import pytest
 from msgspec.structs import replace
 from worlds.evil import signed_by
+from worlds.outside import Outsiderly
 from worlds.rescuing import Rescue
 from worlds.reshared import POLICY, ResharedWorld
 from worlds.seeded import datadir_in, recovered, seed_of
@@ -26,6 +27,7 @@ from cluster.requests.drills import copy_digest
 from cluster.state_store.batches import Position
 from cluster.state_store.writing import Writer
 from cluster.wallets.backup import qr_parts
+from cluster.wallets.charter import LeafPlan
 
 pytestmark = pytest.mark.slow
 
@@ -158,6 +160,17 @@ def test_a_client_and_an_approver_fetch_reshared_and_later_wallets(tmp_path):
     alone = replace(world.wallet.charter, t=1, members=world.wallet.charter.members[:1])
     dealt = dataclasses.replace(found[0], first=dataclasses.replace(world.wallet, charter=alone), acked={0})
     assert dealt.may_receive and not is_common(dealt, search.board)
+
+
+def test_an_heirs_leaf_survives_a_change_and_a_recovery(tmp_path, monkeypatch):
+    monkeypatch.setattr(ResharedWorld, "outsiders", (Outsiderly("heir").entry(cosigns=False),))
+    monkeypatch.setattr(ResharedWorld, "leaves", (LeafPlan("heirs", "pk", (3,), 1, older=1_000),))
+    world = ResharedWorld(tmp_path)
+    first, final = (open_backup(world.files[step].read_bytes())[1] for step in ("first", "final"))
+    assert final.public.descriptor() == first.public.descriptor() and final.charter.leaves[0].keys == (4,)
+    world.recover("office", "final")
+    world.settle(20_000)
+    assert world.signers(world.wallet, "node0") == {"node2", "new1", "office"}
 
 
 def test_a_newcomer_checks_its_backup_and_passes_a_drill(world):
