@@ -13,10 +13,11 @@ from cluster.errors import UsageError
 from cluster.joining.admission.invitation import CoordinatorAddress, MemberInvitation, guest_key
 from cluster.joining.admission.inviter import INVITATION_MS
 from cluster.joining.admission.messages import MAX_NEWCOMER_BYTES
+from cluster.joining.admission.vacancies import MAX_PLACES
 from cluster.joining.gateway import PairingSeal
 from cluster.joining.invitation import Invitation
 from cluster.messages.codec import encode
-from cluster.messages.unsigned import UNSIGNED, Invite, Relayed
+from cluster.messages.unsigned import UNSIGNED, FurtherInvite, Invite, Relayed
 from cluster.process.relay import IDLE_S, Relay, RelayingLinks
 from cluster.transport import CoordinatorEndpoint, NodeEndpoint
 from cluster.transport.connector import LinkState
@@ -119,3 +120,12 @@ def test_the_two_kinds_of_invitation_are_told_apart_and_typos_are_caught():
         with pytest.raises(UsageError) as error:
             MemberInvitation.read(damaged)
         assert error.value.code == "invitation-checksum"
+
+
+def test_an_inviter_of_nodes_has_several_invitations_but_crowds_out_only_its_own():
+    relay = opened()
+    further = [FurtherInvite(bytes([n]) * 16, bytes([n]) * 32) for n in range(MAX_PLACES + 1)]
+    for invite in further:
+        relay.open(BEN, invite, frozenset())
+    is_open = [invite.inviter_key in keys(relay) for invite in (INVITE, *further)]
+    assert is_open == [True, False, *[True] * MAX_PLACES]

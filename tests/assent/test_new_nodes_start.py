@@ -1,0 +1,83 @@
+"""A new node's policy is never silently looser than its predecessor's, and old words stay until a change is final."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+from worlds.members import DAY_MS
+from worlds.nodes import OPEN, NodeWorld
+
+from assent._device.joining.ready import built_in_policy_texts
+from assent._device.members.starting_policies import PolicySource
+from assent._device.renewal import Retirement, retirement_of
+from cluster.errors import UsageError
+from cluster.joining.set_ups import ready_policy
+from cluster.judge.first_policies import starting_policy
+from cluster.judge.profiles import Texts
+from cluster.members.nodes import Exit
+
+RESCUE = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
+
+
+def started() -> NodeWorld:
+    world = NodeWorld(OPEN)
+    world.wallet = world.make_wallet()
+    world.settle()
+    return world
+
+
+@pytest.fixture(scope="module")
+def world() -> NodeWorld:
+    return started()
+
+
+def ready(world: NodeWorld, kind: str, name: str) -> str:
+    return ready_policy(built_in_policy_texts()[kind], name, world.board("node0").roster, RESCUE)
+
+
+def choice(world: NodeWorld, predecessors: str, given: Texts | None = None):
+    """Choose for node2's successor at a node0 with the ready policy `solo`, which has heard that policy's digest."""
+    digests = {world.wallet.charter.name: starting_policy(Texts(predecessors), "regtest").digest.hex()}
+    status = SimpleNamespace(heads=SimpleNamespace(peers=[SimpleNamespace(name="node2", policies=digests)]))
+    own = SimpleNamespace(wallet=None, text=ready(world, "solo", "node0"), base=None)
+    node = SimpleNamespace(status=lambda: status, policies=lambda: [own], payee_lists=tuple, changes=list)
+    board = world.board("node0")
+    return PolicySource(node, board).choose("node2", board.history.nodes[world.key("node2")], given)
+
+
+def test_a_spares_successor_gets_the_spares_policy_with_its_rescue_address(world):
+    chosen = choice(world, drawer := ready(world, "drawer", "node2"))
+    assert [policy.text for policy in chosen.policies] == [drawer] and not chosen.warnings
+
+
+def test_an_unknown_policy_is_named_with_what_is_used_instead(world):
+    chosen = choice(world, OPEN)
+    assert [policy.text for policy in chosen.policies] == [ready(world, "solo", "node2")]
+    assert "`solo` instead, which MAY BE LOOSER" in chosen.warnings[0]
+
+
+def test_a_looser_file_is_called_looser(world):
+    chosen = choice(world, ready(world, "drawer", "node2"), Texts(OPEN))
+    assert chosen.policies[0].text == OPEN and "LOOSER than" in chosen.warnings[0]
+
+
+def test_an_approver_must_give_a_policy(world):
+    with pytest.raises(UsageError) as error:
+        PolicySource(None, world.board("node0")).choose("office", None)
+    assert error.value.code == "no-policy"
+
+
+def test_the_old_words_are_needed_until_the_new_shares_are_final():
+    world = started()
+    name, old = world.wallet.charter.name, world.board("node0")
+    assert retirement_of(old, old) == Retirement((), (name,))
+    edits = world.node_edits("node0", world.new_node("new0", replaces="node0"), node0=Exit.RENEWED)
+    world.vote(world.propose_members("node0", edits), "node1", "node2")
+    world.wait(3 * DAY_MS)
+    world.stop("node2")
+    world.admit_node("new0", OPEN)
+    assert retirement_of(old, world.board("new0")) == Retirement((name,), ())
+    world.restart("node2")
+    world.settle(24_000)
+    assert retirement_of(old, world.board("new0")).is_over
